@@ -103,11 +103,9 @@ target_link_libraries(pg_query INTERFACE ${PG_QUERY_LIBRARY} Threads::Threads)
 # One library for each folder, with just the edges that core/README.md and its neighbours tell: an include across a missing edge
 # still finds the header, so test/layering.py checks the include lines themselves.
 function(pgtorii_library name folder)
-  file(GLOB sources CONFIGURE_DEPENDS ${folder}/*.cpp)
-  if(name STREQUAL core)  # test/layering.py tells which of its folders may include which
-    file(GLOB parts CONFIGURE_DEPENDS core/state/*.cpp core/login/*.cpp core/links/*.cpp core/catalog/*.cpp
-      core/cache/*.cpp core/session/*.cpp)
-    list(APPEND sources ${parts})
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cpp)
+  if(name STREQUAL core)
+    list(FILTER sources EXCLUDE REGEX "/core/(base|runtime)/[^/]*$")
   endif()
   list(FILTER sources EXCLUDE REGEX "/core/main\\.cpp$")
   add_library(pgtorii_${name} STATIC ${sources})

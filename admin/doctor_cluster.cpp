@@ -3,7 +3,7 @@
 #include "admin/doctor_words.hpp"
 #include "config/text.hpp"
 #include "core/links/connection_budget.hpp"
-#include "ha/recovery_plan.hpp"
+#include "ha/recovery/recovery_plan.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -3,7 +3,7 @@
 #include "admin/doctor_words.hpp"
 #include "config/text.hpp"
 #include "core/runtime/pid_file.hpp"
-#include "ha/shell_word.hpp"
+#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #include "admin/doctor_facts.hpp"
 
 #include "core/login/user_directory.hpp"
-#include "ha/recovery_plan.hpp"
+#include "ha/recovery/recovery_plan.hpp"
 
 #include <algorithm>
 #include <utility>

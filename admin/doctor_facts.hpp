@@ -2,8 +2,8 @@
 
 #include "config/settings.hpp"
 #include "core/login/credential.hpp"
-#include "ha/cluster_config.hpp"
-#include "ha/observation.hpp"
+#include "ha/view/cluster_config.hpp"
+#include "ha/view/observation.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -4,7 +4,7 @@
 #include "config/ip_address.hpp"
 #include "config/text.hpp"
 #include "core/runtime/tls_error.hpp"
-#include "ha/error.hpp"
+#include "ha/view/error.hpp"
 
 #include <fmt/format.h>
 

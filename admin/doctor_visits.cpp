@@ -3,11 +3,11 @@
 #include "config/text.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/task_group.hpp"
-#include "ha/address_source_io.hpp"
-#include "ha/conninfo.hpp"
-#include "ha/probe_io.hpp"
-#include "ha/recovery_plan.hpp"
-#include "ha/server_visit_io.hpp"
+#include "ha/client/address_source_io.hpp"
+#include "ha/client/conninfo.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/client/sql_connection_io.hpp"
+#include "ha/recovery/recovery_plan.hpp"
 #include "protocol/authentication.hpp"
 
 #include <boost/asio/io_context.hpp>
@@ -29,7 +29,7 @@ constexpr std::chrono::seconds usual_limit{10};    // where the configuration ha
 constexpr std::chrono::seconds secrets_limit{20};  // for all of them
 constexpr std::size_t secret_count_max = 200;
 
-std::optional<bool> truth_in(const ha::server_visit& visit, std::size_t column)
+std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column)
 {
     const auto& row = visit.row();
     if (!visit.cause().empty() || column >= row.size()) return std::nullopt;
@@ -129,7 +129,7 @@ private:
     awaitable<void> ask_rights(server_facts& server)
     {
         const auto node = node_of(server.node, server.look.by.as);
-        ha::server_visit visit(home_, node, tls_, node.check_timeout);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
         // pg_read_all_stats is there since PostgreSQL 10.
         const std::string question =
             "SELECT u.rolsuper, u.rolsuper OR EXISTS (SELECT 1 FROM pg_catalog.pg_roles r WHERE"
@@ -166,7 +166,7 @@ private:
         auto as = ha::login_of_recovery(of_.values);
         as.application_name = application_name;
         const auto node = node_of(facts_.asked_node, as);
-        ha::server_visit visit(home_, node, tls_, node.check_timeout);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
         const std::string functions =
             "SELECT rolsuper, pg_catalog.to_regprocedure('pgpool_recovery(text, text, text, text,"
             " integer, text, text)') IS NOT NULL AND"
@@ -201,7 +201,7 @@ private:
         });
         if (is_shut_out) co_return;  // that is told already
         const auto node = node_of(facts_.asked_node, as);
-        ha::server_visit visit(home_, node, tls_, node.check_timeout);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
         const auto question = directory_question(of_.values.auth_query, as.user);
         co_await visit.ask(question);
         facts_.directory_refusal = visit.cause();
@@ -257,7 +257,7 @@ private:
         std::optional<bool> is_same;
         if (!own || !hash) co_return is_same;
         const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
-        ha::server_visit visit(home_, node, tls_, node.check_timeout);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
         const auto question =
             fmt::format("SELECT pg_catalog.md5(rolpassword) FROM pg_catalog.pg_authid WHERE"
                         " rolname = {}",

@@ -1,8 +1,8 @@
 #include "admin/doctor_words.hpp"
 
 #include "config/text.hpp"
-#include "ha/error.hpp"
-#include "ha/shell_word.hpp"
+#include "ha/view/error.hpp"
+#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 

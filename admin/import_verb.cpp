@@ -4,7 +4,7 @@
 #include "config/pgbouncer_import.hpp"
 #include "config/secret_file.hpp"
 #include "config/text.hpp"
-#include "ha/shell_word.hpp"
+#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 

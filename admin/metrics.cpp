@@ -3,7 +3,7 @@
 #include "admin/metrics_page.hpp"
 #include "admin/watchdog_views.hpp"
 #include "core/command_line.hpp"
-#include "ha/cluster_config.hpp"
+#include "ha/view/cluster_config.hpp"
 
 #include <chrono>
 #include <fstream>

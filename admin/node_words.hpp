@@ -1,6 +1,6 @@
 #pragma once
 
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 
 #include <string_view>
 

@@ -1,7 +1,7 @@
 #include "admin/pcp_answers.hpp"
 
 #include "admin/pool_tables.hpp"
-#include "ha/cluster_config.hpp"
+#include "ha/view/cluster_config.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <fmt/format.h>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/show_commands.hpp"
-#include "ha/refusal.hpp"
+#include "ha/view/refusal.hpp"
 
 #include <string>
 #include <string_view>

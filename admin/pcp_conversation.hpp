@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/pcp_conf.hpp"
-#include "ha/refusal.hpp"
+#include "ha/view/refusal.hpp"
 
 #include <array>
 #include <cstddef>

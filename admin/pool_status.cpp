@@ -4,7 +4,7 @@
 #include "admin/node_words.hpp"
 #include "config/parameter.hpp"
 #include "core/base/always_assert.hpp"
-#include "ha/cluster_config.hpp"
+#include "ha/view/cluster_config.hpp"
 
 #include <fmt/format.h>
 

@@ -3,7 +3,7 @@
 #include "admin/local_time.hpp"
 #include "admin/node_words.hpp"
 #include "core/command_line.hpp"
-#include "ha/cluster_config.hpp"
+#include "ha/view/cluster_config.hpp"
 
 #include <fmt/format.h>
 

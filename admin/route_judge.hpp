@@ -5,7 +5,7 @@
 #include "config/settings.hpp"
 #include "core/session/session_home.hpp"
 #include "core/state/own_settings.hpp"
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 #include "routing/decision.hpp"
 #include "routing/fact_cache.hpp"
 #include "routing/rules.hpp"

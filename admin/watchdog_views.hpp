@@ -2,8 +2,8 @@
 
 #include "admin/metrics_page.hpp"
 #include "admin/show_commands.hpp"
-#include "ha/refusal.hpp"
-#include "ha/watchdog_report.hpp"
+#include "ha/view/refusal.hpp"
+#include "ha/watchdog/watchdog_report.hpp"
 
 #include <string>
 

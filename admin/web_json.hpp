@@ -3,7 +3,7 @@
 #include "admin/web_message.hpp"
 #include "core/base/clock.hpp"
 #include "core/runtime/executor.hpp"
-#include "ha/refusal.hpp"
+#include "ha/view/refusal.hpp"
 
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>

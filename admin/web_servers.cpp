@@ -5,7 +5,7 @@
 #include "admin/promotion.hpp"
 #include "admin/web_json.hpp"
 #include "admin/web_routes.hpp"
-#include "ha/cluster_config.hpp"
+#include "ha/view/cluster_config.hpp"
 
 #include <boost/json/array.hpp>
 #include <fmt/format.h>

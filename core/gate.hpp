@@ -16,13 +16,13 @@
 #include "core/session/session_home.hpp"
 #include "core/signals.hpp"
 #include "core/state/node_counters.hpp"
-#include "ha/causal_board.hpp"
-#include "ha/causal_watch_io.hpp"
-#include "ha/cluster_view.hpp"
-#include "ha/failover_io.hpp"
-#include "ha/monitor_io.hpp"
-#include "ha/recovery_io.hpp"
-#include "ha/watchdog_io.hpp"
+#include "ha/causal/causal_board.hpp"
+#include "ha/causal/causal_watch_io.hpp"
+#include "ha/failover/failover_io.hpp"
+#include "ha/monitor/monitor_io.hpp"
+#include "ha/recovery/recovery_io.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
 
 #include <boost/asio/io_context.hpp>
 

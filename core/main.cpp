@@ -29,8 +29,8 @@
 #include "core/signals.hpp"
 #include "core/usage.hpp"
 #include "core/witness.hpp"
-#include "ha/status_file_io.hpp"
-#include "ha/watchdog_io.hpp"
+#include "ha/view/status_file_io.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
 
 #include <fmt/format.h>
 

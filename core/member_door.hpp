@@ -4,10 +4,10 @@
 #include "core/operations.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
-#include "ha/member_message.hpp"
-#include "ha/refusal.hpp"
-#include "ha/watchdog_config.hpp"
-#include "ha/watchdog_io.hpp"
+#include "ha/consensus/member_message.hpp"
+#include "ha/view/refusal.hpp"
+#include "ha/watchdog/watchdog_config.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
 
 #include <vector>
 

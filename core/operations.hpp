@@ -12,12 +12,12 @@
 
 #include "core/runtime/tls_context.hpp"
 #include "core/state/session_figures.hpp"
-#include "ha/check_statistics.hpp"
-#include "ha/cluster_view.hpp"
-#include "ha/failover_history.hpp"
-#include "ha/member_message.hpp"
-#include "ha/refusal.hpp"
-#include "ha/watchdog_report.hpp"
+#include "ha/consensus/member_message.hpp"
+#include "ha/monitor/check_statistics.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "ha/view/failover_history.hpp"
+#include "ha/view/refusal.hpp"
+#include "ha/watchdog/watchdog_report.hpp"
 
 #include <chrono>
 #include <functional>

@@ -57,7 +57,7 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
       view_(std::make_shared<const ha::cluster_view>())
 {
     watchdog_.serve(
-        {.look = [] { return ha::cluster_sight{}; },
+        {.look = [] { return ha::cluster_evidence{}; },
          .on_permission = [] {},
          .on_agreed = [](const ha::agreed_state&) {},
          .promote = [](int, bool) -> awaitable<ha::outcome> { co_return without_servers(); },

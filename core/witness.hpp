@@ -6,7 +6,7 @@
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/signals.hpp"
-#include "ha/watchdog_io.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
 
 #include <boost/asio/io_context.hpp>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/redirect_list.hpp"
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 
 namespace pgtorii::routing {
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 #include "routing/catalog_facts.hpp"
 #include "routing/statement_facts.hpp"
 

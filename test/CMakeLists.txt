@@ -24,7 +24,7 @@ set_source_files_properties(unit/admin/manual_test.cpp unit/config/parameter_tes
   unit/routing/routing_cases_test.cpp PROPERTIES COMPILE_DEFINITIONS PGTORII_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
 function(pgtorii_unit_test folder)
-  file(GLOB sources CONFIGURE_DEPENDS unit/${folder}/*_test.cpp)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS unit/${folder}/*_test.cpp)
   if(NOT sources)
     return()
   endif()

@@ -7,7 +7,10 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 
-BELOW_CORE = {"config", "protocol", "core/runtime", "ha", "routing"}
+# A folder of ha may include those before it.
+HA = [f"ha/{name}" for name in ("view", "record", "client", "monitor", "causal", "recovery", "vip", "consensus",
+                                "peers", "watchdog", "patroni", "failover")]
+BELOW_CORE = {"config", "protocol", "core/runtime", *HA, "routing"}
 ROOMS_OF_CORE = {"core/state", "core/login", "core/links", "core/catalog", "core/cache", "core/session"}
 # Who may include whom; core/base is for all. A folder may include itself.
 ALLOWED = {
@@ -15,7 +18,7 @@ ALLOWED = {
     "config": set(),
     "protocol": set(),
     "core/runtime": {"config"},
-    "ha": {"config", "protocol", "core/runtime"},
+    **{folder: {"config", "protocol", "core/runtime", *HA[:place]} for place, folder in enumerate(HA)},
     "routing": {"config", "protocol"},
     "core/state": BELOW_CORE,
     "core/login": BELOW_CORE | {"core/state"},
@@ -28,14 +31,13 @@ ALLOWED = {
 }
 # Files with a wider view, by design.
 EXCEPTIONS = {("core/main.cpp", "admin")}
-ROUTING_MAY = "ha/cluster_view.hpp"  # data only
+ROUTING_MAY = "ha/view/cluster_view.hpp"  # data only
 IO_FREE = ("config", "protocol", "routing")
 IO_HEADERS = re.compile(r"<(boost/asio|boost/beast|spdlog|openssl/ssl|sys/socket|sys/epoll)")
 
 
 def folder_of(path):
-    parts = path.split("/")
-    return "/".join(parts[:2]) if parts[0] == "core" and len(parts) > 2 else parts[0]
+    return path.rpartition("/")[0]
 
 
 def circles(folder):
@@ -53,10 +55,14 @@ def circles(folder):
 
 def problems():
     yield from circles("core/session")
-    files = [path for folder in ALLOWED for path in (ROOT / folder).glob("*.[hc]pp")]
+    files = [path for top in sorted({folder.partition("/")[0] for folder in ALLOWED})
+             for path in (ROOT / top).rglob("*.[hc]pp")]
     for path in files:
         name = str(path.relative_to(ROOT))
         here = folder_of(name)
+        if here not in ALLOWED:
+            yield f"{name}: the table of folders lacks {here}"
+            continue
         text = path.read_text()
         for number, line in enumerate(text.splitlines(), 1):
             found = re.match(r'\s*#include "([^"]+)"', line)
@@ -70,7 +76,7 @@ def problems():
                     yield f"{name}:{number}: {here} may not include {there}"
             if here in IO_FREE and IO_HEADERS.search(line) and line.lstrip().startswith("#include"):
                 yield f"{name}:{number}: {here} has no I/O"
-            if here == "ha" and IO_HEADERS.search(line) and line.lstrip().startswith("#include") and "_io." not in name:
+            if here in HA and IO_HEADERS.search(line) and line.lstrip().startswith("#include") and "_io." not in name:
                 yield f"{name}:{number}: I/O of ha belongs into files named *_io"
         if path.suffix == ".hpp" and "#pragma once" not in text.splitlines()[0:1]:
             yield f"{name}:1: a header begins with #pragma once"

@@ -5,8 +5,8 @@
 #include "core/cache/sealed_result.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
-#include "ha/address_source_io.hpp"
-#include "ha/probe_io.hpp"
+#include "ha/client/address_source_io.hpp"
+#include "ha/client/probe_io.hpp"
 
 #include <boost/asio/io_context.hpp>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/settings.hpp"
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 
 #include <cstddef>
 #include <optional>

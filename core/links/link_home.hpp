@@ -9,7 +9,7 @@
 #include "core/runtime/tls_context.hpp"
 #include "core/runtime/worker.hpp"
 #include "core/state/shared_settings.hpp"
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 
 namespace pgtorii::core {
 

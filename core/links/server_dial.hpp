@@ -4,8 +4,8 @@
 #include "core/runtime/readiness.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "core/runtime/transport.hpp"
-#include "ha/cluster_view.hpp"
-#include "ha/error.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "ha/view/error.hpp"
 
 #include <cstddef>
 #include <cstdint>

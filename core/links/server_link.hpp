@@ -9,7 +9,7 @@
 #include "core/state/prepared_statements.hpp"
 #include "core/state/session_key.hpp"
 #include "core/state/session_settings.hpp"
-#include "ha/cluster_view.hpp"
+#include "ha/view/cluster_view.hpp"
 #include "protocol/reply_ledger.hpp"
 
 #include <cstdint>

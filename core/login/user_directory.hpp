@@ -6,8 +6,8 @@
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/tls_context.hpp"
-#include "ha/cluster_view.hpp"
-#include "ha/probe_io.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/view/cluster_view.hpp"
 
 #include <boost/asio/io_context.hpp>
 

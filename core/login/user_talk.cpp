@@ -1,6 +1,6 @@
 #include "core/login/user_talk.hpp"
 
-#include "ha/error.hpp"
+#include "ha/view/error.hpp"
 
 #include <array>
 

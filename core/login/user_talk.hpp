@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/secret.hpp"
-#include "ha/server_talk.hpp"
+#include "ha/client/server_talk.hpp"
 
 #include <cstddef>
 #include <optional>

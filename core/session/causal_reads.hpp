@@ -2,7 +2,7 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/client.hpp"
-#include "ha/causal_board.hpp"
+#include "ha/causal/causal_board.hpp"
 
 #include <cstdint>
 #include <memory>

@@ -3,7 +3,7 @@
 #include "core/cache/query_cache.hpp"
 #include "core/links/link_home.hpp"
 #include "core/links/server_link.hpp"
-#include "ha/causal_board.hpp"
+#include "ha/causal/causal_board.hpp"
 
 #include <atomic>
 #include <cstddef>

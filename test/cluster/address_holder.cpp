@@ -3,7 +3,7 @@
 
 #include "config/load.hpp"
 #include "core/runtime/log.hpp"
-#include "ha/address_io.hpp"
+#include "ha/vip/address_io.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>

@@ -1,7 +1,7 @@
 // What may come on wd_port, before and after a member has proven itself. The first byte chooses who
 // reads it.
 
-#include "ha/member_handshake.hpp"
+#include "ha/peers/member_handshake.hpp"
 
 #include <cstddef>
 #include <cstdint>

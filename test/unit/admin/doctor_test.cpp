@@ -1,7 +1,7 @@
 #include "admin/doctor_cluster.hpp"
 #include "admin/doctor_logins.hpp"
 #include "config/load.hpp"
-#include "ha/error.hpp"
+#include "ha/view/error.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,0 +1,33 @@
+#pragma once
+
+#include "ha/causal/causal_board.hpp"
+#include "ha/client/server_talk.hpp"
+
+#include <optional>
+#include <span>
+#include <utility>
+
+namespace pgtorii::ha {
+
+/// The conversation of the sampler with one server: questions for a WAL position. A server that
+/// gives an error instead of an answer (it is a standby by now, the user may not see it) has no
+/// position.
+class position_talk final : public server_talk {
+public:
+    explicit position_talk(check_login login) : server_talk(std::move(login)) {}
+
+    /// Asks for the insert position (a primary) or the replay position (a standby), with its
+    /// timeline.
+    void ask(bool of_primary);
+    /// The answer to the last question. Nullopt: the server has none.
+    std::optional<causal_board::floor> position() const { return position_; }
+
+private:
+    error_code on_row(std::span<const std::byte> body) override;
+    void on_refusal() override { position_.reset(); }
+
+    bool asks_primary_ = false;
+    std::optional<causal_board::floor> position_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,94 @@
+#pragma once
+
+#include "ha/client/reply_frames.hpp"
+#include "ha/client/server_login.hpp"
+#include "ha/view/cluster_config.hpp"
+#include "ha/view/observation.hpp"
+#include "protocol/writer.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+
+namespace pgtorii::ha {
+
+/// What one look at a server is to find out.
+enum class look_for : std::uint8_t {
+    role,  ///< What it is and how far it is behind: Pgpool-II's streaming replication check.
+    life,  ///< Whether it lets us in: the health check. Nothing is asked after the login.
+};
+
+/// One look at one server, without I/O: logs in, asks what the server is, and leaves the connection
+/// open and idle.
+///
+/// The driver sends output() after construction and after each on_bytes, until is_done. The
+/// questions go out in one piece; only the first must be answered (are you in recovery?), so that a
+/// server that knows no WAL positions (Aurora) or hides its control data still has a role. The
+/// server is not trusted: everything is bounded.
+class probe {
+public:
+    explicit probe(check_login login, look_for what = look_for::role);
+    probe(const probe&) = delete;
+    probe& operator=(const probe&) = delete;
+
+    /// What is to be sent now; may hold a password. Valid until the next call that is not const.
+    std::span<const std::byte> output() const { return output_.bytes(); }
+    /// All of output() has been sent; it is overwritten.
+    void on_sent() { output_.wipe(); }
+
+    /// What the server has sent, in pieces of any size.
+    void on_bytes(std::span<const std::byte> bytes);
+    /// See server_login.
+    const key_maker& missing_keys() const { return login_.missing_keys(); }
+    void on_keys(const result<protocol::scram_client_keys>& keys)
+    {
+        on_login_step(login_.on_keys(keys));
+    }
+    /// The server has closed the connection.
+    void on_end();
+
+    bool is_done() const { return is_done_; }
+    /// What was learnt; `node` and `addresses` are the driver's to fill in. Once, after is_done.
+    observation take_result();
+
+    static constexpr std::size_t message_bytes_max = reply_frames::message_bytes_max;
+    static constexpr std::size_t input_bytes_max = 1024 * 1024;
+    static constexpr std::size_t receiver_count_max = 1'000;
+
+private:
+    enum question : std::size_t {
+        q_recovery,
+        q_position,
+        q_history,
+        q_receivers,
+        q_limits,
+        question_count
+    };
+
+    bool on_message(char type, std::span<const std::byte> body);
+    void on_login_step(server_login::outcome reached);
+    void on_answer_message(char type, std::span<const std::byte> body);
+    void on_error(std::span<const std::byte> body);
+    void on_row(std::span<const std::byte> body);
+    void on_ready();
+    void ask();
+    void fail(error_code why);
+    void refuse(error_code why);
+    void take_columns(std::span<const reply_column> row);
+    void take_history(std::span<const reply_column> row);
+    void take_receiver(std::span<const reply_column> row);
+    void take_limits(std::span<const reply_column> row);
+
+    look_for what_;
+    protocol::message_buffer output_;
+    server_login login_;
+    reply_frames frames_;
+    std::size_t input_bytes_ = 0;  // in all
+    bool is_logged_in_ = false;
+    std::size_t question_ = q_recovery;
+    bool role_is_known_ = false;
+    bool is_done_ = false;
+    observation result_;
+};
+
+}  // namespace pgtorii::ha

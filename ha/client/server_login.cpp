@@ -1,0 +1,116 @@
+#include "ha/client/server_login.hpp"
+
+#include "ha/view/error.hpp"
+#include "ha/view/number_text.hpp"
+#include "protocol/authentication.hpp"
+
+#include <utility>
+
+namespace pgtorii::ha {
+
+server_login::server_login(check_login login, protocol::message_buffer& out)
+    : login_(std::move(login)),
+      out_(out)
+{
+    protocol::startup_parameters parameters;
+    if (!login_.application_name.empty())
+        parameters.emplace_back("application_name", login_.application_name);
+    out_.startup_message(login_.user, login_.database, parameters);
+}
+
+server_login::outcome server_login::on_message(char type, std::span<const std::byte> body)
+{
+    // The next word is ours.
+    if (missing_keys_ && type == 'R') return fail(errc::reply_unexpected);
+    switch (type) {
+    case 'N':
+    case 'A':
+    case 'K':
+    case 'v': return outcome::pending;
+    case 'S': return on_parameter(body);
+    case 'E': return on_error(body);
+    case 'R':
+        if (!is_authenticated_) return on_authentication(body);
+        break;
+    case 'Z':
+        if (is_authenticated_) return outcome::ready;
+        break;
+    default: break;
+    }
+    return fail(errc::reply_unexpected);
+}
+
+server_login::outcome server_login::on_authentication(std::span<const std::byte> body)
+{
+    const auto asked = protocol::read_authentication(body);
+    if (!asked) return fail(errc::reply_malformed);
+    if (asked->is(protocol::authentication_code::ok)) {
+        if (!proof_.may_end()) return fail(errc::reply_unexpected);
+        is_authenticated_ = true;
+        return outcome::pending;
+    }
+    if (login_.password.empty()) return refuse(errc::password_missing);
+    return answer(*asked);
+}
+
+server_login::outcome server_login::answer(const protocol::authentication_message& asked)
+{
+    using step = protocol::login_proof::step;
+    // Of pool_passwd it may be the md5 form, which servers that ask by md5 take.
+    const bool is_md5 = protocol::is_md5_verifier(login_.password);
+    const protocol::login_secrets known{.user = login_.user,
+                                        .password = is_md5 ? std::string_view{} : login_.password,
+                                        .md5_verifier =
+                                            is_md5 ? login_.password : std::string_view{}};
+    const auto made = proof_.on_challenge(asked, known, out_);
+    if (!made) return fail(made.error());
+    if (*made == step::unprovable) return refuse(errc::authentication_unsupported);
+    if (*made != step::derive) return outcome::pending;
+    if (const auto keys = known_login_keys(login_.password, proof_.wanted())) return on_keys(*keys);
+    missing_keys_ = [password = login_.password, wanted = proof_.wanted()] {
+        return derive_login_keys(password, wanted);
+    };
+    return outcome::pending;
+}
+
+server_login::outcome server_login::on_keys(const result<protocol::scram_client_keys>& keys)
+{
+    missing_keys_ = {};
+    if (!keys) return refuse(keys.error());
+    if (const auto failure = proof_.on_keys(*keys, out_)) return fail(failure);
+    return outcome::pending;
+}
+
+server_login::outcome server_login::on_error(std::span<const std::byte> body)
+{
+    const auto fields = protocol::read_error(body);
+    sqlstate_ = fields.sqlstate.value_or(std::string_view{});
+    message_ = fields.message.value_or(std::string_view{});
+    return refuse(errc::server_refused);
+}
+
+server_login::outcome server_login::on_parameter(std::span<const std::byte> body)
+{
+    const auto told = protocol::read_parameter_status(body);
+    if (!told) return fail(errc::reply_malformed);
+    if (told->name == "default_transaction_read_only") is_read_only_ = told->value == "on";
+    if (told->name == "server_version") {
+        const auto major = told->value.substr(0, told->value.find_first_not_of("0123456789"));
+        major_version_ = number_from<int>(major, 10).value_or(0);
+    }
+    return outcome::pending;
+}
+
+server_login::outcome server_login::fail(error_code why)
+{
+    failure_ = why;
+    return outcome::failed;
+}
+
+server_login::outcome server_login::refuse(error_code why)
+{
+    failure_ = why;
+    return outcome::refused;
+}
+
+}  // namespace pgtorii::ha

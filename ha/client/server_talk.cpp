@@ -1,0 +1,94 @@
+#include "ha/client/server_talk.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "ha/view/error.hpp"
+
+#include <utility>
+
+namespace pgtorii::ha {
+
+server_talk::server_talk(check_login login) : login_(std::move(login), output_) {}
+
+protocol::message_buffer& server_talk::begin_question()
+{
+    always_assert(state_ == state::idle);
+    state_ = state::asking;
+    refusal_.clear();
+    return output_;
+}
+
+void server_talk::on_bytes(std::span<const std::byte> bytes)
+{
+    if (state_ == state::failed) return;
+    const auto failure = frames_.feed(bytes, [this](char type, std::span<const std::byte> body) {
+        return on_message(type, body);
+    });
+    if (failure) fail(failure);
+}
+
+void server_talk::on_end()
+{
+    if (state_ != state::failed) fail(errc::connection_lost);
+}
+
+void server_talk::fail(error_code why)
+{
+    failure_ = why;
+    state_ = state::failed;
+    on_refusal();
+}
+
+bool server_talk::on_message(char type, std::span<const std::byte> body)
+{
+    if (state_ == state::logging_in)
+        on_login_step(login_.on_message(type, body));
+    else
+        on_answer_message(type, body);
+    return state_ != state::failed;
+}
+
+void server_talk::on_login_step(server_login::outcome reached)
+{
+    switch (reached) {
+    case server_login::outcome::pending: return;
+    case server_login::outcome::ready: state_ = state::idle; return;
+    case server_login::outcome::refused:
+    case server_login::outcome::failed: refusal_ = login_.message(); return fail(login_.failure());
+    }
+}
+
+void server_talk::on_answer_message(char type, std::span<const std::byte> body)
+{
+    const bool is_asking = state_ == state::asking;
+    switch (type) {
+    case 'N':
+    case 'A':
+    case 'S': return;
+    case 'E': {
+        const auto fields = protocol::read_error(body);
+        refusal_ = fields.message.value_or(std::string_view{});
+        // Out of turn it can only be a goodbye.
+        if (!is_asking || fields.is_fatal()) return fail(errc::server_refused);
+        on_refusal();
+        return;
+    }
+    case '1':
+    case '2':
+    case 'T':
+    case 'C':
+        if (is_asking) return;
+        break;
+    case 'D':
+        if (!is_asking) break;
+        if (const auto failure = on_row(body)) fail(failure);
+        return;
+    case 'Z':
+        if (!is_asking) break;
+        state_ = state::idle;
+        return;
+    default: break;
+    }
+    fail(errc::reply_unexpected);
+}
+
+}  // namespace pgtorii::ha

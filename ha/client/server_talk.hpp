@@ -1,0 +1,77 @@
+#pragma once
+
+#include "core/base/result.hpp"
+#include "ha/client/reply_frames.hpp"
+#include "ha/client/server_login.hpp"
+#include "ha/view/cluster_config.hpp"
+#include "protocol/writer.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+
+namespace pgtorii::ha {
+
+/// A conversation with one server, without I/O: a log-in, then one question after the other on the
+/// same connection. Derived classes know the questions and read the rows.
+///
+/// The driver sends output() after construction, after a question and after each on_bytes, until
+/// is_done; then it may ask (again). A server that gives an error instead of an answer has refused
+/// that question; the conversation goes on.
+class server_talk {
+public:
+    server_talk(const server_talk&) = delete;
+    server_talk& operator=(const server_talk&) = delete;
+
+    std::span<const std::byte> output() const { return output_.bytes(); }
+    /// All of output() has been sent; it is overwritten.
+    void on_sent() { output_.wipe(); }
+    void on_bytes(std::span<const std::byte> bytes);
+    /// See server_login.
+    const key_maker& missing_keys() const { return login_.missing_keys(); }
+    void on_keys(const result<protocol::scram_client_keys>& keys)
+    {
+        on_login_step(login_.on_keys(keys));
+    }
+    /// The server has closed the connection.
+    void on_end();
+
+    /// Nothing is owed: logged in, answered, or failed.
+    bool is_done() const { return state_ == state::idle || state_ == state::failed; }
+    /// Why nothing more can be asked; none while all is well.
+    error_code failure() const { return failure_; }
+    /// The server's own words when it has refused the log-in or the last question; else empty.
+    const std::string& refusal() const { return refusal_; }
+
+protected:
+    explicit server_talk(check_login login);
+    ~server_talk() = default;
+
+    /// The buffer for the next question, which ends with a ReadyForQuery. Only when is_done()
+    /// without failure().
+    protocol::message_buffer& begin_question();
+    bool is_older_than_10() const { return login_.is_older_than_10(); }
+
+    /// A DataRow of the answer. An error ends the conversation.
+    virtual error_code on_row(std::span<const std::byte> body) = 0;
+    /// Rows that have come are worth nothing: an error has followed, or the conversation is over.
+    virtual void on_refusal() = 0;
+
+private:
+    enum class state : std::uint8_t { logging_in, idle, asking, failed };
+
+    bool on_message(char type, std::span<const std::byte> body);
+    void on_login_step(server_login::outcome reached);
+    void on_answer_message(char type, std::span<const std::byte> body);
+    void fail(error_code why);
+
+    protocol::message_buffer output_;
+    server_login login_;
+    reply_frames frames_;
+    state state_ = state::logging_in;
+    error_code failure_;
+    std::string refusal_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,61 @@
+#include "ha/client/sql_connection_io.hpp"
+
+#include "ha/view/error.hpp"
+
+#include <array>
+
+namespace pgtorii::ha {
+
+error_code question_talk::on_row(std::span<const std::byte> body)
+{
+    std::array<reply_column, 4> columns;
+    if (const auto failure = read_columns(body, columns)) return failure;
+    row_.clear();
+    for (const auto& each : columns) row_.emplace_back(each.text);
+    return {};
+}
+
+sql_connection::sql_connection(runtime::executor home, node_config node,
+                               runtime::tls_context_ptr tls, std::chrono::milliseconds limit)
+    : home_(home),
+      node_(std::move(node)),
+      tls_(std::move(tls)),
+      deadline_(clock::now() + limit),
+      connection_(std::make_shared<probe_connection>(home)),
+      talk_(node_.login)
+{
+}
+
+sql_connection::~sql_connection()
+{
+    connection_->close();
+}
+
+runtime::awaitable<error_code> sql_connection::arrive()
+{
+    address_source names(home_, node_.hostname, node_.port);
+    const auto addresses = co_await names.resolve(deadline_);
+    if (!addresses) co_return addresses.error();
+    const auto failure = co_await connect(*connection_, *addresses, node_.hostname, tls_,
+                                          node_.connect_timeout, deadline_);
+    if (failure) co_return failure;
+    co_return co_await converse(*connection_, talk_);
+}
+
+runtime::awaitable<std::string> sql_connection::ask(std::string sql)
+{
+    error_code failure;
+    if (!std::exchange(has_arrived_, true)) failure = co_await arrive();
+    if (!failure) failure = talk_.failure();
+    if (!failure) {
+        talk_.ask(sql);
+        failure = co_await converse(*connection_, talk_);
+        if (!failure) failure = talk_.failure();
+    }
+    if (connection_->is_late()) failure = errc::check_late;
+    cause_ = !talk_.refusal().empty() ? talk_.refusal() : failure ? failure.message() : "";
+    const bool has_answer = cause_.empty() && !talk_.row().empty();
+    co_return has_answer ? talk_.row().front() : std::string{};
+}
+
+}  // namespace pgtorii::ha

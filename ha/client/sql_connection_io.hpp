@@ -1,0 +1,67 @@
+#pragma once
+
+#include "core/runtime/executor.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/client/server_talk.hpp"
+#include "ha/view/cluster_config.hpp"
+
+#include <chrono>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// Questions in SQL, each answered by one row of texts at most.
+class question_talk final : public server_talk {
+public:
+    explicit question_talk(check_login login) : server_talk(std::move(login)) {}
+
+    void ask(std::string_view sql)
+    {
+        row_.clear();
+        begin_question().query(sql);
+    }
+    /// Of the last answer's last row; empty: there was none. A null is empty.
+    const std::vector<std::string>& row() const { return row_; }
+
+private:
+    error_code on_row(std::span<const std::byte> body) override;
+    void on_refusal() override { row_.clear(); }
+
+    std::vector<std::string> row_;
+};
+
+/// A connection on which one server is asked, and told, what a failover needs. Control thread only.
+class sql_connection {
+public:
+    /// `limit`: for all of it.
+    sql_connection(runtime::executor home, node_config node, runtime::tls_context_ptr tls,
+                   std::chrono::milliseconds limit);
+    ~sql_connection();
+    sql_connection(const sql_connection&) = delete;
+    sql_connection& operator=(const sql_connection&) = delete;
+
+    /// The first column of the answer; empty: none. See cause().
+    runtime::awaitable<std::string> ask(std::string sql);
+    const std::vector<std::string>& row() const { return talk_.row(); }
+    /// Why the last question has no answer; empty: it has.
+    const std::string& cause() const { return cause_; }
+
+private:
+    runtime::awaitable<error_code> arrive();
+
+    runtime::executor home_;
+    node_config node_;
+    runtime::tls_context_ptr tls_;
+    clock::time_point deadline_;
+    std::shared_ptr<probe_connection> connection_;
+    question_talk talk_;
+    bool has_arrived_ = false;
+    std::string cause_;
+};
+
+}  // namespace pgtorii::ha

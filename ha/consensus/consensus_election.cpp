@@ -1,0 +1,168 @@
+// How a member gets to lead, and whom it votes for.
+
+#include "ha/consensus/consensus.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+
+/// A leader's promise to itself counts too.
+bool consensus::is_promised(std::uint64_t released) const
+{
+    if (role_ == role::leader) return true;
+    const bool is_released = released != 0 && promised_term_ <= released;
+    return now_ < promised_until_ && !is_released;
+}
+
+bool consensus::would_vote(const member_message& from, const question& asked) const
+{
+    if (!votes() || is_foreign(from) || is_promised(asked.released)) return false;
+    if (asked.newest < memory_.state.id) return false;
+    if (asked.what == question::kind::pre_vote) return from.term >= memory_.term;
+    const bool is_free = memory_.vote < 0 || memory_.vote == from.from;
+    return from.term > memory_.term || (from.term == memory_.term && is_free);
+}
+
+void consensus::on(const member_message& from, const question& asked)
+{
+    const bool is_granted = asked.what != question::kind::look && would_vote(from, asked);
+    if (is_granted && asked.what == question::kind::vote) {
+        if (from.term > memory_.term) raise_term(from.term);
+        if (std::exchange(memory_.vote, from.from) != from.from) note_change();
+        vote_owed_ = from.from;
+        vote_asked_at_ = asked.asked_at;
+        return stand_later();
+    }
+    member_message::answer answer{
+        .to = asked.what, .asked_at = asked.asked_at, .is_granted = is_granted};
+    // Whoever has an older state could not be elected, even if it was the only one to stand.
+    const bool may_have_state = from.members == list_ && !is_foreign(from);
+    if (may_have_state && asked.newest < memory_.state.id) answer.state = memory_.state;
+    send(from.from, std::move(answer));
+}
+
+void consensus::on(const member_message& from, const member_message::answer& what)
+{
+    if (is_foreign(from)) return;
+    if (what.state) adopt(*what.state);
+    if (what.to == question::kind::look) {
+        auto& peer = *find(from.from);
+        if (what.asked_at < looks_since_ || what.asked_at > now_ || is_certain()) return;
+        peer.has_told = true;
+        peer.is_founder = from.term == 0;
+        if (from.term > memory_.term) raise_term(from.term);
+        return settle();
+    }
+    if (from.term > memory_.term) return raise_term(from.term);
+    const auto asking = what.to == question::kind::vote ? role::candidate : role::asking;
+    const bool is_late = role_ == role::asking && now_ >= stand_at_;
+    if (!what.is_granted || role_ != asking || what.asked_at != asked_at_ || is_late) return;
+    find(from.from)->has_granted = true;
+    count_votes();
+}
+
+void consensus::on(const member_message& from, const member_message::handover&)
+{
+    if (from.term == memory_.term && from.from == leader_ && may_stand()) stand(from.term);
+}
+
+bool consensus::may_stand() const
+{
+    return !config_.is_witness && flaw_.empty() && votes();
+}
+
+/// No member that is there has a higher priority. The leader isn't counted: another one is needed
+/// only when it is lost.
+bool consensus::is_first_choice() const
+{
+    return std::none_of(peers_.begin(), peers_.end(), [this](const peer& each) {
+        const auto& sight = each.sight;
+        const bool is_there = now_ < sight.heard_at + 3 * config_.times.election &&
+                              sight.id != leader_ && !each.is_lost && !sight.has_left;
+        return is_there && !sight.is_witness && sight.priority > config_.priority;
+    });
+}
+
+clock::duration consensus::some(clock::duration most)
+{
+    return clock::duration{std::uniform_int_distribution<clock::rep>{0, most.count()}(chance_)};
+}
+
+void consensus::stand_later()
+{
+    const auto half = config_.times.election / 2;
+    // Enough for the votes of one to arrive before the next one stands. A bit later than the
+    // others' promises to the last leader end.
+    const auto spread = std::min(half, 2 * config_.times.heartbeat);
+    stands_first_ = is_first_choice();
+    stand_at_ =
+        now_ + 2 * half + spread / 10 + some(spread) + (stands_first_ ? clock::duration{} : half);
+}
+
+/// A member with a higher priority has come since: it gets its chance.
+bool consensus::gives_way()
+{
+    if (!stands_first_ || is_first_choice()) return false;
+    stands_first_ = false;
+    stand_at_ = now_ + config_.times.election / 2;
+    return true;
+}
+
+/// Pre-vote: in a member that is cut off no term grows, so that nobody must follow it when it is
+/// back.
+void consensus::ask_whether()
+{
+    role_ = role::asking;
+    asked_at_ = now_;
+    const auto pause = config_.times.heartbeat;
+    stand_at_ = now_ + pause + some(2 * pause) + (is_first_choice() ? clock::duration{} : pause);
+    for (auto& each : peers_) {
+        each.has_granted = false;
+        send(each.sight.id, question{.what = question::kind::pre_vote,
+                                     .asked_at = asked_at_,
+                                     .newest = memory_.state.id});
+    }
+    count_votes();
+}
+
+/// `released`: the leader of that term has given up its lease for this member.
+void consensus::stand(std::uint64_t released)
+{
+    raise_term(memory_.term + 1);
+    memory_.vote = config_.self;
+    role_ = role::candidate;
+    leader_ = -1;
+    released_ = released;
+    asked_at_ = now_;
+    const auto half = config_.times.election / 2;
+    stand_at_ = now_ + half + some(half);
+    beat_at_ = clock::time_point::max();  // the vote for oneself must be on disk
+    for (auto& each : peers_) each.has_granted = false;
+}
+
+void consensus::ask_for_votes()
+{
+    beat_at_ = now_ + config_.times.heartbeat;
+    for (const auto& each : peers_) {
+        if (each.has_granted) continue;
+        send(each.sight.id, question{.what = question::kind::vote,
+                                     .asked_at = asked_at_,
+                                     .newest = memory_.state.id,
+                                     .released = released_});
+    }
+    count_votes();
+}
+
+void consensus::count_votes()
+{
+    if (role_ == role::asking && is_promised(0)) return;
+    const auto granted = std::count_if(peers_.begin(), peers_.end(),
+                                       [](const peer& each) { return each.has_granted; });
+    if (static_cast<std::size_t>(granted) + 1 < votes_needed()) return;
+    if (role_ == role::asking)
+        stand(0);
+    else
+        lead();
+}
+
+}  // namespace pgtorii::ha

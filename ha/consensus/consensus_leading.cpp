@@ -1,0 +1,301 @@
+// What a leader does, and what it is to those that follow it.
+
+#include "core/base/always_assert.hpp"
+#include "ha/consensus/consensus.hpp"
+
+#include <algorithm>
+#include <functional>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr auto never = clock::time_point::min();
+
+}  // namespace
+
+void consensus::lead()
+{
+    role_ = role::leader;
+    leader_ = config_.self;
+    led_since_ = confirmed_at_ = now_;
+    lease_until_ = never;
+    is_ready_ = false;
+    for (auto& each : peers_) {
+        each.answered = each.grant_asked_at = each.grant_sent_at = {};
+        each.on_disk = each.confirmed = {};
+        each.grant_until = never;
+    }
+    auto& state = memory_.state;
+    if (state.cluster == 0) state.cluster = list_;
+    if (rules_.renews_state_first) state.id = {memory_.term, state.id.number + 1};
+    note_change();
+    tell(consensus_event::kind::leads, config_.self);
+    send_heartbeats();
+}
+
+void consensus::step_down(const std::string& why)
+{
+    always_assert(role_ == role::leader);
+    role_ = role::follower;
+    leader_ = -1;
+    // Gates may still have grants, which end before that.
+    if (!is_alone() && lease_until_ > promised_until_) {
+        promised_until_ = lease_until_;
+        promised_term_ = memory_.term;
+    }
+    lease_until_ = never;
+    is_leaving_ = false;
+    tickets_.clear();
+    tell(consensus_event::kind::stepped_down, config_.self, why);
+    stand_later();
+}
+
+/// Check-quorum: a leader that a majority doesn't hear is none.
+void consensus::check_leadership()
+{
+    if (now_ - confirmed_at_ >= config_.times.election)
+        step_down("a majority of the members has not answered");
+}
+
+/// When the newest heartbeat was sent that a majority has answered.
+clock::time_point consensus::answered_by_majority() const
+{
+    std::vector<clock::time_point> times{now_};
+    times.reserve(peers_.size() + 1);
+    for (const auto& each : peers_) times.push_back(each.answered);
+    const auto last = times.begin() + static_cast<std::ptrdiff_t>(votes_needed() - 1);
+    std::nth_element(times.begin(), last, times.end(), std::greater<>{});
+    return *last;
+}
+
+void consensus::extend_lease()
+{
+    const auto since = answered_by_majority();
+    if (since < led_since_) return;
+    confirmed_at_ = std::max(confirmed_at_, since);
+    lease_until_ = confirmed_at_ + config_.times.lease();
+}
+
+clock::time_point consensus::lease_until() const
+{
+    if (role_ != role::leader || !is_ready_ || is_leaving_) return never;
+    return is_alone() ? clock::time_point::max() : lease_until_;
+}
+
+bool consensus::decide(agreed_state next, clock::time_point now)
+{
+    begin(now);
+    if (role_ != role::leader || !is_ready_ || is_leaving_) return false;
+    const auto& state = memory_.state;
+    always_assert(next.memory.epoch == state.memory.epoch || grants_end() <= now_);
+    next.id = {memory_.term, state.id.number + 1};
+    next.cluster = state.cluster;
+    memory_.state = std::move(next);
+    note_change();
+    send_heartbeats();
+    finish();
+    return true;
+}
+
+void consensus::agree_if_written()
+{
+    const auto& newest = memory_.state.id;
+    if (is_ready_ && agreed_.id == newest) return;
+    const auto has_it = [&newest](const peer& each) { return each.confirmed == newest; };
+    auto count = static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), has_it));
+    if (on_disk_.state == newest) ++count;
+    if (count < votes_needed()) return;
+    is_ready_ = true;
+    agree();
+    send_heartbeats();
+}
+
+void consensus::agree()
+{
+    agreed_ = memory_.state;
+    tell(consensus_event::kind::agreed, leader_);
+}
+
+void consensus::send_heartbeats()
+{
+    beat_at_ = now_ + config_.times.heartbeat;
+    sent_at_ = std::max(now_, sent_at_ + clock::duration{1});
+    for (auto& each : peers_) send_heartbeat(each);
+    pass_on_requests();
+}
+
+bool consensus::gives_grants() const
+{
+    const auto& state = memory_.state;
+    return is_ready_ && !is_leaving_ && !state.is_closed &&
+           state.memory.epoch == agreed_.memory.epoch;
+}
+
+void consensus::send_heartbeat(peer& to)
+{
+    member_message::heartbeat beat{.sent_at = sent_at_,
+                                   .agreed = is_ready_ ? agreed_.id : state_id{}};
+    beat.is_closed = is_ready_ && !gives_grants();
+    beat.missed = missed_;
+    if (to.on_disk != memory_.state.id) beat.state = memory_.state;
+    const auto left = lease_until_ == never ? clock::duration{} : lease_until_ - now_;
+    if (gives_grants() && to.grant_asked_at != clock::time_point{} && left > clock::duration{}) {
+        beat.grant_length =
+            rules_.grants_inside_lease ? config_.times.on_other_clock(left) : config_.times.lease();
+        beat.grant_asked_at = to.grant_asked_at;
+        beat.grant_epoch = agreed_.memory.epoch;
+        to.grant_sent_at = sent_at_;
+        to.grant_until = lease_until_;
+    }
+    send(to.sight.id, std::move(beat));
+}
+
+void consensus::on(const member_message& from, const member_message::heartbeat_answer& what)
+{
+    if (from.term > memory_.term) return raise_term(from.term);
+    const bool is_mine = role_ == role::leader && from.term == memory_.term &&
+                         what.sent_at >= led_since_ && what.sent_at <= sent_at_;
+    if (!is_mine) return;
+    auto& peer = *find(from.from);
+    peer.on_disk = std::max(peer.on_disk, what.on_disk);
+    if (what.counts) {
+        peer.answered = std::max(peer.answered, rules_.leases_from_sending ? what.sent_at : now_);
+        peer.confirmed = std::max(peer.confirmed, what.on_disk);
+    }
+    // An older heartbeat that comes later gives no grant any more.
+    if (!what.has_grant && what.sent_at >= peer.grant_sent_at) peer.grant_until = never;
+    peer.grant_asked_at = std::max(peer.grant_asked_at, what.grant_asked_at);
+    if (what.sent_at >= peer.sight.reported_at) {
+        peer.sight.reports = what.reports;
+        peer.sight.reported_at = what.sent_at;
+    }
+}
+
+clock::time_point consensus::grants_end() const
+{
+    auto last = never;
+    for (const auto& each : peers_) last = std::max(last, each.grant_until);
+    return last;
+}
+
+/// Waits until no gate has a grant; then the best member takes over.
+void consensus::hand_over()
+{
+    if (grants_end() > now_) return;
+    const peer* best = nullptr;
+    for (const auto& each : peers_) {
+        const bool can_lead = !each.sight.is_witness && each.confirmed == memory_.state.id &&
+                              now_ < each.answered + config_.times.election;
+        if (can_lead && (!best || each.sight.priority > best->sight.priority)) best = &each;
+    }
+    if (!best && now_ < leave_until_) return;  // somebody may get the newest state yet
+    if (best) send(best->sight.id, member_message::handover{});
+    lease_until_ = never;
+    step_down(leave_reason_);
+}
+
+void consensus::leave(clock::time_point now, std::string why)
+{
+    begin(now);
+    if (role_ != role::leader || std::exchange(is_leaving_, true)) return;
+    leave_reason_ = std::move(why);
+    leave_until_ = now_ + config_.times.election;
+    send_heartbeats();
+    finish();
+}
+
+void consensus::say_goodbye(clock::time_point now)
+{
+    begin(now);
+    for (const auto& each : peers_) send(each.sight.id, member_message::farewell{});
+    has_left_ = true;
+}
+
+void consensus::say_rest(clock::time_point now)
+{
+    begin(now);
+    for (const auto& each : peers_) send(each.sight.id, member_message::rest{});
+}
+
+void consensus::on(const member_message& from, const member_message::heartbeat& what)
+{
+    if (is_foreign(from)) forget();
+    if (from.term < memory_.term) {
+        // So that it learns the term, and steps down.
+        return send(from.from, member_message::heartbeat_answer{.sent_at = what.sent_at});
+    }
+    if (from.term > memory_.term) raise_term(from.term);
+    if (role_ == role::leader) return raise_term(memory_.term + 1);  // by half of the votes each
+    if (leader_ != from.from)
+        follow(from.from);
+    else if (what.sent_at <= beat_heard_)
+        return;
+    beat_heard_ = what.sent_at;
+    heard_at_ = now_;
+    promised_until_ = std::max(promised_until_, now_ + config_.times.election);
+    promised_term_ = memory_.term;
+    stand_later();
+    if (what.state) adopt(*what.state);
+    if (what.agreed == memory_.state.id && what.agreed != agreed_.id) agree();
+    missed_ = what.missed;
+    take_grant(what);
+    answer_heartbeat();
+}
+
+void consensus::follow(int leader)
+{
+    role_ = role::follower;
+    leader_ = leader;
+    tell(consensus_event::kind::follows, leader);
+}
+
+void consensus::lose_leader()
+{
+    if (auto* const lost = find(leader_)) lost->is_lost = true;
+    tell(consensus_event::kind::leader_lost, std::exchange(leader_, -1));
+}
+
+void consensus::take_grant(const member_message::heartbeat& from)
+{
+    if (from.is_closed) grant_until_ = never;
+    const bool is_mine = from.grant_asked_at >= started_ && from.grant_asked_at <= now_;
+    if (from.grant_length <= clock::duration{} || !is_mine) return;
+    const auto begun = rules_.grants_inside_lease ? from.grant_asked_at : now_;
+    const auto until = begun + from.grant_length;
+    const bool is_same = grant_epoch_ == from.grant_epoch;
+    grant_until_ = is_same ? std::max(grant_until_, until) : until;
+    grant_epoch_ = from.grant_epoch;
+}
+
+void consensus::answer_heartbeat()
+{
+    const bool wants_grant = uses_grants() && !config_.is_witness;
+    auto reports = reports_;
+    const auto since = std::chrono::ceil<std::chrono::milliseconds>(now_ - reported_at_);
+    for (auto& each : reports) each.age += since;
+    const bool counts = is_certain() && has_disk_ && on_disk_.term == memory_.term;
+    send(leader_, member_message::heartbeat_answer{.sent_at = beat_heard_,
+                                                   .on_disk = on_disk_.state,
+                                                   .counts = counts,
+                                                   .has_grant = now_ < grant_until_,
+                                                   .grant_asked_at =
+                                                       wants_grant ? now_ : clock::time_point{},
+                                                   .reports = std::move(reports)});
+    pass_on_requests();
+}
+
+clock::time_point consensus::grant_until() const
+{
+    const auto& newest = memory_.state;
+    if (!uses_grants()) return newest.is_closed ? never : clock::time_point::max();
+    if (newest.is_closed || newest.memory.epoch != agreed_.memory.epoch) return never;
+    if (role_ == role::leader) return gives_grants() ? lease_until() : never;
+    return grant_epoch_ == agreed_.memory.epoch ? grant_until_ : never;
+}
+
+bool consensus::may_write(clock::time_point now) const
+{
+    return now < grant_until();
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,125 @@
+// Whether a member may vote: what it knows of its own promises, and of the list of members.
+
+#include "ha/consensus/consensus.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+
+/// The members are those of the configuration. If the file names others, they may still elect
+/// somebody by the old list.
+void consensus::compare_lists()
+{
+    const auto before = std::exchange(memory_.members, config_.members);
+    if (before.empty() || before == config_.members) return;
+    auto& former = memory_.former;
+    for (const auto& each : before) {
+        const auto has_id = [&each](const member& other) { return other.id == each.id; };
+        if (std::none_of(former.begin(), former.end(), has_id)) former.push_back(each);
+    }
+    std::erase_if(former, [this](const member& each) {
+        return each.id == config_.self || find(each.id) != nullptr;
+    });
+    std::sort(former.begin(), former.end(),
+              [](const member& one, const member& other) { return one.id < other.id; });
+    const auto majority = before.size() / 2 + 1;
+    memory_.former_majority =
+        memory_.is_settled ? majority : std::min(majority, memory_.former_majority);
+    memory_.is_settled = false;
+    note_change();
+}
+
+/// Asks all others what they know: for oneself, and to see who is there.
+void consensus::look_around()
+{
+    look_at_ = now_ + (is_certain() ? config_.times.election : 2 * config_.times.heartbeat);
+    settle();
+    for (const auto& each : peers_) {
+        send(each.sight.id,
+             question{.what = question::kind::look, .asked_at = now_, .newest = memory_.state.id});
+    }
+}
+
+/// Why this member can't know what it may vote for; empty: it does.
+std::string consensus::doubt() const
+{
+    if (memory_.former.size() >= std::max<std::size_t>(memory_.former_majority, 1)) {
+        return "members that are no more on the list could still elect a leader: when they have "
+               "ended for good, stop all that are on it, delete their pgtorii_ha and start them";
+    }
+    const auto count = [this](auto is_one) {
+        return static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), is_one));
+    };
+    const auto all = config_.members.size();
+    const auto told = count([](const peer& each) { return each.has_told; });
+    const auto founders = count([](const peer& each) { return each.has_told && each.is_founder; });
+    // The first start of a cluster: some members may come later.
+    const bool is_founding = memory_.memory == recall::fresh && founders == told &&
+                             told + 1 > all / 2 && now_ >= started_ + 2 * config_.times.election;
+    if (told < peers_.size() && !is_founding) {
+        std::string missing;
+        for (const auto& each : peers_) {
+            if (!each.has_told) missing += fmt::format(" {}", each.sight.id);
+        }
+        return "it must first hear what these members know:" + missing;
+    }
+    // What a majority has agreed on is known to one of any so many members.
+    const auto knowing = count([](const peer& each) { return each.sight.memory == recall::whole; });
+    if (memory_.memory == recall::lost && !is_alone() && knowing < all - all / 2)
+        return "too many members have lost their files: delete them to begin anew";
+    return {};
+}
+
+/// Ends the doubts when all that must be known is known. The others have told their terms and
+/// states, and what is newer was taken over.
+void consensus::settle()
+{
+    if (is_certain() || !doubt().empty()) return;
+    // It may have voted in the last term that it has heard of: that vote is spent.
+    if (memory_.memory != recall::whole) memory_.vote = config_.self;
+    memory_.memory = recall::whole;
+    memory_.is_settled = true;
+    memory_.former.clear();
+    memory_.former_majority = 0;
+    note_change();
+}
+
+/// The others are of another cluster than this member's file.
+void consensus::forget()
+{
+    if (role_ == role::leader) step_down("it belongs to another cluster");
+    memory_ = {.memory = recall::lost, .self = config_.self, .members = config_.members};
+    agreed_ = {};
+    note_change();
+    role_ = role::follower;
+    leader_ = -1;
+    vote_owed_ = -1;
+    grant_until_ = clock::time_point::min();
+    votes_from_ = now_ + config_.times.election;
+    looks_since_ = look_at_ = now_;
+    for (auto& each : peers_) each.has_told = false;
+}
+
+bool consensus::is_foreign(const member_message& from) const
+{
+    const auto own = memory_.state.cluster;
+    return own != 0 && from.cluster != 0 && from.cluster != own;
+}
+
+std::string consensus::mute_reason(clock::time_point now) const
+{
+    if (!has_disk_) return "its state can't be written";
+    if (!is_certain()) {
+        const auto* const what =
+            memory_.memory == recall::lost    ? "its file was damaged or another member's"
+            : memory_.memory == recall::fresh ? "it has no file"
+                                              : "the list of members has changed";
+        return fmt::format("{}: {}", what, doubt());
+    }
+    if (now < votes_from_) return "it has just started";
+    return {};
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,367 @@
+#include "ha/consensus/member_message.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "ha/consensus/member_list.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cstring>
+#include <type_traits>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::uint32_t magic = 0x70677431;  // "pgt1": the version of this form is its last letter
+constexpr std::size_t report_count_max = agreed_state::server_count_max;
+
+/// Appends numbers, the low byte first.
+class writer {
+public:
+    template <class Number>
+    void put(Number value)
+    {
+        if constexpr (std::is_enum_v<Number>) {
+            put(static_cast<std::underlying_type_t<Number>>(value));
+        } else if constexpr (std::is_same_v<Number, bool>) {
+            put(static_cast<std::uint8_t>(value));
+        } else {
+            static_assert(std::endian::native == std::endian::little);
+            const auto* const bytes = reinterpret_cast<const std::byte*>(&value);
+            out_.insert(out_.end(), bytes, bytes + sizeof value);
+        }
+    }
+    void put(clock::time_point when) { put(when.time_since_epoch()); }
+    void put(clock::duration length) { put(static_cast<std::int64_t>(length.count())); }
+    void put(state_id id)
+    {
+        put(id.term);
+        put(id.number);
+    }
+    void put(std::string_view text)
+    {
+        put(static_cast<std::uint32_t>(text.size()));
+        const auto* const bytes = reinterpret_cast<const std::byte*>(text.data());
+        out_.insert(out_.end(), bytes, bytes + text.size());
+    }
+    void put(const std::optional<agreed_state>& state)
+    {
+        put(state ? std::string_view{text_of(*state)} : std::string_view{});
+    }
+    std::vector<std::byte> take() { return std::move(out_); }
+
+private:
+    std::vector<std::byte> out_ = [] {
+        std::vector<std::byte> bytes;
+        bytes.reserve(256);
+        return bytes;
+    }();
+};
+
+/// Takes the same off. After the first thing that doesn't fit all is zero, and cause() names it.
+class reader {
+public:
+    explicit reader(std::span<const std::byte> input) : rest_(input) {}
+
+    std::string_view cause() const { return cause_; }
+    void fail(std::string_view cause)
+    {
+        if (cause_.empty()) cause_ = cause;
+        rest_ = {};
+    }
+    std::size_t left() const { return rest_.size(); }
+
+    template <class Number>
+    Number number(std::string_view name)
+    {
+        Number value{};
+        if (rest_.size() < sizeof value) {
+            fail(name);
+            return value;
+        }
+        std::memcpy(&value, rest_.data(), sizeof value);
+        rest_ = rest_.subspan(sizeof value);
+        return value;
+    }
+    bool flag(std::string_view name)
+    {
+        const auto value = number<std::uint8_t>(name);
+        if (value > 1) fail(name);
+        return value == 1;
+    }
+    template <class Enum>
+    Enum choice(std::string_view name, Enum last)
+    {
+        const auto value = number<std::underlying_type_t<Enum>>(name);
+        if (value > static_cast<std::underlying_type_t<Enum>>(last)) fail(name);
+        return cause_.empty() ? static_cast<Enum>(value) : Enum{};
+    }
+    int small(std::string_view name, int least, int most)
+    {
+        const auto value = number<std::int32_t>(name);
+        if (value < least || value > most) fail(name);
+        return cause_.empty() ? value : least;
+    }
+    clock::time_point time(std::string_view name) { return clock::time_point{length(name)}; }
+    clock::duration length(std::string_view name)
+    {
+        const auto value = number<std::int64_t>(name);
+        if (value < 0) fail(name);  // also keeps differences of two from overflowing
+        return clock::duration{cause_.empty() ? value : 0};
+    }
+    state_id id(std::string_view name)
+    {
+        const auto term = number<std::uint64_t>(name);
+        return {term, number<std::uint64_t>(name)};
+    }
+    std::string_view text(std::string_view name, std::size_t most)
+    {
+        const auto size = number<std::uint32_t>(name);
+        if (size > std::min(most, rest_.size())) fail(name);
+        if (!cause_.empty()) return {};
+        const std::string_view found{reinterpret_cast<const char*>(rest_.data()), size};
+        rest_ = rest_.subspan(size);
+        return found;
+    }
+    std::optional<agreed_state> state()
+    {
+        auto lines = text("the state is too long or cut off", agreed_state::total_bytes_max);
+        if (lines.empty()) return std::nullopt;
+        auto found = take_agreed_state(lines);
+        if (!found || !lines.empty()) fail("the state is malformed");
+        return found;
+    }
+
+private:
+    std::span<const std::byte> rest_;
+    std::string_view cause_;
+};
+
+using message = member_message;
+constexpr std::string_view bad_question = "a question is malformed";
+constexpr std::string_view bad_answer = "an answer is malformed";
+constexpr std::string_view bad_heartbeat = "a heartbeat is malformed";
+constexpr std::string_view bad_report = "a report on a server is malformed";
+constexpr std::string_view bad_proposal = "a proposal is malformed";
+constexpr std::string_view bad_order = "an order is malformed";
+
+void put_set(writer& out, server_set which)
+{
+    const server_set low{~std::uint64_t{0}};
+    out.put(std::uint64_t{(which & low).to_ullong()});
+    out.put(std::uint64_t{(which >> 64).to_ullong()});
+}
+server_set take_set(reader& in, std::string_view name)
+{
+    const server_set low{in.number<std::uint64_t>(name)};
+    return low | server_set{in.number<std::uint64_t>(name)} << 64;
+}
+
+// One pair for each kind of message: they must name the same fields in the same order.
+
+void put(writer& out, const message::question& asked)
+{
+    out.put(asked.what);
+    out.put(asked.asked_at);
+    out.put(asked.newest);
+    out.put(asked.released);
+}
+void take(reader& in, message::question& asked)
+{
+    asked.what = in.choice(bad_question, message::question::kind::vote);
+    asked.asked_at = in.time(bad_question);
+    asked.newest = in.id(bad_question);
+    asked.released = in.number<std::uint64_t>(bad_question);
+}
+
+void put(writer& out, const message::answer& what)
+{
+    out.put(what.to);
+    out.put(what.asked_at);
+    out.put(what.is_granted);
+    out.put(what.state);
+}
+void take(reader& in, message::answer& what)
+{
+    what.to = in.choice(bad_answer, message::question::kind::vote);
+    what.asked_at = in.time(bad_answer);
+    what.is_granted = in.flag(bad_answer);
+    what.state = in.state();
+}
+
+void put(writer& out, const message::heartbeat& what)
+{
+    out.put(what.sent_at);
+    out.put(what.agreed);
+    out.put(what.grant_length);
+    out.put(what.grant_asked_at);
+    out.put(what.grant_epoch);
+    out.put(what.is_closed);
+    put_set(out, what.missed);
+    out.put(what.state);
+}
+void take(reader& in, message::heartbeat& what)
+{
+    what.sent_at = in.time(bad_heartbeat);
+    what.agreed = in.id(bad_heartbeat);
+    what.grant_length = in.length(bad_heartbeat);
+    what.grant_asked_at = in.time(bad_heartbeat);
+    what.grant_epoch = in.number<std::uint64_t>(bad_heartbeat);
+    what.is_closed = in.flag(bad_heartbeat);
+    what.missed = take_set(in, bad_heartbeat);
+    what.state = in.state();
+}
+
+void put(writer& out, const message::heartbeat_answer& what)
+{
+    out.put(what.sent_at);
+    out.put(what.on_disk);
+    out.put(what.counts);
+    out.put(what.has_grant);
+    out.put(what.grant_asked_at);
+    always_assert(what.reports.size() <= report_count_max);
+    out.put(static_cast<std::uint32_t>(what.reports.size()));
+    for (const auto& each : what.reports) {
+        out.put(static_cast<std::int32_t>(each.node));
+        out.put(each.found);
+        out.put(each.failure_count);
+        out.put(clock::duration{each.age});
+    }
+}
+void take(reader& in, message::heartbeat_answer& what)
+{
+    what.sent_at = in.time(bad_answer);
+    what.on_disk = in.id(bad_answer);
+    what.counts = in.flag(bad_answer);
+    what.has_grant = in.flag(bad_answer);
+    what.grant_asked_at = in.time(bad_answer);
+    const auto count = in.number<std::uint32_t>(bad_report);
+    if (count > report_count_max) return in.fail(bad_report);
+    for (std::uint32_t i = 0; i < count && in.cause().empty(); ++i) {
+        server_report each;
+        each.node = in.small(bad_report, 0, report_count_max - 1);
+        each.found = in.choice(bad_report, server_report::finding::unreachable);
+        each.failure_count = in.number<std::uint32_t>(bad_report);
+        each.age = std::chrono::duration_cast<std::chrono::milliseconds>(in.length(bad_report));
+        what.reports.push_back(each);
+    }
+}
+
+void put(writer&, const message::handover&) {}
+void take(reader&, message::handover&) {}
+
+void put(writer& out, const message::proposal_request& what)
+{
+    out.put(what.number);
+    out.put(what.wanted.what);
+    out.put(static_cast<std::int32_t>(what.wanted.node));
+    out.put(what.wanted.is_forced);
+}
+void take(reader& in, message::proposal_request& what)
+{
+    what.number = in.number<std::uint64_t>(bad_proposal);
+    what.wanted.what = in.choice(bad_proposal, proposal::kind::fail_back);
+    what.wanted.node = in.small(bad_proposal, -1, report_count_max - 1);
+    what.wanted.is_forced = in.flag(bad_proposal);
+}
+
+void put(writer& out, const message::proposal_answer& what)
+{
+    out.put(what.number);
+    out.put(std::string_view{what.refusal}.substr(0, message::refusal_bytes_max));
+}
+void take(reader& in, message::proposal_answer& what)
+{
+    what.number = in.number<std::uint64_t>(bad_proposal);
+    what.refusal = in.text(bad_proposal, message::refusal_bytes_max);
+}
+
+void put(writer&, const message::farewell&) {}
+void take(reader&, message::farewell&) {}
+
+void put(writer& out, const message::order& asked)
+{
+    out.put(asked.number);
+    out.put(asked.what);
+}
+void take(reader& in, message::order& asked)
+{
+    asked.number = in.number<std::uint64_t>(bad_order);
+    asked.what = in.choice(bad_order, member_order::stop_immediate);
+}
+
+void put(writer& out, const message::order_answer& what)
+{
+    out.put(what.number);
+    out.put(std::string_view{what.refusal}.substr(0, message::refusal_bytes_max));
+}
+void take(reader& in, message::order_answer& what)
+{
+    what.number = in.number<std::uint64_t>(bad_order);
+    what.refusal = in.text(bad_order, message::refusal_bytes_max);
+}
+
+void put(writer&, const message::rest&) {}
+void take(reader&, message::rest&) {}
+
+/// Reads the body that has this place in the variant.
+template <std::size_t... Index>
+message::body take_body(reader& in, std::size_t index, std::index_sequence<Index...>)
+{
+    message::body body;
+    const bool is_known = ((index == Index && (take(in, body.emplace<Index>()), true)) || ...);
+    if (!is_known) in.fail("the kind of message is unknown");
+    return body;
+}
+
+}  // namespace
+
+std::vector<std::byte> encode(const member_message& message)
+{
+    writer out;
+    out.put(magic);
+    out.put(static_cast<std::int32_t>(message.from));
+    out.put(static_cast<std::int32_t>(message.to));
+    out.put(message.cluster);
+    out.put(message.members);
+    out.put(message.term);
+    out.put(static_cast<std::int32_t>(message.priority));
+    out.put(message.memory);
+    out.put(message.is_witness);
+    out.put(static_cast<std::uint8_t>(message.content.index()));
+    std::visit([&out](const auto& body) { put(out, body); }, message.content);
+    auto bytes = out.take();
+    always_assert(bytes.size() <= member_message::bytes_max);
+    return bytes;
+}
+
+boost::system::result<member_message, unreadable>
+decode_member_message(std::span<const std::byte> input)
+{
+    constexpr std::string_view bad_head = "the head of the message is malformed";
+    constexpr int id_max = static_cast<int>(member_count_max) - 1;
+    if (input.size() > member_message::bytes_max) return unreadable{"the message is too long"};
+    reader in{input};
+    if (in.number<std::uint32_t>("the message is cut off") != magic)
+        in.fail("the message is of another version, or none of pgtorii's");
+    member_message found;
+    found.from = in.small(bad_head, 0, id_max);
+    found.to = in.small(bad_head, 0, id_max);
+    found.cluster = in.number<std::uint64_t>(bad_head);
+    found.members = in.number<std::uint64_t>(bad_head);
+    found.term = in.number<std::uint64_t>(bad_head);
+    if (found.term > term_max) in.fail(bad_head);
+    found.priority = in.number<std::int32_t>(bad_head);
+    found.memory = in.choice(bad_head, recall::lost);
+    found.is_witness = in.flag(bad_head);
+    const auto index = in.number<std::uint8_t>(bad_head);
+    constexpr auto all = std::make_index_sequence<std::variant_size_v<member_message::body>>{};
+    found.content = take_body(in, index, all);
+    if (in.left() > 0) in.fail("bytes stand behind the message");
+    if (!in.cause().empty()) return unreadable{in.cause()};
+    return found;
+}
+
+}  // namespace pgtorii::ha

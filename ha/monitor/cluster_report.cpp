@@ -1,0 +1,241 @@
+// What the log is told of the cluster, and the view that is published.
+
+#include "ha/monitor/cluster_state.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// A standby that has gone shortly before its primary may be the only one with a commit. Others
+/// have got that by then, or never will.
+constexpr clock::duration confirmation_memory = 10s;
+
+std::string place_of(const node_config& node)
+{
+    return fmt::format("{}:{}", node.hostname, node.port);
+}
+
+}  // namespace
+
+void cluster_state::tell(cluster_event::kind what, const record& node, std::string cause)
+{
+    events_.push_back({.what = what,
+                       .node = node.config.id,
+                       .other_node = primary_,
+                       .place = place_of(node.config),
+                       .cause = std::move(cause)});
+}
+
+void cluster_state::tell_returns()
+{
+    for (auto& node : records_) {
+        const bool is_news = std::exchange(node.has_returned, false);
+        // One that may not serve is told of by what speaks against it.
+        if (is_news && unfitness_of(node) == down_reason::none)
+            tell(cluster_event::kind::node_up, node);
+    }
+}
+
+std::string cluster_state::why_lost(const record& node) const
+{
+    if (node.is_detached) return "An administrator has detached it.";
+    if (node.is_down || node.look.found != verdict::answered) return node.cause;
+    if (node.has_facts && node.facts.in_recovery) return "It is in recovery now.";
+    if (is_stale(node) || is_foreign(node)) return "Its data belong to another history.";
+    return "The configuration has changed.";
+}
+
+void cluster_state::tell_primary(int before)
+{
+    using enum cluster_event::kind;
+    if (is_raw()) {
+        if (primary_ >= 0) tell(main_found, records_[static_cast<std::size_t>(primary_)]);
+        return;
+    }
+    if (before >= 0) {
+        const auto& node = records_[static_cast<std::size_t>(before)];
+        tell(primary_lost, node, why_lost(node));
+    }
+    if (primary_ >= 0) tell(primary_found, records_[static_cast<std::size_t>(primary_)]);
+}
+
+void cluster_state::tell_fitness()
+{
+    using enum cluster_event::kind;
+    for (auto& node : records_) {
+        // Of one that is down, this has been told; whether it may serve matters when it answers
+        // again.
+        if (node.is_down) {
+            node.told = down_reason::none;
+            continue;
+        }
+        const auto before = std::exchange(node.told, unfitness_of(node));
+        if (node.told == before) continue;
+        switch (node.told) {
+        case down_reason::none: tell(node_up, node); break;
+        case down_reason::second_primary: tell(second_primary, node); break;
+        case down_reason::stale_timeline: tell(stale_timeline, node); break;
+        case down_reason::foreign_system: tell(foreign_system, node); break;
+        case down_reason::replaced: tell(main_replaced, node); break;
+        // These have been told when they began.
+        case down_reason::administrator:
+        case down_reason::failover:
+        case down_reason::remembered:
+        case down_reason::unreachable: break;
+        }
+    }
+}
+
+void cluster_state::tell_search(clock::time_point now)
+{
+    using enum cluster_event::kind;
+    if (!is_searching() || records_.empty()) {
+        search_start_.reset();
+        search_warning_given_ = false;
+        return;
+    }
+    if (!search_start_) {
+        // At the start, the first round of looks is no search yet.
+        if (!had_primary_ && !is_seen_by_all()) return;
+        search_start_ = now;
+        tell(search_started, records_.front());
+    }
+    const auto limit = config_.search_warning_after;
+    // While an administrator keeps the primary away, there is no other to be found.
+    if (vacated_ < 0 && !search_warning_given_ && limit > 0ms && now - *search_start_ >= limit) {
+        search_warning_given_ = true;
+        tell(search_is_long, records_.front());
+    }
+}
+
+node_status cluster_state::status_of(const record& node) const
+{
+    if (!node.config.is_configured) return node_status::unused;
+    if (why_down(node) != down_reason::none) return node_status::down;
+    return node.was_connected ? node_status::up : node_status::waiting;
+}
+
+node_role cluster_state::role_of(const record& node) const
+{
+    if (node.config.id == primary_) return node_role::primary;
+    return node.has_facts ? node_role::standby : node_role::unknown;
+}
+
+node_view cluster_state::describe(const record& node, double weight_sum) const
+{
+    node_view out;
+    out.id = node.config.id;
+    out.hostname = node.config.hostname;
+    out.port = node.config.port;
+    out.addresses = node.addresses;
+    out.connect_timeout = node.config.connect_timeout;
+    out.weight = node.config.weight;
+    out.weight_normalized = weight_sum > 0 ? node.config.weight / weight_sum : 0;
+    out.status = status_of(node);
+    if (out.status == node_status::down) out.why_down = why_down(node);
+    out.role = role_of(node);
+    // Before the first health check, and while they are skipped, a look at its role will do.
+    const bool is_checked =
+        node.config.health_period.count() > 0 && node.check.number > 0 && !node.is_detached;
+    out.answers = (is_checked ? node.check : node.look).found == verdict::answered;
+    out.is_closed = node.is_draining || lets_nobody_in(node);
+    out.is_doubtful = out.is_valid() && !node.config.disallow_failover &&
+                      (lets_nobody_in(node) || node.failure_count > 0);
+    if (node.has_facts) {
+        out.pg_role = node.facts.in_recovery ? node_role::standby : node_role::primary;
+    }
+    out.always_primary = node.config.always_primary;
+    out.disallow_failover = node.config.disallow_failover;
+    out.data_directory = node.config.data_directory;
+    out.application_name = node.config.application_name;
+    describe_replication(out, node);
+    return out;
+}
+
+void cluster_state::describe_replication(node_view& out, const record& node) const
+{
+    out.replay_lsn = node.facts.lsn;
+    out.timeline = node.facts.timeline;
+    out.connection_count_max = node.facts.connection_count_max;
+    out.is_read_only = node.facts.is_read_only;
+    out.is_several = node.is_several;
+    if (is_raw() || primary_ < 0 || node.config.id == primary_) return;
+    out.is_astray = compares_histories() && node.facts.timeline != 0 && is_stale(node);
+    const auto& primary = records_[static_cast<std::size_t>(primary_)].facts;
+    if (!node.is_several) out.replication_delay_time = delays_.time_of(node.config.id);
+    const bool is_measured =
+        config_.delay.is_measured && config_.delay.command.empty() && !node.is_several;
+    if (is_measured && node.has_facts && primary.lsn > node.facts.lsn) {
+        const auto distance = primary.lsn - node.facts.lsn;
+        constexpr auto limit = std::numeric_limits<std::int64_t>::max();
+        out.replication_delay = distance > static_cast<std::uint64_t>(limit)
+                                    ? limit
+                                    : static_cast<std::int64_t>(distance);
+    }
+    if (node.config.application_name.empty()) return;
+    for (const auto& row : primary.receivers) {  // of several rows the last, as Pgpool-II
+        if (row.application_name != node.config.application_name) continue;
+        out.replication_state = row.state;
+        out.replication_sync_state = row.sync_state;
+    }
+}
+
+cluster_evidence cluster_state::overview() const
+{
+    cluster_evidence seen{.servers = {}, .primary = primary_, .timeline = timeline_};
+    const int home = primary_ >= 0 ? primary_ : last_primary_;
+    const auto* const primary = find(home);
+    if (primary) seen.confirmation_count = primary->facts.confirmation_count;
+    for (const auto& node : records_) {
+        const auto status = status_of(node);
+        server_evidence out{.config = node.config};
+        out.is_usable = status == node_status::waiting || status == node_status::up;
+        out.is_lost = node.is_down || node.is_detached;
+        out.is_detached = node.is_detached;
+        out.answers = node.look.found == verdict::answered;
+        out.looked_at = node.look.begun;
+        out.in_recovery = node.has_facts && node.facts.in_recovery;
+        out.is_receiving = node.facts.is_receiving;
+        out.received_lsn = node.facts.received_lsn;
+        out.timeline = node.facts.timeline;
+        out.confirms_commits = primary && node.confirmed_at != clock::time_point{} &&
+                               primary->answered_at < node.confirmed_at + confirmation_memory;
+        seen.servers.push_back(std::move(out));
+    }
+    return seen;
+}
+
+cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::time_point wall)
+{
+    double weight_sum = 0;
+    for (const auto& node : records_) {
+        if (node.config.is_configured) weight_sum += node.config.weight;
+    }
+    auto next = std::make_shared<cluster_view>();
+    next->epoch = view_ ? view_->epoch + 1 : 1;
+    const bool is_leaving = leaving_ >= 0 && leaving_ == primary_;
+    next->primary = is_leaving ? -1 : primary_;
+    next->leaving = is_leaving ? leaving_ : -1;
+    for (const auto& node : records_) {
+        auto& out = next->nodes.emplace_back(describe(node, weight_sum));
+        const auto* const before = view_ && static_cast<std::size_t>(out.id) < view_->nodes.size()
+                                       ? &view_->nodes[static_cast<std::size_t>(out.id)]
+                                       : nullptr;
+        const bool is_same = before && before->status == out.status && before->role == out.role;
+        out.last_status_change = is_same ? before->last_status_change : wall;
+    }
+    if (view_ && view_->primary == next->primary && view_->leaving == next->leaving &&
+        view_->nodes == next->nodes)
+        return nullptr;
+    view_ = std::move(next);
+    return view_;
+}
+
+}  // namespace pgtorii::ha

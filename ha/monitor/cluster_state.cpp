@@ -1,0 +1,428 @@
+#include "ha/monitor/cluster_state.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "protocol/server_refusal.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr clock::duration pause_while_searching = 1s;  // Pgpool-II's
+constexpr clock::duration pause_while_down = 1s;
+constexpr clock::duration pause_while_starting = 1s;
+constexpr clock::duration pause_while_denied = 5s;  // each look is a FATAL in the server's log
+constexpr clock::duration pause_min = 100ms;
+
+bool is_same_server(const node_config& one, const node_config& other)
+{
+    return one.is_configured == other.is_configured && one.hostname == other.hostname &&
+           one.port == other.port;
+}
+
+bool has_check(const node_config& node)
+{
+    return node.health_period > 0ms;
+}
+
+/// Null: there is no such server, or a hole between node ids.
+template <class Records>
+auto find_configured(Records& records, int node) -> decltype(records.data())
+{
+    const auto id = static_cast<std::size_t>(node);
+    const bool is_known = node >= 0 && id < records.size() && records[id].config.is_configured;
+    return is_known ? &records[id] : nullptr;
+}
+
+/// The server starts, recovers or ends, and lets nobody in.
+bool is_closed(verdict found, const std::string& sqlstate)
+{
+    return found == verdict::refused && protocol::refusal_of(sqlstate) == protocol::refusal::closed;
+}
+
+}  // namespace
+
+cluster_state::cluster_state(cluster_config config, moment start,
+                             const std::vector<remembered_status>& remembered)
+    : config_(std::move(config)),
+      delays_(config_.delay)
+{
+    for (const auto& node : config_.nodes) records_.push_back(record{.config = node});
+    remember(remembered);
+    settle(start);
+    publish_if_changed(start.wall);
+}
+
+/// The status file's part: what an administrator has detached stays away, and what was down for a
+/// reason that is not known has to speak for itself.
+void cluster_state::remember(const std::vector<remembered_status>& statuses)
+{
+    const auto count = std::min(statuses.size(), records_.size());
+    for (std::size_t id = 0; id < count; ++id) {
+        auto& node = records_[id];
+        const auto status = statuses[id];
+        if (!node.config.is_configured || status == remembered_status::usable) continue;
+        const bool can_be_lost = !node.config.disallow_failover;
+        node.is_detached = status == remembered_status::detached;
+        node.is_down = status == remembered_status::unreachable && can_be_lost;
+        const bool is_unexplained = status == remembered_status::down && can_be_lost;
+        (is_raw() ? node.is_replaced : node.is_remembered) =
+            is_unexplained && !node.config.always_primary;
+        if (why_down(node) == down_reason::none) continue;
+        tell(cluster_event::kind::node_remembered, node);
+        events_.back().why_down = why_down(node);
+    }
+}
+
+cluster_state::record* cluster_state::find(int node)
+{
+    return find_configured(records_, node);
+}
+
+const cluster_state::record* cluster_state::find(int node) const
+{
+    return find_configured(records_, node);
+}
+
+cluster_view_ptr cluster_state::on(observation seen, moment when)
+{
+    always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
+    auto& node = records_[static_cast<std::size_t>(seen.node)];
+    if (!seen.addresses.empty() && seen.addresses != node.addresses) {
+        if (!node.addresses.empty()) tell(cluster_event::kind::node_renamed, node);
+        node.addresses = std::move(seen.addresses);
+    }
+    const auto before =
+        std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate, seen.begun});
+    switch (seen.verdict) {
+    case verdict::absent:
+        if (has_check(node.config))
+            note_roleless(node, before, seen);
+        else
+            note_absent(node, seen);
+        break;
+    case verdict::refused: note_refused(node, before, seen, false); break;
+    case verdict::answered: note_answered(node, seen); break;
+    }
+    bring_back(node);
+    if (!has_check(node.config)) fail_back(node, when.now);
+    settle(when);
+    const bool is_answered = seen.verdict == verdict::answered;
+    if (is_answered) measure(node, when.now);
+    auto next = publish_if_changed(when.wall);
+    if (is_answered) tell_delay(node.config.id, when.now);
+    return next;
+}
+
+cluster_view_ptr cluster_state::on_check(const observation& seen, clock::time_point begun,
+                                         moment when)
+{
+    always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
+    auto& node = records_[static_cast<std::size_t>(seen.node)];
+    const auto before =
+        std::exchange(node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun});
+    auto how = check_tally::outcome::success;
+    switch (seen.verdict) {
+    case verdict::absent:
+        note_absent(node, seen);
+        how = is_tolerated(node) ? check_tally::outcome::retry : check_tally::outcome::failure;
+        break;
+    case verdict::refused: note_refused(node, before, seen, true); break;
+    case verdict::answered: node.failure_count = 0; break;
+    }
+    node.tally.on_attempt(how, begun, when.now, when.wall);
+    bring_back(node);
+    fail_back(node, when.now);
+    settle(when);
+    return publish_if_changed(when.wall);
+}
+
+void cluster_state::on_check_skipped(int node, moment when)
+{
+    if (auto* const at = find(node)) at->tally.on_skip(when.wall);
+}
+
+check_statistics cluster_state::statistics(int node) const
+{
+    const auto* const at = find(node);
+    return at ? at->tally.figures() : check_statistics{};
+}
+
+cluster_view_ptr cluster_state::on_delays(const std::vector<int>& nodes,
+                                          const std::vector<std::chrono::microseconds>& delays,
+                                          moment when)
+{
+    always_assert(nodes.size() == delays.size());
+    for (std::size_t i = 0; i < nodes.size(); ++i) delays_.on_command(nodes[i], delays[i]);
+    auto next = publish_if_changed(when.wall);
+    for (const auto node : nodes) tell_delay(node, when.now);
+    return next;
+}
+
+cluster_view_ptr cluster_state::on_connected(int node, moment when)
+{
+    always_assert(node >= 0 && static_cast<std::size_t>(node) < records_.size());
+    auto& connected = records_[static_cast<std::size_t>(node)];
+    // A late report: the node went down meanwhile.
+    if (status_of(connected) == node_status::waiting) connected.was_connected = true;
+    return publish_if_changed(when.wall);
+}
+
+cluster_view_ptr cluster_state::on_configuration(cluster_config config, moment when)
+{
+    auto before = std::exchange(records_, {});
+    config_ = std::move(config);
+    delays_.configure(config_.delay);
+    for (std::size_t id = 0; id < config_.nodes.size(); ++id) {
+        if (id < before.size() && is_same_server(before[id].config, config_.nodes[id])) {
+            records_.push_back(std::move(before[id]));
+            records_.back().config = config_.nodes[id];
+        } else {
+            // One that joins while sessions are served gets none before it has answered.
+            records_.push_back(record{.config = config_.nodes[id], .is_down = true});
+            delays_.forget(static_cast<int>(id));
+        }
+    }
+    if (primary_ >= static_cast<int>(records_.size())) primary_ = -1;
+    if (const auto* const gone = find(vacated_); !gone || !gone->has_facts) vacated_ = -1;
+    if (main_ >= static_cast<int>(records_.size())) main_ = -1;
+    settle(when);
+    return publish_if_changed(when.wall);
+}
+
+std::optional<clock::duration> cluster_state::pause_until_next_look(int node) const
+{
+    const auto* const found = find(node);
+    if (!found) return std::nullopt;
+    const auto& at = *found;
+
+    std::optional<clock::duration> pause;
+    const auto at_most = [&pause](clock::duration limit) {
+        pause = pause ? std::min(*pause, limit) : limit;
+    };
+    // The server lives but doesn't know our user, password or database: time alone will not change
+    // that.
+    const bool is_refused = at.look.found == verdict::refused;
+    const bool is_denied = is_refused && !protocol::speaks_of_server(at.look.sqlstate);
+    if (at.config.look_period > 0ms) at_most(at.config.look_period);
+    if (is_searching()) at_most(is_denied ? pause_while_denied : pause_while_searching);
+    if ((is_refused && !is_denied) || lets_nobody_in(at)) at_most(pause_while_starting);
+    if (at.is_down) at_most(is_denied ? pause_while_denied : pause_while_down);
+    if (at.look.number > 0 && at.look.found == verdict::absent) {
+        at_most(is_tolerated(at) ? std::max<clock::duration>(at.config.retry_delay, pause_min)
+                                 : pause_while_down);
+    }
+    if (wants_second_look(at)) at_most(clock::duration::zero());
+    return pause;
+}
+
+std::optional<clock::duration> cluster_state::pause_until_next_check(int node) const
+{
+    const auto* const at = find(node);
+    if (!at || !has_check(at->config)) return std::nullopt;
+    if (skips_check(node)) return at->config.health_period;
+    // What a look at its role has found since the last check is to be confirmed: that a lost server
+    // is back, or that nobody is there.
+    const bool is_behind = at->look.number > at->check.number;
+    const bool is_missed = at->look.found == verdict::absent && at->failure_count == 0;
+    if (is_behind && (at->is_down || is_missed)) return clock::duration::zero();
+    if (at->failure_count > 0 && is_tolerated(*at))
+        return std::max<clock::duration>(at->config.retry_delay, pause_min);
+    return at->config.health_period;
+}
+
+bool cluster_state::skips_check(int node) const
+{
+    const auto* const at = find(node);
+    if (!at || at->is_detached) return true;
+    return at->is_down && (!shows_itself(*at) || at->look.number < at->loss);
+}
+
+std::vector<cluster_event> cluster_state::take_events()
+{
+    return std::exchange(events_, {});
+}
+
+// What one look means for its node.
+
+void cluster_state::note_absent(record& node, const observation& seen)
+{
+    node.cause = seen.failure.message();
+    if (node.failure_count < std::numeric_limits<int>::max()) ++node.failure_count;
+    const bool was_down = node.is_down;
+    const bool is_confirmed = seen.was_reported && config_.trusts_reports;
+    const bool is_final = is_confirmed || node.failure_count > node.config.failure_count_max;
+    if (was_down || (is_final && !node.config.disallow_failover)) {
+        node.is_down = true;
+        node.loss = look_count_;
+        // Nobody else has taken the place of a primary yet: when it is back, it serves.
+        const bool is_standby = node.has_facts && node.facts.in_recovery;
+        node.is_kept_away = config_.keeps_lost_away && (node.is_kept_away || is_standby);
+    }
+    if (was_down || node.is_detached) return;
+    if (node.is_down)
+        tell(cluster_event::kind::node_down, node, node.cause);
+    else if (node.failure_count == 1)
+        tell(cluster_event::kind::check_failed, node, node.cause);
+}
+
+/// Another attempt may still find the server.
+bool cluster_state::is_tolerated(const record& node)
+{
+    return node.failure_count <= node.config.failure_count_max && !node.is_down;
+}
+
+/// As the newer one of its last look and its last check found it.
+bool cluster_state::lets_nobody_in(const record& node)
+{
+    const auto& newest = node.look.number > node.check.number ? node.look : node.check;
+    return is_closed(newest.found, newest.sqlstate);
+}
+
+void cluster_state::note_refused(record& node, const sight& before, const observation& seen,
+                                 bool is_check)
+{
+    const bool is_judge = is_check || !has_check(node.config);
+    if (is_judge) node.failure_count = 0;
+    node.cause = seen.message.empty() ? seen.failure.message()
+                                      : fmt::format("{} ({})", seen.message, seen.sqlstate);
+    const bool is_news = before.found != verdict::refused || before.sqlstate != seen.sqlstate;
+    if (!is_news || node.is_down || node.is_detached) return;
+    if (is_judge) {
+        tell(cluster_event::kind::check_refused, node, node.cause);
+        events_.back().is_closed = is_closed(seen.verdict, seen.sqlstate);
+    } else if (!protocol::speaks_of_server(seen.sqlstate)) {
+        tell(cluster_event::kind::role_untold, node, node.cause);
+    }
+}
+
+void cluster_state::note_answered(record& node, observation& seen)
+{
+    const bool was_standby = node.has_facts && node.facts.in_recovery;
+    const bool was_claiming = node.has_facts && !node.facts.in_recovery;
+    if (!has_check(node.config)) node.failure_count = 0;
+    node.answer = node.look.number;
+    node.answered_at = node.look.begun;
+    if (!seen.facts.in_recovery && !was_claiming) node.claim = node.look.number;
+    // Without a sender a standby tells the timeline of its last restartpoint, which may be older.
+    const bool tells_less = was_standby && seen.facts.in_recovery && !seen.facts.is_receiving &&
+                            seen.facts.system_identifier == node.facts.system_identifier;
+    if (tells_less) seen.facts.timeline = std::max(seen.facts.timeline, node.facts.timeline);
+    node.facts = std::move(seen.facts);
+    node.has_facts = true;
+    note_start(node);
+    // One that has been promoted meanwhile is judged by its history.
+    if (!node.facts.in_recovery) node.is_kept_away = false;
+    if (!node.facts.in_recovery) note_confirming(node);
+    if (!is_raw() && node.facts.in_recovery && !was_standby) {
+        tell(cluster_event::kind::standby_found, node);
+    }
+}
+
+/// One server never tells a start time again that it has told before its last one.
+void cluster_state::note_start(record& node)
+{
+    constexpr std::size_t remembered_max = 16;
+    auto& known = node.start_times;
+    const auto& told = node.facts.start_time;
+    if (told.empty() || node.is_several || (!known.empty() && known.back() == told)) return;
+    node.is_several = std::ranges::find(known, told) != known.end();
+    if (node.is_several) tell(cluster_event::kind::several_found, node);
+    if (known.size() == remembered_max) known.erase(known.begin());
+    known.push_back(told);
+}
+
+/// Which standbys a commit may have waited for.
+void cluster_state::note_confirming(const record& primary)
+{
+    for (auto& node : records_) {
+        const bool confirms = std::ranges::any_of(primary.facts.receivers, [&](const auto& each) {
+            return each.application_name == node.config.application_name &&
+                   (each.sync_state == "sync" || each.sync_state == "quorum");
+        });
+        if (confirms) node.confirmed_at = primary.answered_at;
+    }
+}
+
+/// A look at the role of a server that has a health check found nobody. The check says whether that
+/// matters; the log hears of a server that is well and yet never tells.
+void cluster_state::note_roleless(record& node, const sight& before, const observation& seen)
+{
+    const bool was_missed = before.number > 0 && before.found == verdict::absent;
+    const bool is_well = node.check.number > before.number && node.failure_count == 0;
+    if (!was_missed || !is_well) node.missed_role_told = false;
+    if (!was_missed || !is_well || std::exchange(node.missed_role_told, true)) return;
+    tell(cluster_event::kind::role_untold, node, seen.failure.message());
+}
+
+/// Its last look speaks for a server that was lost. Without histories to compare, one that doesn't
+/// know the user will do.
+bool cluster_state::shows_itself(const record& node) const
+{
+    if (node.look.found == verdict::answered) return true;
+    return node.look.found == verdict::refused && !compares_histories() &&
+           !is_closed(node.look.found, node.look.sqlstate);
+}
+
+/// A lost server that both kinds of looks have found again is not down any more. `is_asked`: by an
+/// administrator.
+void cluster_state::bring_back(record& node, bool is_asked)
+{
+    if (!node.is_down || !shows_itself(node) || node.look.number < node.loss) return;
+    const bool is_checked = node.check.number > node.loss && node.check.found != verdict::absent &&
+                            !is_closed(node.check.found, node.check.sqlstate);
+    if (has_check(node.config) && !is_checked) return;
+    // Raw mode: while the main node is down, one that was down before it must not take its place.
+    const bool is_main_missing = is_raw() && main_ >= 0 && !is_usable(main_);
+    if (is_main_missing && main_ != node.config.id && !is_asked) return;
+    node.is_down = false;
+    node.was_connected = true;
+    node.has_returned = true;
+}
+
+// How far standbys are behind.
+
+void cluster_state::measure(const record& node, clock::time_point now)
+{
+    if (node.config.id == primary_)
+        delays_.on_primary(node.facts, config_.nodes, now);
+    else if (node.facts.in_recovery)
+        delays_.on_standby(node.config.id, node.facts.lsn, now);
+}
+
+void cluster_state::tell_delay(int node, clock::time_point now)
+{
+    const auto id = static_cast<std::size_t>(node);
+    if (id >= records_.size() || primary_ < 0 || node == primary_) return;
+    const auto& seen = view_->nodes[id];
+    if (!seen.is_valid() || !delays_.begins_log(node, seen.replication_delay, now)) return;
+    tell(cluster_event::kind::standby_delayed, records_[id]);
+    events_.back().delay_bytes = seen.replication_delay;
+    if (delays_.config().by_time) events_.back().delay_time = seen.replication_delay_time;
+}
+
+void cluster_state::settle(moment when)
+{
+    release_remembered();
+    const int before = primary_;
+    primary_ = choose_primary(when.now);
+    had_primary_ = had_primary_ || primary_ >= 0;
+    if (primary_ >= 0) last_primary_ = primary_;
+    learn_from_primary();
+    release_remembered();
+    tell_returns();
+    if (primary_ != before) {
+        delays_.on_primary_changed();
+        tell_primary(before);
+    }
+    tell_fitness();
+    tell_search(when.now);
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,391 @@
+#include "ha/monitor/monitor_io.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "core/runtime/log.hpp"
+#include "core/runtime/subprocess.hpp"
+#include "ha/client/address_source_io.hpp"
+#include "ha/monitor/check_schedule.hpp"
+#include "ha/monitor/delay_command.hpp"
+#include "ha/monitor/down_request.hpp"
+#include "ha/view/cluster_config.hpp"
+#include "ha/view/error.hpp"
+
+#include <boost/asio/error.hpp>
+#include <boost/asio/post.hpp>
+#include <fmt/format.h>
+
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::size_t delay_output_bytes_max = 4096;
+
+moment present()
+{
+    return {clock::now(), std::chrono::system_clock::now()};
+}
+
+const char* text_of(trouble why)
+{
+    switch (why) {
+    case trouble::connect_failed: return "a session could not connect";
+    case trouble::link_lost: return "a connection was lost";
+    case trouble::read_only: return "the primary refused to write";
+    case trouble::unspecified: break;
+    }
+    return "a session saw trouble";
+}
+
+}  // namespace
+
+/// What belongs to one kind of looks at one server.
+struct monitor::watcher {
+    watcher(runtime::executor home, const node_config& node, look_for purpose)
+        : what(purpose),
+          config(node),
+          wake(home)
+    {
+    }
+
+    const look_for what;
+    node_config config;  // a copy: a look must not see it change
+    check_schedule schedule;
+    runtime::timer wake;
+    std::shared_ptr<probe_connection> kept;
+};
+
+/// Made once for each node id, and kept until the end.
+struct monitor::node_watch {
+    node_watch(runtime::executor home, const node_config& node)
+        : look(home, node, look_for::role),
+          check(home, node, look_for::life)
+    {
+    }
+
+    /// What one look has learned of the name serves the other.
+    std::shared_ptr<address_source> addresses_of(const node_config& node, runtime::executor home)
+    {
+        if (!addresses || !addresses->is_of(node.hostname, node.port))
+            addresses = std::make_shared<address_source>(home, node.hostname, node.port);
+        return addresses;
+    }
+
+    watcher look;
+    watcher check;
+    std::shared_ptr<address_source> addresses;
+};
+
+monitor::monitor(boost::asio::io_context& control, const settings_ptr& settings,
+                 check_board& checks, publisher publish)
+    : home_(control.get_executor()),
+      down_requests_(settings->health_check_test ? work_file(*settings, "backend_down_request")
+                                                 : std::string{}),
+      state_(cluster_config_of(*settings), present(),
+             load_status_file(work_file(*settings, status_file::name))),
+      checks_(checks),
+      publish_(std::move(publish)),
+      delay_wake_(home_),
+      self_(std::make_shared<monitor*>(this)),
+      status_(home_, work_file(*settings, status_file::name)),
+      tasks_(home_)
+{
+    always_assert(state_.config().nodes.size() <= node_count_max);
+}
+
+monitor::~monitor() = default;
+
+void monitor::start()
+{
+    write_log();
+    add_watchers();
+    tasks_.spawn([this] { return measure_delays(); });
+    status_.start();
+    status_.keep(status_file_text(*view()));
+}
+
+void monitor::stop()
+{
+    tasks_.stop();
+    for (auto& at : watches_) {
+        if (const auto kept = std::exchange(at->look.kept, nullptr)) kept->close();
+    }
+}
+
+runtime::awaitable<void> monitor::join()
+{
+    co_await tasks_.join();
+    co_await status_.finish();
+}
+
+void monitor::reconfigure(const settings_ptr& settings)
+{
+    auto config = cluster_config_of(*settings);
+    always_assert(config.nodes.size() <= node_count_max);
+    publish(state_.on_configuration(std::move(config), present()));
+    add_watchers();
+    wake_all();
+    delay_wake_.cancel();
+}
+
+outcome monitor::detach(int node)
+{
+    return obey(&cluster_state::detach, node);
+}
+
+outcome monitor::attach(int node)
+{
+    auto refused = obey(&cluster_state::attach, node);
+    if (!refused) on_kick(node, trouble::unspecified);  // what it is now may be found out at once
+    return refused;
+}
+
+outcome monitor::drain(int node)
+{
+    return obey(&cluster_state::drain, node);
+}
+
+outcome monitor::obey(outcome (cluster_state::*command)(int, moment), int node)
+{
+    const auto before = view();
+    auto refused = (state_.*command)(node, present());
+    publish(view() == before ? nullptr : view());
+    return refused;
+}
+
+void monitor::leave(int primary)
+{
+    const auto before = view();
+    state_.leave(primary, present());
+    publish(view() == before ? nullptr : view());
+}
+
+void monitor::put_aside(int node)
+{
+    const auto before = view();
+    state_.put_aside(node, present());
+    publish(view() == before ? nullptr : view());
+}
+
+void monitor::restore(int node)
+{
+    const auto before = view();
+    state_.restore(node, present());
+    publish(view() == before ? nullptr : view());
+}
+
+void monitor::add_watchers()
+{
+    const auto& nodes = state_.config().nodes;
+    while (watches_.size() < nodes.size()) {
+        watches_.push_back(std::make_unique<node_watch>(home_, nodes[watches_.size()]));
+        auto& made = *watches_.back();
+        tasks_.spawn([this, at = &made.look] { return watch(at); });
+        tasks_.spawn([this, at = &made.check] { return watch(at); });
+    }
+}
+
+runtime::awaitable<void> monitor::watch(watcher* at)
+{
+    for (;;) {
+        co_await until_due(*at);
+        const auto begun = clock::now();
+        const bool was_reported = at->schedule.begin(begun);
+        const int node = at->config.id;
+        if (at->what == look_for::life && state_.skips_check(node)) {
+            state_.on_check_skipped(node, present());
+            checks_.put(node, state_.statistics(node));
+        } else {
+            if (const auto kept = std::exchange(at->kept, nullptr)) kept->close();
+            const auto addresses =
+                watches_[static_cast<std::size_t>(node)]->addresses_of(at->config, home_);
+            auto outcome = co_await look_at(home_, at->config, at->what, *addresses, tls_);
+            if (tasks_.is_stopped()) co_return;  // what ended the look was ours
+            outcome.seen.was_reported = was_reported;
+            outcome.seen.begun = begun;
+            take(*at, std::move(outcome), begun);
+        }
+        at->schedule.end(clock::now());
+        wake_all();
+        news_();
+    }
+}
+
+void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
+{
+    auto& seen = outcome.seen;
+    // The configuration may have lost the node meanwhile.
+    const bool is_known = static_cast<std::size_t>(seen.node) < state_.config().nodes.size();
+    if (at.what == look_for::role) {
+        at.kept = std::move(outcome.connection);
+        if (at.kept) keep_open(at);
+        if (is_known) publish(state_.on(std::move(seen), present()));
+        return;
+    }
+    if (outcome.connection) outcome.connection->close();
+    if (!is_known) return;
+    const bool is_test = !down_requests_.empty() && seen.verdict == verdict::answered;
+    if (is_test && calls_down(read_work_file(down_requests_), seen.node)) {
+        seen.verdict = verdict::absent;
+        seen.failure = errc::called_down;
+    }
+    publish(state_.on_check(seen, begun, present()));
+    checks_.put(seen.node, state_.statistics(seen.node));
+}
+
+std::optional<clock::duration> monitor::pause_of(const watcher& at) const
+{
+    return at.what == look_for::role ? state_.pause_until_next_look(at.config.id)
+                                     : state_.pause_until_next_check(at.config.id);
+}
+
+runtime::awaitable<void> monitor::until_due(watcher& at)
+{
+    for (;;) {
+        const auto& nodes = state_.config().nodes;
+        const auto id = static_cast<std::size_t>(at.config.id);
+        auto due = clock::time_point::max();
+        if (id < nodes.size() && nodes[id].is_configured) {
+            at.config = nodes[id];
+            const auto pause = pause_of(at);
+            const bool is_off = at.what == look_for::life && !pause;
+            if (!is_off) due = at.schedule.due(pause);
+        }
+        if (due <= clock::now()) co_return;
+        at.wake.expires_at(due);
+        const auto woken = co_await at.wake.async_wait(runtime::tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+/// Runs the command every period while one is configured; a reload begins a period anew.
+runtime::awaitable<void> monitor::measure_delays()
+{
+    for (;;) {
+        const auto& config = state_.config().delay;
+        const bool is_asked = config.is_measured && !config.command.empty();
+        if (is_asked && state_.view()->primary >= 0) co_await ask_for_delays();
+        if (tasks_.is_stopped()) co_return;
+        const auto& present_config = state_.config().delay;
+        if (!present_config.is_measured || present_config.command.empty())
+            delay_wake_.expires_at(clock::time_point::max());
+        else
+            delay_wake_.expires_after(present_config.period);
+        const auto woken = co_await delay_wake_.async_wait(runtime::tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+/// Without a usable answer the delays stay as they are; the log hears of the first one in a row.
+runtime::awaitable<void> monitor::ask_for_delays()
+{
+    const auto& config = state_.config().delay;
+    std::vector<int> nodes;
+    runtime::shell_command command;
+    command.text = delay_command_line(config.command, *state_.view(), nodes);
+    command.time_limit = config.command_timeout;
+    command.output_bytes_max = delay_output_bytes_max;
+    if (nodes.empty()) co_return;
+    const auto outcome = co_await runtime::run_shell(home_, command);
+    if (tasks_.is_stopped()) co_return;
+    std::string cause;
+    if (!outcome.succeeded()) {
+        cause = outcome.text_of_failure();
+    } else if (const auto delays = read_delays(outcome.output, nodes.size())) {
+        publish(state_.on_delays(nodes, *delays, present()));
+    } else {
+        cause = delays.error().message();
+    }
+    const bool had_failed = std::exchange(delay_command_failed_, !cause.empty());
+    if (cause.empty() || had_failed) co_return;
+    runtime::log::write(config::message_level::warning, {},
+                        {.message = "replication_delay_source_cmd gave no delays",
+                         .detail = cause,
+                         .hint = "The delays stay as they were last measured."});
+}
+
+void monitor::wake_all()
+{
+    for (auto& at : watches_) {
+        at->look.wake.cancel();
+        at->check.wake.cancel();
+    }
+}
+
+void monitor::keep_open(watcher& at)
+{
+    const auto on_news = [weak_self = std::weak_ptr(self_), node = at.config.id,
+                          weak_kept = std::weak_ptr(at.kept)](error_code failure) {
+        const auto self = weak_self.lock();
+        const auto kept = weak_kept.lock();
+        if (failure == boost::asio::error::operation_aborted || !self || !kept) return;
+        auto& present_one = (*self)->watches_[static_cast<std::size_t>(node)]->look.kept;
+        if (present_one != kept) return;  // the next look has begun
+        std::exchange(present_one, nullptr)->close();
+        (*self)->on_kick(node, trouble::link_lost);
+    };
+    at.kept->stream.async_wait(probe_connection::socket::wait_read, on_news);
+}
+
+void monitor::kick(int node, trouble why)
+{
+    if (node < 0 || static_cast<std::size_t>(node) >= node_count_max) return;
+    auto& is_posted = kick_is_posted_[static_cast<std::size_t>(node)];
+    if (is_posted.exchange(true)) return;
+    boost::asio::post(home_, [weak = std::weak_ptr(self_), node, why] {
+        const auto self = weak.lock();
+        if (!self) return;
+        (*self)->kick_is_posted_[static_cast<std::size_t>(node)] = false;
+        (*self)->on_kick(node, why);
+    });
+}
+
+void monitor::on_kick(int node, trouble why)
+{
+    const auto id = static_cast<std::size_t>(node);
+    if (tasks_.is_stopped() || id >= watches_.size()) return;
+    if (runtime::log::enabled(config::message_level::debug1)) {
+        const auto text = fmt::format("checking node {} now: {}", node, text_of(why));
+        runtime::log::write(config::message_level::debug1, {}, {.message = text});
+    }
+    auto& at = *watches_[id];
+    at.look.schedule.on_report();
+    at.look.wake.cancel();
+    // When a server that is down answers to that look, its check follows.
+    if (state_.skips_check(node)) return;
+    at.check.schedule.on_report();
+    at.check.wake.cancel();
+}
+
+void monitor::session_connected(int node)
+{
+    boost::asio::post(home_, [weak = std::weak_ptr(self_), node] {
+        const auto self = weak.lock();
+        if (!self || (*self)->tasks_.is_stopped()) return;
+        auto& state = (*self)->state_;
+        const auto id = static_cast<std::size_t>(node);
+        if (node < 0 || id >= state.config().nodes.size()) return;
+        (*self)->publish(state.on_connected(node, present()));
+    });
+}
+
+void monitor::publish(const cluster_view_ptr& next)
+{
+    write_log();
+    if (!next) return;
+    status_.keep(status_file_text(*next));
+    publish_(next);
+}
+
+void monitor::write_log()
+{
+    for (const auto& event : state_.take_events()) {
+        const auto text = text_of(event);
+        runtime::log::write(text.level, {},
+                            {.message = text.message, .detail = text.detail, .hint = text.hint});
+    }
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,145 @@
+#pragma once
+
+#include "config/settings.hpp"
+#include "core/runtime/executor.hpp"
+#include "core/runtime/task_group.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/monitor/check_statistics.hpp"
+#include "ha/monitor/cluster_state.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "ha/view/refusal.hpp"
+#include "ha/view/status_file_io.hpp"
+
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// What a session saw of a server that makes another look worthwhile.
+enum class trouble : std::uint8_t {
+    connect_failed,
+    link_lost,
+    read_only,  ///< SQLSTATE 25006 from the one that was the primary.
+    unspecified,
+};
+
+/// Watches all servers and publishes what it sees: two tasks for each server on the control
+/// context, for its health check and for looks at its role, each at its own pace, so that a dead
+/// server holds up nothing. cluster_state decides, check_schedule says when.
+///
+/// Every look is a new connection and a complete log-in: what still serves old sessions but lets
+/// nobody in (a smart shutdown) is found out. The connection of the last good look at a role stays
+/// open until the next one begins, and its loss starts both kinds of looks at once, so that a crash
+/// of a server is noticed when no session is there to tell.
+///
+/// With replication_delay_source_cmd one more task runs that command every sr_check_period.
+///
+/// The search for a primary never ends; search_primary_node_timeout only makes it warn.
+///
+/// Belongs to the control thread, except where a function says otherwise.
+class monitor {
+public:
+    using publisher = std::function<void(cluster_view_ptr)>;
+    using settings_ptr = std::shared_ptr<const config::settings>;
+
+    /// Reads the status file. `publish` is called on the control thread with every new view; the
+    /// first one is view(). `checks` gets the statistics of the health checks.
+    monitor(boost::asio::io_context& control, const settings_ptr& settings, check_board& checks,
+            publisher publish);
+    ~monitor();
+    monitor(const monitor&) = delete;
+    monitor& operator=(const monitor&) = delete;
+
+    const cluster_view_ptr& view() const { return state_.view(); }
+
+    /// Begins to watch.
+    void start();
+    /// Ends it: no view is published any more. Then join(), before the monitor is destroyed.
+    void stop();
+    runtime::awaitable<void> join();
+
+    /// Another configuration, after a reload.
+    void reconfigure(const settings_ptr& settings);
+
+    /// For the looks to come; null: plain text.
+    void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+
+    /// An administrator's commands. A refusal is in Pgpool-II's words; else view() shows the effect
+    /// when they return.
+    ///
+    /// A detached server is `down`: sessions leave it as one that is lost, and it does not come
+    /// back by itself, nor after a restart. When it was the primary, nobody takes its place but a
+    /// standby that is promoted after it.
+    outcome detach(int node);
+    /// Why it can't be detached.
+    outcome refuses_detach(int node) const { return state_.refuses_detach(node); }
+    /// One that is not there now serves as soon as it answers.
+    outcome attach(int node);
+    /// Prepares a detach that cuts nobody off: no new session uses the server, and those that do go
+    /// on (node_view::is_closed). Ended by detach() or attach().
+    outcome drain(int node);
+
+    /// See cluster_state; for the failover.
+    cluster_evidence sight() const { return state_.overview(); }
+    const failover_config& failover() const { return state_.config().failover; }
+    void remember_primary(int node) { state_.remember_primary(node); }
+    void leave(int primary);
+    void put_aside(int node);
+    void restore(int node);
+    /// Looks at the server's role soon.
+    void look(int node) { on_kick(node, trouble::unspecified); }
+    /// `news` runs after each look, whether the view has changed or not.
+    void tell(std::function<void()> news) { news_ = std::move(news); }
+
+    /// A session saw trouble with the server: it is looked at soon. Any thread; cheap when many
+    /// report the same.
+    void kick(int node, trouble why);
+    /// A session has a link to a server that was `waiting`. Any thread.
+    void session_connected(int node);
+
+private:
+    struct watcher;
+    struct node_watch;
+
+    runtime::awaitable<void> watch(watcher* at);
+    void take(watcher& at, probe_outcome outcome, clock::time_point begun);
+    std::optional<clock::duration> pause_of(const watcher& at) const;
+    runtime::awaitable<void> until_due(watcher& at);
+    runtime::awaitable<void> measure_delays();
+    runtime::awaitable<void> ask_for_delays();
+    void add_watchers();
+    void wake_all();
+    void on_kick(int node, trouble why);
+    void keep_open(watcher& at);
+    outcome obey(outcome (cluster_state::*command)(int, moment), int node);
+    void publish(const cluster_view_ptr& next);
+    void write_log();
+
+    static constexpr std::size_t node_count_max = config::backend_index_max + 1;
+
+    runtime::executor home_;
+    std::string down_requests_;  // the file of health_check_test; empty: not on
+    cluster_state state_;
+    check_board& checks_;
+    publisher publish_;
+    std::function<void()> news_ = [] {};
+    runtime::tls_context_ptr tls_;
+    std::vector<std::unique_ptr<node_watch>> watches_;  // index is the node id
+    runtime::timer delay_wake_;
+    bool delay_command_failed_ = false;  // and the log has been told
+    std::array<std::atomic<bool>, node_count_max> kick_is_posted_{};
+    std::shared_ptr<monitor*> self_;  // what posted functions look for: gone with the monitor
+    status_keeper status_;
+    runtime::task_group tasks_;
+};
+
+}  // namespace pgtorii::ha

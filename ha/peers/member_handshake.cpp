@@ -1,0 +1,389 @@
+#include "ha/peers/member_handshake.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "core/runtime/tls_stream.hpp"
+#include "ha/consensus/member_list.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstring>
+#include <stdexcept>
+#include <utility>
+
+namespace pgtorii::ha {
+
+/// What the byte behind the version says. Its values, the form of a refusal, and the caller's two
+/// ids at the head of its first message hold for all versions.
+enum class member_handshake::kind : char {
+    tls = 't',
+    hello = 'h',
+    challenge = 'c',
+    proof = 'p',
+    welcome = 'w',
+    refusal = 'r',
+};
+
+enum class member_handshake::refusal : char {
+    other_version = 'v',
+    other_member = 'o',    // the caller looks for another one
+    same_member = 's',     // the caller has the id of the listener
+    unknown_member = 'u',  // the caller is not in the listener's configuration
+    wrong_key = 'k',
+    no_tls = 't',      // wd_ssl is off at the listener, and on at the caller
+    no_plain = 'p',    // the other way round
+    other_name = 'n',  // the caller's certificate is not made out to it
+};
+
+enum class member_handshake::purpose : char {
+    proof_of_caller = 1,
+    proof_of_listener = 2,
+    messages_of_caller = 3,
+    messages_of_listener = 4,
+};
+
+namespace {
+
+using protocol::scram_key;
+
+// Each message of the handshake begins with these four bytes, its version and its kind.
+constexpr std::string_view handshake_mark = "pgtM";
+constexpr std::size_t handshake_head_bytes = 6;
+constexpr std::size_t handshake_ids_bytes = 2;
+
+// Both ends may see these, and both call: the log has one line for each.
+constexpr auto other_key_text = "its wd_authkey is another one than here";
+constexpr auto other_tls_text = "wd_ssl is {} there, and {} here";
+
+std::string other_version_text(int its_version)
+{
+    return fmt::format("it speaks version {} of the members' protocol, and this member version {}",
+                       its_version, member_handshake::version);
+}
+static_assert(member_count_max <= 256, "an id is one byte");
+
+// Of a sealed message: its length and its number.
+constexpr std::size_t seal_head_bytes = 12;
+constexpr std::size_t seal_length_bytes = 4;
+
+/// HMAC fails only without SHA-256: member_key_of() has found out that it is there.
+scram_key mac_of(const scram_key& key, std::string_view text)
+{
+    const auto made = protocol::hmac_sha_256(key.bytes(), text);
+    always_assert(made.has_value());
+    return *made;
+}
+
+std::string_view chars_of(const scram_key& key)
+{
+    return {reinterpret_cast<const char*>(key.bytes().data()), scram_key::size};
+}
+
+/// In a time that does not depend on the bytes. `given` has the size of a key.
+bool is_same_mac(const scram_key& made, std::string_view given)
+{
+    scram_key other;
+    always_assert(given.size() == scram_key::size);
+    std::memcpy(other.bytes().data(), given.data(), given.size());
+    return protocol::is_equal(made, other);
+}
+
+}  // namespace
+
+scram_key member_key_of(const config::secret& authkey)
+{
+    constexpr std::string_view purpose = "pgtorii: members of a watchdog";
+    const std::span salt{reinterpret_cast<const unsigned char*>(purpose.data()), purpose.size()};
+    const auto made = protocol::hmac_sha_256(salt, authkey.view());
+    if (!made) throw std::runtime_error{"the cryptographic library refuses HMAC-SHA-256"};
+    return *made;
+}
+
+void message_sealer::seal(std::span<const std::byte> message, std::string& out)
+{
+    always_assert(message.size() <= member_message::bytes_max);
+    const auto begin = out.size();
+    const auto length = static_cast<std::uint32_t>(message.size());
+    const auto number = count_++;
+    out.append(reinterpret_cast<const char*>(&length), sizeof length);
+    out.append(reinterpret_cast<const char*>(&number), sizeof number);
+    out.append(reinterpret_cast<const char*>(message.data()), message.size());
+    const auto mac = mac_of(key_, std::string_view{out}.substr(begin));
+    out += chars_of(mac);
+}
+
+boost::system::result<std::optional<std::vector<std::byte>>, unreadable>
+message_opener::open(std::string& input)
+{
+    using found = std::optional<std::vector<std::byte>>;
+    std::uint32_t length = 0;
+    std::uint64_t number = 0;
+    if (input.size() < sizeof length) return found{};
+    std::memcpy(&length, input.data(), sizeof length);
+    if (length > member_message::bytes_max) return unreadable{"a message is too long"};
+    const auto protected_bytes = seal_head_bytes + length;
+    if (input.size() < protected_bytes + scram_key::size) return found{};
+    const std::string_view all{input};
+    if (!is_same_mac(mac_of(key_, all.substr(0, protected_bytes)),
+                     all.substr(protected_bytes, scram_key::size)))
+        return unreadable{"a message was altered on its way, or is of another connection"};
+    std::memcpy(&number, input.data() + seal_length_bytes, sizeof number);
+    if (number != count_) return unreadable{"a message was repeated, or one is missing"};
+    ++count_;
+    const auto body = std::as_bytes(std::span{input}).subspan(seal_head_bytes, length);
+    found message{std::in_place, body.begin(), body.end()};
+    input.erase(0, protected_bytes + scram_key::size);
+    return message;
+}
+
+member_handshake::member_handshake(const scram_key& key, int self, const nonce& random,
+                                   bool uses_tls)
+    : key_(key),
+      self_(self),
+      uses_tls_(uses_tls),
+      nonce_(random),
+      awaited_(uses_tls ? kind::tls : kind::hello)
+{
+    always_assert(self >= 0 && self < static_cast<int>(member_count_max));
+}
+
+member_handshake member_handshake::of_caller(const scram_key& key, int self, int peer,
+                                             const nonce& random, bool uses_tls)
+{
+    always_assert(peer >= 0 && peer < static_cast<int>(member_count_max) && peer != self);
+    member_handshake made{key, self, random, uses_tls};
+    made.is_caller_ = true;
+    made.peer_ = peer;
+    made.agreed_ = {static_cast<char>(self), static_cast<char>(peer)};
+    if (uses_tls)
+        made.say(kind::tls, made.agreed_);
+    else
+        made.say_hello();
+    return made;
+}
+
+void member_handshake::say_hello()
+{
+    agreed_.append(nonce_.begin(), nonce_.end());
+    say(kind::hello, agreed_);
+    awaited_ = kind::challenge;
+}
+
+member_handshake member_handshake::of_listener(const scram_key& key, int self,
+                                               std::vector<int> members, const nonce& random,
+                                               bool uses_tls)
+{
+    member_handshake made{key, self, random, uses_tls};
+    made.members_ = std::move(members);
+    return made;
+}
+
+void member_handshake::take(std::string& input)
+{
+    while (state_ == state::talks && take_message(input)) {
+    }
+}
+
+/// Returns false if more has to come.
+bool member_handshake::take_message(std::string& input)
+{
+    const auto marked = std::min(input.size(), handshake_mark.size());
+    if (input.compare(0, marked, handshake_mark, 0, marked) != 0) {
+        give_up("it doesn't speak the protocol of pgtorii's members");
+        return false;
+    }
+    if (input.size() < handshake_head_bytes) return false;
+    const auto its_version = static_cast<std::uint8_t>(input[handshake_mark.size()]);
+    const auto what = static_cast<kind>(input[handshake_mark.size() + 1]);
+    const bool is_refusal = is_caller_ && what == kind::refusal;
+    if (!is_refusal && (its_version != version || what != awaited_)) {
+        // The log should name it.
+        if (!reads_caller(input, what)) return false;
+        if (its_version != version)
+            on_other_version(its_version);
+        else
+            on_other_kind(what);
+        return false;
+    }
+    std::size_t body_bytes = scram_key::size;
+    if (what == kind::tls) body_bytes = handshake_ids_bytes;
+    if (what == kind::hello) body_bytes = handshake_ids_bytes + nonce_.size();
+    if (what == kind::challenge) body_bytes = nonce_.size();
+    if (is_refusal) body_bytes = 1;
+    static_assert(handshake_head_bytes + scram_key::size <= message_bytes_max);
+    if (input.size() < handshake_head_bytes + body_bytes) return false;
+    const auto body = input.substr(handshake_head_bytes, body_bytes);
+    input.erase(0, handshake_head_bytes + body_bytes);
+    switch (what) {
+    case kind::tls: on_tls(body); break;
+    case kind::hello: on_hello(body); break;
+    case kind::challenge: on_challenge(body); break;
+    case kind::proof: on_proof(body); break;
+    case kind::welcome: on_welcome(body); break;
+    case kind::refusal: on_refusal(static_cast<refusal>(body.front()), its_version); break;
+    }
+    return true;
+}
+
+/// False: more has to come before it is known who has called.
+bool member_handshake::reads_caller(std::string_view input, kind what)
+{
+    if (is_caller_ || peer_ >= 0 || (what != kind::hello && what != kind::tls)) return true;
+    if (input.size() < handshake_head_bytes + handshake_ids_bytes) return false;
+    peer_ = static_cast<std::uint8_t>(input[handshake_head_bytes]);
+    return true;
+}
+
+void member_handshake::on_other_version(std::uint8_t its_version)
+{
+    refuse(refusal::other_version, other_version_text(its_version));
+}
+
+void member_handshake::on_other_kind(kind what)
+{
+    if (!is_caller_ && awaited_ == kind::tls && what == kind::hello)
+        return refuse(refusal::no_plain, fmt::format(other_tls_text, "off", "on"));
+    if (!is_caller_ && !uses_tls_ && what == kind::tls)
+        return refuse(refusal::no_tls, fmt::format(other_tls_text, "on", "off"));
+    give_up("it says what is not its turn");
+}
+
+/// Of the caller, and of whom it looks for.
+bool member_handshake::accepts_ids(std::string_view ids)
+{
+    peer_ = static_cast<std::uint8_t>(ids[0]);
+    const int wanted = static_cast<std::uint8_t>(ids[1]);
+    if (wanted != self_) {
+        refuse(refusal::other_member,
+               fmt::format("it looks for member {} here, and this is member {}", wanted, self_));
+    } else if (peer_ == self_) {
+        refuse(refusal::same_member,
+               fmt::format("it says that it is member {}, as this one is", peer_));
+    } else if (std::ranges::find(members_, peer_) == members_.end()) {
+        refuse(refusal::unknown_member,
+               fmt::format("it says that it is member {}, which is not configured here", peer_));
+    }
+    return state_ == state::talks;
+}
+
+void member_handshake::on_tls(std::string_view ids)
+{
+    if (!is_caller_) {
+        if (!accepts_ids(ids)) return;
+        say(kind::tls, ids);
+    }
+    state_ = state::encrypts;
+}
+
+void member_handshake::on_encrypted(std::function<std::string(int member)> doubt_of)
+{
+    always_assert(state_ == state::encrypts);
+    state_ = state::talks;
+    if (!is_caller_) {
+        doubt_of_ = std::move(doubt_of);
+        awaited_ = kind::hello;
+        return;
+    }
+    auto doubt = doubt_of(peer_);
+    if (!doubt.empty()) return give_up(std::move(doubt));
+    say_hello();
+}
+
+void member_handshake::on_hello(std::string_view body)
+{
+    if (!accepts_ids(body)) return;
+    if (auto doubt = doubt_of_ ? doubt_of_(peer_) : std::string{}; !doubt.empty())
+        return refuse(refusal::other_name, std::move(doubt));
+    agreed_ = body;
+    agreed_.append(nonce_.begin(), nonce_.end());
+    say(kind::challenge, {nonce_.data(), nonce_.size()});
+    awaited_ = kind::proof;
+}
+
+void member_handshake::on_challenge(std::string_view body)
+{
+    agreed_ += body;
+    say(kind::proof, chars_of(derive(purpose::proof_of_caller)));
+    awaited_ = kind::welcome;
+}
+
+void member_handshake::on_proof(std::string_view body)
+{
+    if (!is_same_mac(derive(purpose::proof_of_caller), body))
+        return refuse(refusal::wrong_key, other_key_text);
+    say(kind::welcome, chars_of(derive(purpose::proof_of_listener)));
+    state_ = state::proven;
+}
+
+void member_handshake::on_welcome(std::string_view body)
+{
+    if (!is_same_mac(derive(purpose::proof_of_listener), body)) return give_up(other_key_text);
+    state_ = state::proven;
+}
+
+/// Not proven: it only tells the log what to look for.
+void member_handshake::on_refusal(refusal why, int its_version)
+{
+    switch (why) {
+    case refusal::other_version: return give_up(other_version_text(its_version));
+    case refusal::other_member:
+        return give_up(fmt::format("it says that it is not member {}", peer_));
+    case refusal::same_member:
+        return give_up(fmt::format("it says that it is member {}, as this one is", self_));
+    case refusal::unknown_member:
+        return give_up(fmt::format("member {} is not configured there", self_));
+    case refusal::wrong_key: return give_up(other_key_text);
+    case refusal::no_tls: return give_up(fmt::format(other_tls_text, "off", "on"));
+    case refusal::no_plain: return give_up(fmt::format(other_tls_text, "on", "off"));
+    case refusal::other_name:
+        return give_up("it says that this member's certificate is not made out to its hostname");
+    }
+    give_up("it refuses this member");
+}
+
+void member_handshake::say(kind what, std::string_view body)
+{
+    output_ += handshake_mark;
+    output_ += static_cast<char>(version);
+    output_ += static_cast<char>(what);
+    output_ += body;
+}
+
+void member_handshake::refuse(refusal why, std::string cause)
+{
+    // Who is called tells the caller; the other way round nobody waits for it.
+    const char code = static_cast<char>(why);
+    if (!is_caller_) say(kind::refusal, {&code, 1});
+    give_up(std::move(cause));
+}
+
+void member_handshake::give_up(std::string cause)
+{
+    state_ = state::refused;
+    cause_ = std::move(cause);
+}
+
+scram_key member_handshake::derive(purpose what) const
+{
+    std::string text{handshake_mark};
+    text += static_cast<char>(version);
+    text += static_cast<char>(what);
+    text += agreed_;
+    return mac_of(key_, text);
+}
+
+message_sealer member_handshake::sealer() const
+{
+    always_assert(state_ == state::proven);
+    return message_sealer{
+        derive(is_caller_ ? purpose::messages_of_caller : purpose::messages_of_listener)};
+}
+
+message_opener member_handshake::opener() const
+{
+    always_assert(state_ == state::proven);
+    return message_opener{
+        derive(is_caller_ ? purpose::messages_of_listener : purpose::messages_of_caller)};
+}
+
+}  // namespace pgtorii::ha

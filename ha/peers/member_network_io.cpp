@@ -1,0 +1,405 @@
+#include "ha/peers/member_network_io.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "core/runtime/log.hpp"
+#include "core/runtime/tls_stream.hpp"
+#include "ha/client/address_source_io.hpp"
+#include "ha/peers/member_settings.hpp"
+#include "ha/peers/peer_connection_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <netdb.h>
+#include <stdexcept>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// Between two rounds over the addresses of a member: it grows while they fail.
+constexpr std::chrono::milliseconds redial_pause_min{100};
+constexpr std::chrono::milliseconds redial_pause_max{2000};
+/// A connection that has lasted for so long was a good one.
+constexpr std::chrono::seconds good_line_age{10};
+constexpr std::chrono::seconds member_lookup_limit{5};
+
+void log_member(config::message_level level, std::string_view message, std::string_view hint = {})
+{
+    runtime::log::write(level, {.application = "watchdog", .process_kind = "WATCHDOG"},
+                        {.message = message, .hint = hint});
+}
+
+member_handshake::nonce fresh_nonce()
+{
+    member_handshake::nonce made;
+    if (::getrandom(made.data(), made.size(), 0) != static_cast<ssize_t>(made.size()))
+        throw std::runtime_error{"the system has no random numbers"};
+    return made;
+}
+
+// A sealed text that begins so is no message of the consensus, which begins with another byte.
+constexpr char settings_mark = 's';
+constexpr char words_mark = 'w';
+
+std::string_view text_from(std::span<const std::byte> bytes)
+{
+    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+struct remote_end {
+    std::string host;  // numeric; empty: it has gone already
+    int family = 0;
+};
+
+remote_end remote_end_of(const runtime::descriptor& socket)
+{
+    sockaddr_storage address{};
+    socklen_t length = sizeof address;
+    auto* const plain = reinterpret_cast<sockaddr*>(&address);
+    char host[NI_MAXHOST] = "";
+    if (::getpeername(socket.get(), plain, &length) != 0 ||
+        ::getnameinfo(plain, length, host, sizeof host, nullptr, 0, NI_NUMERICHOST) != 0)
+        return {};
+    return {.host = host, .family = address.ss_family};
+}
+
+}  // namespace
+
+/// Another member.
+struct member_network::peer {
+    peer(runtime::executor home, const member_place& where)
+        : id(where.id),
+          port(where.port),
+          wake(home)
+    {
+        for (const auto& host : where.hosts)
+            addresses.push_back(std::make_unique<address_source>(home, host, where.port));
+        hosts = where.hosts;
+    }
+
+    int id;
+    int port;
+    std::vector<std::string> hosts;
+    std::vector<std::unique_ptr<address_source>> addresses;  // of each host
+    runtime::timer wake;                                     // ends the pause before the next call
+    line_ptr called;                                         // by this member; null: not proven
+    line_ptr calls;                                          // the other way round
+    std::string calls_from;
+    std::string trouble = "not connected yet";
+};
+
+/// How an attempt to talk with a member went.
+struct member_network::call_outcome {
+    bool was_there = false;  ///< It has proven who it is.
+    std::string cause;       ///< Why there is no connection, or no more.
+};
+
+member_network::member_network(boost::asio::io_context& control, member_network_config config,
+                               std::function<void(member_message)> receive)
+    : home_(control.get_executor()),
+      self_(config.self),
+      key_(member_key_of(config.key)),
+      has_authkey_(!config.key.empty()),
+      settings_(std::move(config.settings)),
+      receive_(std::move(receive)),
+      tasks_(home_)
+{
+    for (const auto& each : config.members) {
+        if (each.id != self_) peers_.push_back(std::make_unique<peer>(home_, each));
+    }
+}
+
+member_network::~member_network() = default;
+
+void member_network::start()
+{
+    if (!has_authkey_ && !tls_) {
+        log_member(config::message_level::warning,
+                   "wd_authkey is empty: whoever reaches wd_port can speak as a member",
+                   "Set the same wd_authkey for all members, or wd_ssl.");
+    }
+    for (const auto& each : peers_) {
+        if (each->hosts.empty()) continue;  // it has to call
+        tasks_.spawn([this, at = each.get()] { return reach(at); });
+    }
+    tasks_.spawn([this] { return keep_alive(); });
+}
+
+void member_network::stop()
+{
+    tasks_.stop();
+    for (const auto& each : peers_) {
+        for (auto* const line : {&each->called, &each->calls}) {
+            if (const auto ended = std::exchange(*line, nullptr)) ended->end("this member stops");
+        }
+    }
+    strangers_.clear();
+}
+
+void member_network::take_in(runtime::descriptor socket)
+{
+    const auto from = remote_end_of(socket);
+    // Those who have to make room are gone in a moment.
+    if (tasks_.is_stopped() || from.host.empty() || strangers_.size() >= 2 * stranger_count_max)
+        return;
+    if (strangers_.size() >= stranger_count_max) {
+        const auto oldest =
+            std::ranges::find_if(strangers_, [](const auto& each) { return !each->has_ended(); });
+        if (oldest != strangers_.end())
+            (*oldest)->refuse("too many others want to prove who they are");
+    }
+    std::vector<int> members;
+    for (const auto& each : peers_) members.push_back(each->id);
+    try {
+        peer_connection::socket stream{home_};
+        const boost::asio::generic::stream_protocol protocol{from.family, 0};
+        stream.assign(protocol, socket.get());
+        static_cast<void>(socket.release());
+        auto talk = member_handshake::of_listener(key_, self_, std::move(members), fresh_nonce(),
+                                                  tls_ != nullptr);
+        const auto line =
+            std::make_shared<peer_connection>(std::move(stream), std::move(talk), line_tls());
+        strangers_.push_back(line);
+        tasks_.spawn([this, line, host = from.host] { return serve_stranger(line, host); });
+    } catch (const std::runtime_error& wrong) {
+        tell(told_of_strangers_, config::message_level::warning,
+             fmt::format("a connection from {} can't be served: {}", from.host, wrong.what()));
+    }
+}
+
+void member_network::send(const member_message& message)
+{
+    const auto* const to = find(message.to);
+    always_assert(to != nullptr && message.from == self_);
+    cluster_ = message.cluster;
+    for (const auto& line : {to->called, to->calls}) {
+        if (line && !line->has_ended()) return line->send(message);
+    }
+}
+
+void member_network::say(int member, std::string_view words)
+{
+    const auto* const to = find(member);
+    always_assert(to != nullptr);
+    for (const auto& line : {to->called, to->calls}) {
+        if (line && !line->has_ended()) return line->say(words_mark + std::string{words});
+    }
+}
+
+std::string member_network::trouble_with(int member) const
+{
+    const auto* const found = find(member);
+    if (!found) return "it is not configured";
+    return found->called || found->calls ? "" : found->trouble;
+}
+
+member_network::peer* member_network::find(int member) const
+{
+    const auto found =
+        std::ranges::find_if(peers_, [member](const auto& each) { return each->id == member; });
+    return found == peers_.end() ? nullptr : found->get();
+}
+
+/// Once a minute while it lasts.
+void member_network::tell(complaint_list& told, config::message_level level,
+                          const std::string& text)
+{
+    if (told.lets_pass(text, clock::now())) log_member(level, text);
+}
+
+void member_network::complain(const std::string& text)
+{
+    tell(told_, config::message_level::warning, text);
+}
+
+/// Two that don't go together call each other, and find the same cause twice: one line is enough.
+/// `told`: whoever claims to be a member must not keep others out of the log.
+void member_network::complain_of(int member, const std::string& cause, complaint_list& told,
+                                 const std::string& text)
+{
+    const auto now = clock::now();
+    const auto what = fmt::format("{}: {}", member, cause);
+    if (told_.has(what, now) || told_of_strangers_.has(what, now)) return;
+    if (told.lets_pass(what, now)) log_member(config::message_level::warning, text);
+}
+
+peer_connection_tls member_network::line_tls() const
+{
+    if (!tls_) return {};
+    return {.context = tls_, .name_of = [this](int member) {
+                const auto* const found = find(member);
+                return found && !found->hosts.empty() ? found->hosts.front() : std::string{};
+            }};
+}
+
+/// The first that two members say to each other. False: the connection has ended.
+runtime::awaitable<bool> member_network::compare_settings_with(const peer& other, line_ptr line)
+{
+    line->say(settings_mark + settings_);
+    const auto first = co_await line->receive();
+    if (!first) co_return false;
+    const auto its = text_from(*first);
+    if (!its.starts_with(settings_mark)) {
+        line->refuse("it does not tell its settings first");
+        co_return false;
+    }
+    const auto found = compare_settings(settings_, its.substr(1));
+    if (!found.refusal.empty()) {
+        line->refuse(found.refusal);
+        co_return false;
+    }
+    if (!found.remark.empty()) {
+        complain_of(other.id, found.remark, told_,
+                    fmt::format("member {} has other settings, and those of the leader count: {}",
+                                other.id, found.remark));
+    }
+    co_return true;
+}
+
+/// Calls a member again and again.
+runtime::awaitable<void> member_network::reach(peer* at)
+{
+    clock::duration pause = redial_pause_min;
+    while (!tasks_.is_stopped()) {
+        const auto begun = clock::now();
+        std::string trouble;
+        bool was_there = false;
+        for (std::size_t host = 0; host < at->hosts.size() && !was_there; ++host) {
+            const auto outcome = co_await call(*at, host);
+            was_there = outcome.was_there;
+            if (was_there) trouble.clear();
+            if (!trouble.empty()) trouble += "; ";
+            trouble += outcome.cause;
+        }
+        at->trouble = std::move(trouble);
+        if (was_there && clock::now() - begun >= good_line_age) pause = redial_pause_min;
+        // Members that were started together don't go on in step.
+        std::uniform_real_distribution<> share{0.5, 1};
+        at->wake.expires_after(std::chrono::duration_cast<clock::duration>(pause * share(random_)));
+        pause = std::min<clock::duration>(2 * pause, redial_pause_max);
+        const auto woken = co_await at->wake.async_wait(runtime::tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+/// Calls a member at one of its hosts, and listens to it until the connection ends.
+runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, std::size_t host)
+{
+    const auto name = fmt::format("member {} at {}:{}", at.id, at.hosts[host], at.port);
+    const auto found = co_await at.addresses[host]->resolve(clock::now() + member_lookup_limit);
+    call_outcome outcome;
+    if (!found) outcome.cause = found.error().message();
+    const auto addresses = found ? *found : std::vector<socket_address>();
+    bool has_answered = false;
+    for (const auto& address : addresses) {
+        auto talk = member_handshake::of_caller(key_, self_, at.id, fresh_nonce(), tls_ != nullptr);
+        const auto line = std::make_shared<peer_connection>(peer_connection::socket(home_),
+                                                            std::move(talk), line_tls());
+        const bool answers = co_await line->connect(address);
+        if (answers) outcome.was_there = co_await line->shake_hands();
+        if (outcome.was_there) outcome.was_there = co_await compare_settings_with(at, line);
+        if (outcome.was_there) {
+            tell(told_, config::message_level::log, "connected to " + name);
+            at.called = line;
+            co_await listen_to(at, line);
+            at.called = nullptr;
+        }
+        // What a member says tells more than the silence of its other addresses.
+        if (answers || !has_answered) outcome.cause = line->cause();
+        has_answered = has_answered || answers;
+        if (outcome.was_there) break;
+    }
+    if (tasks_.is_stopped()) co_return outcome;
+    const auto* const what = outcome.was_there ? "lost the connection to" : "no connection to";
+    complain_of(at.id, outcome.cause, told_, fmt::format("{} {}: {}", what, name, outcome.cause));
+    co_return outcome;
+}
+
+/// Finds out who has connected; a member is listened to until its connection ends.
+runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::string address)
+{
+    const bool is_proven = co_await line->shake_hands();
+    strangers_.remove(line);
+    auto* const from = find(line->peer());
+    always_assert(!is_proven || from != nullptr);
+    const bool fits = is_proven && co_await compare_settings_with(*from, line);
+    if (!fits) {
+        if (!line->has_refused()) co_return;
+        const auto name = from ? fmt::format("{} as member {}", address, from->id) : address;
+        const auto text = fmt::format("refused a connection from {}: {}", name, line->cause());
+        if (from)
+            complain_of(from->id, line->cause(), told_of_strangers_, text);
+        else
+            tell(told_of_strangers_, config::message_level::warning, text);
+        co_return;
+    }
+    if (from->calls) {
+        if (from->calls_from != address) {
+            complain(fmt::format("member {} connects from {} and from {}: do two have the same "
+                                 "pgpool_node_id?",
+                                 from->id, from->calls_from, address));
+        }
+        from->calls->end("a newer connection has taken its place");
+    }
+    from->calls = line;
+    from->calls_from = address;
+    from->wake.cancel();  // it is there, and can be called now
+    co_await listen_to(*from, line);
+    if (from->calls == line) from->calls = nullptr;
+    if (line->has_refused()) {
+        complain(fmt::format("ended the connection of member {} from {}: {}", from->id, address,
+                             line->cause()));
+    }
+}
+
+runtime::awaitable<void> member_network::listen_to(const peer& from, line_ptr line)
+{
+    for (;;) {
+        const auto bytes = co_await line->receive();
+        if (!bytes) co_return;
+        take(from, *bytes);
+    }
+}
+
+/// `bytes` are what this member has sent, and nobody else.
+void member_network::take(const peer& from, std::span<const std::byte> bytes)
+{
+    if (text_from(bytes).starts_with(words_mark)) return hear_(from.id, text_from(bytes).substr(1));
+    auto message = decode_member_message(bytes);
+    if (message.has_error()) {
+        complain(
+            fmt::format("a message of member {} is ignored: {}", from.id, message.error().cause));
+    } else if (message->from != from.id || message->to != self_) {
+        complain(fmt::format("a message of member {} is ignored: it is from member {} to {}",
+                             from.id, message->from, message->to));
+    } else {
+        if (cluster_ != 0 && message->cluster != 0 && message->cluster != cluster_) {
+            complain(fmt::format("member {} belongs to another cluster: its file pgtorii_ha and "
+                                 "the one here have not begun together",
+                                 from.id));
+        }
+        receive_(std::move(*message));
+    }
+}
+
+runtime::awaitable<void> member_network::keep_alive()
+{
+    runtime::timer beat{home_};
+    for (;;) {
+        beat.expires_after(peer_connection::alive_interval);
+        const auto woken = co_await beat.async_wait(runtime::tuple_token);
+        static_cast<void>(woken);
+        for (const auto& each : peers_) {
+            if (each->called) each->called->keep_alive();
+            if (each->calls) each->calls->keep_alive();
+        }
+    }
+}
+
+}  // namespace pgtorii::ha

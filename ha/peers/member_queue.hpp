@@ -1,0 +1,50 @@
+#pragma once
+
+#include "ha/consensus/member_message.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <deque>
+#include <optional>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// The messages that wait until one member takes them. A slow member gets what is new: a heartbeat
+/// replaces the one that waits, and when there are too many the oldest goes.
+class member_queue {
+public:
+    static constexpr std::size_t count_max = 32;
+
+    void push(const member_message& message)
+    {
+        const bool is_heartbeat =
+            std::holds_alternative<member_message::heartbeat>(message.content);
+        if (is_heartbeat)
+            std::erase_if(waiting_, [](const auto& each) { return each.is_heartbeat; });
+        if (waiting_.size() == count_max) waiting_.pop_front();
+        waiting_.push_back({is_heartbeat, encode(message)});
+    }
+
+    /// The oldest, encoded; nullopt: none waits.
+    std::optional<std::vector<std::byte>> pop()
+    {
+        if (waiting_.empty()) return std::nullopt;
+        auto bytes = std::move(waiting_.front().bytes);
+        waiting_.pop_front();
+        return bytes;
+    }
+
+    bool is_empty() const { return waiting_.empty(); }
+
+private:
+    struct entry {
+        bool is_heartbeat;
+        std::vector<std::byte> bytes;
+    };
+    std::deque<entry> waiting_;
+};
+
+}  // namespace pgtorii::ha

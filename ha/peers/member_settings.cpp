@@ -1,0 +1,137 @@
+#include "ha/peers/member_settings.hpp"
+
+#include "config/parameter.hpp"
+#include "core/base/always_assert.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <map>
+
+namespace pgtorii::ha {
+namespace {
+
+/// Stands before a name whose values must be the same: two leaders could be the price.
+constexpr char vital_mark = '!';
+constexpr std::string_view node_name = "node ";
+
+// Of these only the leader's value counts.
+constexpr std::string_view leaders_parameters[] = {
+    "failover_when_quorum_exists",
+    "failover_require_consensus",
+    "allow_multiple_failover_requests_from_node",
+    "auto_promote",
+    "wd_lifecheck_method",
+    "delegate_ip",
+};
+
+constexpr std::size_t shared_value_bytes_max = 200;
+constexpr std::size_t shared_count_max = 300;
+/// The log names so many differences.
+constexpr std::size_t told_difference_count_max = 3;
+
+using shared_values = std::map<std::string, std::string, std::less<>>;
+
+std::string fit_for_log(std::string_view text)
+{
+    std::string made{text.substr(0, shared_value_bytes_max)};
+    std::ranges::replace_if(
+        made, [](unsigned char each) { return each < ' ' || each == 0x7f; }, '?');
+    return made;
+}
+
+shared_values values_from(std::string_view text)
+{
+    shared_values found;
+    while (!text.empty() && found.size() < shared_count_max) {
+        const auto line = text.substr(0, text.find('\n'));
+        text.remove_prefix(std::min(line.size() + 1, text.size()));
+        const auto equals = line.find('=');
+        if (equals == std::string_view::npos) continue;
+        found.emplace(fit_for_log(line.substr(0, equals)), fit_for_log(line.substr(equals + 1)));
+    }
+    return found;
+}
+
+/// The same words mean another machine on each host.
+bool is_local_address(std::string_view address)
+{
+    return address.starts_with('/') || address.starts_with(':') ||
+           address.starts_with("localhost:") || address.starts_with("127.") ||
+           address.starts_with("::1:");
+}
+
+/// A server that has one number there and another one here: what the members agree on would be done
+/// to the wrong one.
+std::string misplaced_server(const shared_values& own, const shared_values& its)
+{
+    for (const auto& [name, address] : its) {
+        if (!name.starts_with(node_name) || is_local_address(address)) continue;
+        const auto here = own.find(name);
+        if (here != own.end() && here->second == address) continue;
+        const auto moved = std::ranges::find_if(own, [&](const auto& each) {
+            return each.first.starts_with(node_name) && each.second == address;
+        });
+        if (moved != own.end())
+            return fmt::format("{} is {} there, and {} here", address, name, moved->first);
+    }
+    return {};
+}
+
+}  // namespace
+
+std::string shared_settings_of(const config::settings& settings, clock::duration election)
+{
+    std::string text;
+    const auto add = [&text](std::string_view name, std::string_view value) {
+        text += fmt::format("{}={}\n", name, fit_for_log(value));
+    };
+    // Leases are safe only if all promise the same time.
+    add("!the time of wd_heartbeat_deadtime",
+        fmt::format("{} ms",
+                    std::chrono::duration_cast<std::chrono::milliseconds>(election).count()));
+    add("!enable_consensus_with_half_votes",
+        settings.enable_consensus_with_half_votes ? "on" : "off");
+    for (const auto name : leaders_parameters) {
+        const auto* const row = config::find_plain(name);
+        always_assert(row != nullptr);
+        add(name, config::to_text(*row, row->get(settings, 0)));
+    }
+    for (std::size_t i = 0; i < settings.backends.size(); ++i) {
+        const auto& each = settings.backends[i];
+        if (!each.configured) continue;
+        add(fmt::format("{}{}", node_name, i),
+            fmt::format("{}:{}", each.backend_hostname.substr(0, shared_value_bytes_max - 6),
+                        each.backend_port));
+    }
+    return text;
+}
+
+settings_difference compare_settings(std::string_view own, std::string_view its)
+{
+    const auto here = values_from(own);
+    const auto there = values_from(its);
+    settings_difference found{.refusal = misplaced_server(here, there)};
+    std::size_t count = 0;
+    for (const auto& [name, value] : there) {
+        const auto known = here.find(name);
+        if (known == here.end() || known->second == value) continue;
+        const bool is_vital = name.starts_with(vital_mark);
+        auto text = fmt::format("{} is {} there, and {} here", name.substr(is_vital ? 1 : 0),
+                                value.empty() ? "empty" : value,
+                                known->second.empty() ? "empty" : known->second);
+        if (is_vital) {
+            if (found.refusal.empty()) found.refusal = std::move(text);
+        } else if (count++ < told_difference_count_max) {
+            if (!found.remark.empty()) found.remark += "; ";
+            found.remark += text;
+        }
+    }
+    if (count > told_difference_count_max)
+        found.remark += fmt::format("; and {} more", count - told_difference_count_max);
+    return found;
+}
+
+}  // namespace pgtorii::ha

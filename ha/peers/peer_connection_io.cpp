@@ -1,0 +1,250 @@
+#include "ha/peers/peer_connection_io.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "core/runtime/descriptor.hpp"
+#include "core/runtime/tls_error.hpp"
+
+#include <boost/asio/deferred.hpp>
+#include <boost/asio/error.hpp>
+#include <boost/asio/post.hpp>
+#include <fmt/format.h>
+
+#include <array>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <span>
+#include <sys/socket.h>
+#include <tuple>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::size_t line_read_bytes = 16 * 1024;
+
+}  // namespace
+
+peer_connection::peer_connection(socket stream, member_handshake talk, peer_connection_tls tls)
+    : stream_(std::move(stream)),
+      talk_(std::move(talk)),
+      with_tls_(std::move(tls)),
+      timer_(stream_.get_executor())
+{
+}
+
+runtime::awaitable<bool> peer_connection::connect(socket_address to)
+{
+    limit(connect_limit, "its host doesn't answer");
+    const socket::endpoint_type endpoint{to.storage.data(), to.length};
+    const auto outcome = co_await stream_.async_connect(endpoint, runtime::tuple_token);
+    const auto failure = std::get<0>(outcome);
+    if (failure) end(failure.message());
+    co_return !has_ended_;
+}
+
+runtime::awaitable<bool> peer_connection::shake_hands()
+{
+    const int on = 1;
+    ::setsockopt(stream_.native_handle(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    limit(proof_limit, "it did not prove who it is within 3 seconds");
+    static_assert(proof_limit == std::chrono::seconds{3});
+    for (;;) {
+        talk_.take(input_);
+        output_ += talk_.take_output();
+        flush();
+        if (talk_.present() == member_handshake::state::encrypts) {
+            if (!co_await encrypt()) co_return false;
+            continue;
+        }
+        if (talk_.present() != member_handshake::state::talks) break;
+        // What is left in the input is shorter than any message.
+        if (!co_await read(member_handshake::message_bytes_max - input_.size())) co_return false;
+    }
+    if (talk_.present() == member_handshake::state::refused) {
+        refuse(talk_.cause());
+        co_return false;
+    }
+    sealer_ = talk_.sealer();
+    opener_ = talk_.opener();
+    limit(silence_limit, "it is silent");
+    co_return !has_ended_;
+}
+
+/// False: the connection has ended. Both have agreed to use TLS.
+runtime::awaitable<bool> peer_connection::encrypt()
+{
+    const bool is_unasked = !input_.empty();
+    if (is_unasked || sent_bytes_ < output_.size()) {
+        refuse(is_unasked ? "it has sent plain text in the place of TLS" : "it takes no bytes");
+        co_return false;
+    }
+    tls_ = std::make_unique<runtime::tls_stream>(stream_.native_handle());
+    auto failure = talk_.is_caller()
+                       ? tls_->connect(*with_tls_.context, with_tls_.name_of(talk_.peer()))
+                       : tls_->accept(*with_tls_.context, {});
+    while (!failure && !has_ended_) {
+        const auto reached = tls_->shake_hands();
+        if (reached.has_error()) {
+            failure = reached.error();
+        } else if (*reached == runtime::handshake::done) {
+            holds_more_ = true;
+            talk_.on_encrypted([this](int member) {
+                const auto name = with_tls_.name_of(member);
+                if (tls_->names_peer(name)) return std::string{};
+                return fmt::format("its certificate is not made out to {}", name);
+            });
+            co_return true;
+        } else {
+            const auto what = tls_->wants_write() ? socket::wait_write : socket::wait_read;
+            const auto woken = co_await stream_.async_wait(what, runtime::tuple_token);
+            failure = std::get<0>(woken);
+        }
+    }
+    fail(failure);
+    co_return false;
+}
+
+runtime::awaitable<std::optional<std::vector<std::byte>>> peer_connection::receive()
+{
+    always_assert(opener_.has_value());
+    while (!has_ended_) {
+        auto found = opener_->open(input_);
+        if (found.has_error()) {
+            refuse(std::string{found.error().cause});
+        } else if (!*found) {
+            const bool goes_on = co_await read(line_read_bytes);
+            if (goes_on) limit(silence_limit, "it is silent");
+        } else if (!(*found)->empty()) {
+            co_return std::move(*found);
+        }
+    }
+    co_return std::nullopt;
+}
+
+/// Waits for more input. Others have their turn before it is read, however much there is.
+runtime::awaitable<bool> peer_connection::read(std::size_t bytes_max)
+{
+    while (!has_ended_) {
+        if (holds_more_) {
+            co_await boost::asio::post(stream_.get_executor(), boost::asio::deferred);
+        } else {
+            const auto woken = co_await stream_.async_wait(socket::wait_read, runtime::tuple_token);
+            if (const auto failure = std::get<0>(woken)) end(failure.message());
+        }
+        if (has_ended_) break;
+        const auto before = input_.size();
+        input_.resize(before + bytes_max);
+        const auto room = std::as_writable_bytes(std::span{input_}).subspan(before);
+        const auto got =
+            tls_ ? tls_->read(room) : runtime::receive_some(stream_.native_handle(), room);
+        holds_more_ = tls_ && tls_->may_have_more();
+        input_.resize(before + (got ? *got : 0));
+        if (got && *got > 0) co_return true;
+        if (got.has_error()) fail(got.error());
+    }
+    co_return false;
+}
+
+/// What the other end did, or the network.
+void peer_connection::fail(const error_code& why)
+{
+    using runtime::tls_blame;
+    if (why == boost::asio::error::eof) return end("it has closed the connection");
+    const auto verdict = runtime::verdict_of(why);
+    switch (verdict.who) {
+    case tls_blame::nobody:
+        if (why.category() == boost::system::system_category()) return end(verdict.reason);
+        return refuse(verdict.reason);
+    case tls_blame::certificate:
+        return refuse(fmt::format("its certificate can't be trusted: {}", verdict.reason));
+    case tls_blame::refused:
+        return refuse(
+            fmt::format("it does not trust the certificate of this member: {}", verdict.reason));
+    }
+}
+
+void peer_connection::send(const member_message& message)
+{
+    always_assert(sealer_.has_value());
+    if (has_ended_) return;
+    queue_.push(message);
+    flush();
+}
+
+void peer_connection::say(std::string_view words)
+{
+    if (has_ended_ || !sealer_ || !output_.empty()) return;
+    sealer_->seal(std::as_bytes(std::span{words}), output_);
+    flush();
+}
+
+/// A message is sealed when its turn has come: until then another one may take its place.
+void peer_connection::flush()
+{
+    while (!has_ended_ && !waits_for_room_) {
+        if (sent_bytes_ == output_.size()) {
+            output_.clear();
+            sent_bytes_ = 0;
+            const auto next = queue_.pop();
+            if (!next) return;
+            sealer_->seal(*next, output_);
+        }
+        const auto rest = std::as_bytes(std::span{output_}).subspan(sent_bytes_);
+        const auto sent =
+            tls_ ? tls_->write(rest) : runtime::send_some(stream_.native_handle(), rest);
+        if (sent.has_error()) return end(sent.error().message());
+        sent_bytes_ += *sent;
+        if (*sent > 0) continue;
+        waits_for_room_ = true;
+        stream_.async_wait(socket::wait_write, [self = shared_from_this()](error_code failure) {
+            self->waits_for_room_ = false;
+            if (!failure) self->flush();
+        });
+    }
+}
+
+/// The connection ends `length` from now, unless another call comes before.
+void peer_connection::limit(clock::duration length, const char* cause)
+{
+    if (has_ended_) return;
+    const bool is_watched = until_ != clock::time_point::max();
+    until_ = clock::now() + length;
+    late_cause_ = cause;
+    // The timer finds out by itself that it has more time.
+    if (!is_watched) watch();
+}
+
+void peer_connection::watch()
+{
+    timer_.expires_at(until_);
+    timer_.async_wait([weak = weak_from_this()](error_code failure) {
+        const auto self = weak.lock();
+        if (failure || !self || self->has_ended_) return;
+        if (clock::now() < self->until_) return self->watch();
+        self->refuse(self->late_cause_);
+    });
+}
+
+void peer_connection::refuse(std::string cause)
+{
+    has_refused_ = has_refused_ || !has_ended_;
+    end(std::move(cause));
+}
+
+void peer_connection::end(std::string cause)
+{
+    if (std::exchange(has_ended_, true)) return;
+    cause_ = std::move(cause);
+    timer_.cancel();
+    if (tls_) tls_->shut_down();
+    // Input that nobody has read would make the system throw away what is on its way out.
+    std::array<std::byte, 1024> unread;
+    for (int count = 0; count < 100; ++count) {
+        const auto got = runtime::receive_some(stream_.native_handle(), unread);
+        if (!got || *got == 0) break;
+    }
+    error_code ignored;
+    stream_.close(ignored);
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,228 @@
+#include "ha/recovery/recovery_io.hpp"
+
+#include "core/runtime/log.hpp"
+#include "ha/client/address_source_io.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/recovery/recovery_talk.hpp"
+#include "ha/view/error.hpp"
+
+#include <fmt/format.h>
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+#include <utility>
+#include <variant>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::chrono::seconds login_limit{20};
+constexpr std::chrono::seconds look_limit{5};
+constexpr std::chrono::seconds start_look_pause{1};
+
+/// A host that is gone says nothing, and a script may take hours: the kernel asks after 30 s of
+/// silence, and gives up after another 30 s. Unix-domain sockets refuse it, and need none.
+void keep_alive(int socket)
+{
+    const auto set = [socket](int level, int option, int value) {
+        static_cast<void>(::setsockopt(socket, level, option, &value, sizeof value));
+    };
+    set(SOL_SOCKET, SO_KEEPALIVE, 1);
+    set(IPPROTO_TCP, TCP_KEEPIDLE, 30);
+    set(IPPROTO_TCP, TCP_KEEPINTVL, 10);
+    set(IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
+
+}  // namespace
+
+/// A recovery that has begun, and who waits for its end.
+struct recovery::errand {
+    errand(runtime::executor home, recovery_plan what) : plan(std::move(what)), ended(home) {}
+
+    const recovery_plan plan;
+    runtime::timer ended;  // never expires: cancelled at the end
+    bool is_over = false;
+    outcome how = recovery_is_cut_short();
+};
+
+/// A connection to the primary.
+struct recovery::channel {
+    channel(runtime::executor home, const check_login& login)
+        : connection(std::make_shared<probe_connection>(home)),
+          talk(login)
+    {
+    }
+    ~channel() { connection->close(); }
+    channel(const channel&) = delete;
+    channel& operator=(const channel&) = delete;
+
+    /// Why the last step of the conversation has failed; empty: it has not.
+    std::string cause_of(error_code failure) const
+    {
+        if (!talk.refusal().empty()) return talk.refusal();
+        if (!failure) failure = talk.failure();
+        return failure ? failure.message() : std::string{};
+    }
+
+    std::shared_ptr<probe_connection> connection;
+    recovery_talk talk;
+};
+
+recovery::recovery(boost::asio::io_context& control, recovery_board& board, attacher attach)
+    : home_(control.get_executor()),
+      board_(board),
+      attach_(std::move(attach)),
+      tasks_(home_)
+{
+}
+
+runtime::awaitable<outcome> recovery::recover(cluster_view_ptr view, settings_ptr settings,
+                                              int node)
+{
+    auto planned = plan_recovery(*view, *settings, node);
+    if (auto* const refused = std::get_if<refusal>(&planned)) co_return std::move(*refused);
+    if (is_busy_) co_return recovery_is_busy();
+    if (tasks_.is_stopped()) co_return recovery_is_cut_short();
+    is_busy_ = true;
+    const auto begun = std::make_shared<errand>(home_, std::move(std::get<recovery_plan>(planned)));
+    tasks_.spawn([this, begun] { return carry_out(begun); });
+    while (!begun->is_over) {
+        begun->ended.expires_at(clock::time_point::max());
+        const auto woken = co_await begun->ended.async_wait(runtime::tuple_token);
+        static_cast<void>(woken);
+    }
+    co_return begun->how;
+}
+
+/// A stop ends this task wherever it waits, and who has asked hears of that, too.
+runtime::awaitable<void> recovery::carry_out(errand_ptr what)
+{
+    struct closing {
+        recovery& owner;
+        errand& of;
+        ~closing() { owner.finish(of); }
+    };
+    const closing at_end(*this, *what);
+    auto how = co_await bring_back(what->plan);
+    if (!tasks_.is_stopped()) what->how = std::move(how);
+}
+
+void recovery::finish(errand& what)
+{
+    const auto& how = what.how;
+    if (!how)
+        enter(recovery_step::done, what.plan);
+    else if (how->detail.empty())
+        enter(recovery_step::failed, what.plan, how->message);
+    else
+        enter(recovery_step::failed, what.plan, fmt::format("{}: {}", how->message, how->detail));
+    is_busy_ = false;
+    what.is_over = true;
+    what.ended.cancel();
+}
+
+runtime::awaitable<outcome> recovery::bring_back(const recovery_plan& plan)
+{
+    enter(recovery_step::checking, plan);
+    const auto seen = co_await look_at_target(plan);
+    if (seen.verdict != verdict::absent) co_return target_is_alive(plan);
+    auto failed = co_await run_scripts(plan);
+    if (!failed) failed = co_await wait_for_target(plan);
+    if (failed) co_return failed;
+    enter(recovery_step::attaching, plan);
+    co_return attach_(plan.target.node);
+}
+
+runtime::awaitable<outcome> recovery::run_scripts(const recovery_plan& plan)
+{
+    channel primary(home_, plan.login);
+    auto cause = co_await log_in(primary, plan);
+    if (!cause.empty()) co_return source_is_unreachable(plan, cause);
+    if (!plan.first_stage_command.empty()) {
+        enter(recovery_step::first_stage, plan);
+        primary.talk.run_first_stage(plan);
+        const auto failure = co_await converse(*primary.connection, primary.talk);
+        cause = primary.cause_of(failure);
+        if (!cause.empty()) co_return first_stage_failed(plan, cause);
+    }
+    enter(recovery_step::remote_start, plan);
+    primary.talk.start_target(plan);
+    const auto failure = co_await converse(*primary.connection, primary.talk);
+    cause = primary.cause_of(failure);
+    if (!cause.empty()) co_return remote_start_failed(cause);
+    co_return std::nullopt;
+}
+
+/// Returns why the primary can't be asked; nothing: it can, and without a time limit.
+runtime::awaitable<std::string> recovery::log_in(channel& at, const recovery_plan& plan)
+{
+    const auto deadline = clock::now() + login_limit;
+    address_source names(home_, plan.source.hostname, plan.source.port);
+    const auto addresses = co_await names.resolve(deadline);
+    if (!addresses) co_return addresses.error().message();
+    auto failure = co_await connect(*at.connection, *addresses, plan.source.hostname, tls_,
+                                    plan.connect_timeout, deadline);
+    if (!failure) failure = co_await converse(*at.connection, at.talk);
+    if (!failure && !at.talk.failure()) {
+        at.talk.lift_limits();
+        failure = co_await converse(*at.connection, at.talk);
+    }
+    if (at.connection->is_late()) failure = errc::check_late;
+    at.connection->limit_to(clock::time_point::max());
+    if (!failure) keep_alive(at.connection->stream.native_handle());
+    co_return at.cause_of(failure);
+}
+
+runtime::awaitable<outcome> recovery::wait_for_target(const recovery_plan& plan)
+{
+    enter(recovery_step::waiting, plan);
+    const auto deadline = clock::now() + plan.start_limit;
+    runtime::timer pause(home_);
+    for (;;) {
+        const auto seen = co_await look_at_target(plan);
+        if (seen.verdict == verdict::answered) {
+            if (seen.facts.in_recovery) co_return std::nullopt;
+            co_return target_is_no_standby(plan);
+        }
+        if (clock::now() >= deadline) {
+            co_return target_did_not_start(plan, seen.message.empty() ? seen.failure.message()
+                                                                      : seen.message);
+        }
+        pause.expires_after(start_look_pause);
+        const auto woken = co_await pause.async_wait(runtime::tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+runtime::awaitable<observation> recovery::look_at_target(const recovery_plan& plan)
+{
+    node_config node;
+    node.id = plan.target.node;
+    node.hostname = plan.target.hostname;
+    node.port = plan.target.port;
+    node.login = plan.login;
+    node.connect_timeout = plan.connect_timeout;
+    node.check_timeout = look_limit;
+    address_source names(home_, node.hostname, node.port);
+    auto looked = co_await look_at(home_, node, look_for::role, names, tls_);
+    if (looked.connection) looked.connection->close();
+    co_return std::move(looked.seen);
+}
+
+void recovery::enter(recovery_step step, const recovery_plan& plan, std::string failure)
+{
+    auto text = announcement_of(step, plan);
+    if (!failure.empty()) text.detail = failure;
+    runtime::log::write(text.level, {},
+                        {.message = text.message, .detail = text.detail, .hint = text.hint});
+    auto now = board_.get();
+    if (step == recovery_step::checking)
+        now = {.node = plan.target.node, .started = std::chrono::system_clock::now()};
+    now.step = step;
+    now.step_started = std::chrono::system_clock::now();
+    now.failure = std::move(failure);
+    board_.set(std::move(now));
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,33 @@
+#pragma once
+
+#include "ha/client/server_talk.hpp"
+#include "ha/recovery/recovery_plan.hpp"
+
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+
+namespace pgtorii::ha {
+
+/// The conversation of an online recovery with the primary: calls functions of the extension
+/// pgpool_recovery, each of which returns when a script in the primary's data directory has ended.
+/// See refusal() for how a call went.
+class recovery_talk final : public server_talk {
+public:
+    explicit recovery_talk(check_login login) : server_talk(std::move(login)) {}
+
+    /// A base backup may take hours: lifts the limits that the server sets for statements.
+    void lift_limits();
+    void run_first_stage(const recovery_plan& plan);
+    void start_target(const recovery_plan& plan);
+
+private:
+    using parameters = std::span<const std::optional<std::string_view>>;
+
+    void call(std::string_view text, parameters values);
+    error_code on_row(std::span<const std::byte>) override { return {}; }
+    void on_refusal() override {}
+};
+
+}  // namespace pgtorii::ha

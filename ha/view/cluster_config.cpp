@@ -1,0 +1,127 @@
+#include "ha/view/cluster_config.hpp"
+
+#include <algorithm>
+#include <string_view>
+
+namespace pgtorii::ha {
+namespace {
+
+check_login role_login_of(const config::settings& settings)
+{
+    return {.user = settings.sr_check_user,
+            .database = settings.sr_check_database,
+            .password = plain_password(settings.sr_check_password)};
+}
+
+check_login health_login_of(const config::backend& backend)
+{
+    return {.user = backend.health_check_user,
+            .database = backend.health_check_database,
+            .password = plain_password(backend.health_check_password)};
+}
+
+check_login completed(check_login login)
+{
+    if (login.user.empty()) login.user = "postgres";
+    if (login.database.empty()) login.database = "postgres";
+    return login;
+}
+
+node_config node_of(const config::settings& settings, const config::backend& backend, int id)
+{
+    node_config node;
+    node.id = id;
+    node.is_configured = backend.configured;
+    node.hostname = backend.backend_hostname;
+    node.port = backend.backend_port;
+    node.weight = backend.backend_weight;
+    node.data_directory = backend.backend_data_directory;
+    node.application_name = backend.backend_application_name;
+    node.always_primary = backend.backend_flag.always_primary;
+    node.disallow_failover = !backend.backend_flag.allow_to_failover;
+    const auto of_role = role_login_of(settings);
+    const auto of_health = health_login_of(backend);
+    const bool has_role_user = !of_role.user.empty();
+    const bool has_health_user = !of_health.user.empty();
+    node.login = completed(has_role_user ? of_role : of_health);
+    node.health_login = completed(has_role_user && !has_health_user ? of_role : of_health);
+    node.connect_timeout = backend.connect_timeout;
+    node.check_timeout = backend.health_check_timeout;
+    node.look_period = settings.sr_check_period;
+    node.health_period = backend.health_check_period;
+    node.failure_count_max = backend.health_check_max_retries;
+    node.retry_delay = backend.health_check_retry_delay;
+    return node;
+}
+
+delay_config delay_of(const config::settings& settings)
+{
+    delay_config delay;
+    delay.is_measured =
+        settings.backend_clustering_mode == config::clustering_mode::streaming_replication &&
+        settings.sr_check_period > std::chrono::seconds::zero();
+    delay.command = settings.replication_delay_source_cmd;
+    delay.by_time = measures_delay_by_time(settings);
+    delay.command_timeout = settings.replication_delay_source_timeout;
+    delay.period = settings.sr_check_period;
+    delay.logging = settings.log_standby_delay;
+    delay.threshold_bytes = settings.delay_threshold;
+    delay.threshold_time = settings.delay_threshold_by_time;
+    return delay;
+}
+
+failover_config failover_of(const config::settings& settings)
+{
+    const bool has_fixed_primary =
+        std::ranges::any_of(settings.backends, [](const config::backend& each) {
+            return each.configured && each.backend_flag.always_primary;
+        });
+    failover_config failover;
+    failover.is_managed =
+        settings.backend_clustering_mode == config::clustering_mode::streaming_replication &&
+        settings.cluster_manager == config::failover_manager::builtin && !has_fixed_primary;
+    failover.auto_promote = settings.auto_promote;
+    failover.is_by_id = settings.failover_candidate == config::candidate_rule::main;
+    failover.failover_command = settings.failover_command;
+    failover.failback_command = settings.failback_command;
+    failover.follow_primary_command = settings.follow_primary_command;
+    failover.fence_command = settings.fence_command;
+    return failover;
+}
+
+}  // namespace
+
+std::string plain_password(const std::string& configured)
+{
+    constexpr std::string_view plain_text_prefix = "TEXT";
+    const bool has_prefix = configured.starts_with(plain_text_prefix);
+    return has_prefix ? configured.substr(plain_text_prefix.size()) : configured;
+}
+
+bool measures_delay_by_time(const config::settings& settings)
+{
+    return settings.delay_threshold_by_time.count() > 0 ||
+           !settings.replication_delay_source_cmd.empty();
+}
+
+cluster_config cluster_config_of(const config::settings& settings)
+{
+    cluster_config cluster;
+    cluster.mode = settings.backend_clustering_mode;
+    cluster.trusts_reports = settings.failover_on_backend_error;
+    cluster.search_warning_after = settings.search_primary_node_timeout;
+    cluster.delay = delay_of(settings);
+    cluster.failover = failover_of(settings);
+    cluster.has_auto_failback = settings.auto_failback;
+    cluster.auto_failback_interval = settings.auto_failback_interval;
+    // Of several members one alone may have lost it.
+    cluster.keeps_lost_away = cluster.failover.is_managed && !settings.use_watchdog &&
+                              (settings.auto_failback || !settings.failover_command.empty());
+    for (const auto& backend : settings.backends) {
+        const auto id = static_cast<int>(cluster.nodes.size());
+        cluster.nodes.push_back(node_of(settings, backend, id));
+    }
+    return cluster;
+}
+
+}  // namespace pgtorii::ha

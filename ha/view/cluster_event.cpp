@@ -1,0 +1,168 @@
+#include "ha/view/cluster_event.hpp"
+
+#include <fmt/format.h>
+
+namespace pgtorii::ha {
+
+namespace {
+
+/// Pgpool-II's words for both ways of measuring.
+std::string text_of_delay(const cluster_event& event)
+{
+    if (!event.delay_time) {
+        return fmt::format(
+            "Replication of node: {} is behind {} bytes from the primary server (node: {})",
+            event.node, event.delay_bytes, event.other_node);
+    }
+    const std::chrono::duration<double> seconds = *event.delay_time;
+    return fmt::format(
+        "Replication of node: {} is behind {:.6f} second(s) from the primary server (node: {})",
+        event.node, seconds.count(), event.other_node);
+}
+
+/// Pgpool-II's words, and what they mean here.
+log_text text_of_remembered(const cluster_event& event)
+{
+    constexpr auto way_back = "Attach it (pcp_attach_node), or start with -D to forget the file.";
+    log_text text{
+        config::message_level::log,
+        fmt::format("reading status file: {} th backend is set to down status", event.node),
+        {},
+        way_back};
+    switch (event.why_down) {
+    case down_reason::administrator: text.detail = "An administrator has detached it."; break;
+    case down_reason::unreachable:
+        text.detail = "It serves as soon as it answers.";
+        text.hint = {};
+        break;
+    case down_reason::replaced:
+        text.detail = "Another main node has taken over: it may have missed writes.";
+        break;
+    default: text.detail = "It serves when it streams from the primary."; break;
+    }
+    return text;
+}
+
+/// The search for a primary, in Pgpool-II's words.
+log_text text_of_search(const cluster_event& event)
+{
+    using enum cluster_event::kind;
+    using config::message_level;
+    switch (event.what) {
+    case primary_found:
+        return {message_level::log,
+                fmt::format("find_primary_node: primary node is {}", event.node),
+                {},
+                {}};
+    case standby_found:
+        return {message_level::log,
+                fmt::format("find_primary_node: standby node is {}", event.node),
+                {},
+                {}};
+    case main_found:
+        return {message_level::log, fmt::format("main node is {}", event.node), {}, {}};
+    case search_started:
+        return {message_level::log,
+                "find_primary_node_repeatedly: waiting for finding a primary node",
+                {},
+                {}};
+    default:
+        return {message_level::warning, "no primary was found within search_primary_node_timeout",
+                "The search goes on every second.",
+                "Look whether one of the servers runs and is not in recovery, and whether "
+                "sr_check_user can log in."};
+    }
+}
+
+/// Servers that are not what the configuration takes them for.
+log_text text_of_stranger(const cluster_event& event, const std::string& name)
+{
+    using enum cluster_event::kind;
+    using config::message_level;
+    switch (event.what) {
+    case second_primary:
+        return {message_level::warning,
+                fmt::format("{} is not in recovery, but node {} is the primary", name,
+                            event.other_node),
+                "It gets no sessions while both are there: their data may differ.",
+                "Make it a standby of the primary again, or stop it."};
+    case foreign_system:
+        return {message_level::warning,
+                fmt::format("{} belongs to another cluster", name),
+                "Its system identifier differs from the primary's. It gets no sessions.",
+                {}};
+    case stale_timeline:
+        return {message_level::warning, fmt::format("{} is a primary of the past", name),
+                "Its timeline is older than that of a later primary. It gets no sessions.",
+                "Make it a standby of the new primary, with pg_rewind or from a new base backup."};
+    case several_found:
+        return {message_level::log,
+                fmt::format("{} is the address of several servers", name),
+                "Reads that have to see what their session wrote go elsewhere, and its delay is "
+                "unknown.",
+                {}};
+    default:  // main_replaced
+        return {message_level::warning,
+                fmt::format("{} is there, but another main node has taken over", name),
+                "It gets no sessions: it may have missed writes.",
+                "Attach it (pcp_attach_node) to go back to it."};
+    }
+}
+
+}  // namespace
+
+log_text text_of(const cluster_event& event)
+{
+    using enum cluster_event::kind;
+    using config::message_level;
+    const auto name = fmt::format("node {} ({})", event.node, event.place);
+    switch (event.what) {
+    case primary_found:
+    case standby_found:
+    case main_found:
+    case search_started:
+    case search_is_long: return text_of_search(event);
+    case primary_lost:
+        return {message_level::warning,
+                fmt::format("{} is no longer the primary", name),
+                event.cause,
+                {}};
+    case node_down:
+        return {message_level::warning, fmt::format("{} is down", name), event.cause, {}};
+    case node_up: return {message_level::log, fmt::format("{} is up", name), {}, {}};
+    case node_renamed:
+        return {
+            message_level::log, fmt::format("{} has other addresses than before", name), {}, {}};
+    case check_failed:
+        return {message_level::warning,
+                fmt::format("health check failed on {}", name),
+                event.cause,
+                {}};
+    case check_refused:
+        return {message_level::warning,
+                fmt::format("{} is alive but refuses the health check", name), event.cause,
+                event.is_closed ? "It gets new sessions when it lets somebody in."
+                                : "Sessions are still sent to it."};
+    case second_primary:
+    case foreign_system:
+    case stale_timeline:
+    case several_found:
+    case main_replaced: return text_of_stranger(event, name);
+    case standby_delayed: return {message_level::log, text_of_delay(event), {}, {}};
+    case role_untold:
+        return {message_level::warning, fmt::format("{} does not tell its role", name), event.cause,
+                "Look whether sr_check_user can log in there."};
+    case node_detached:
+        return {message_level::log,
+                fmt::format("{} is detached by an administrator", name),
+                "It gets no sessions until it is attached again.",
+                {}};
+    case node_attached:
+        return {
+            message_level::log, fmt::format("{} is attached by an administrator", name), {}, {}};
+    case node_remembered: return text_of_remembered(event);
+    }
+    return {message_level::warning, "unknown event of the cluster", {}, {}};
+}
+
+}  // namespace pgtorii::ha

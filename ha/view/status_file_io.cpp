@@ -1,0 +1,178 @@
+#include "ha/view/status_file_io.hpp"
+
+#include "config/secret_file.hpp"
+#include "core/runtime/descriptor.hpp"
+#include "core/runtime/errand.hpp"
+#include "core/runtime/log.hpp"
+
+#include <fmt/format.h>
+
+#include <cerrno>
+#include <cstring>
+#include <fcntl.h>
+#include <filesystem>
+#include <optional>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using config::message_level;
+
+constexpr std::chrono::seconds finish_limit{2};
+/// How soon a writer that hangs is seen to be given up.
+constexpr std::chrono::seconds look_period{1};
+
+void log_of_status(message_level level, const std::string& message, const std::string& detail,
+                   const std::string& hint = {})
+{
+    runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
+}
+
+bool is_trusted(const struct stat& file, const std::string& path)
+{
+    if (file.st_uid == ::geteuid() || file.st_uid == 0) return true;
+    struct stat directory{};
+    const auto parent = std::filesystem::path{path}.parent_path();
+    return ::stat(parent.c_str(), &directory) == 0 && directory.st_uid == file.st_uid;
+}
+
+/// Its bytes, or why it can't be used. Neither: there is none.
+struct file_content {
+    std::string bytes;
+    std::string problem;
+};
+
+file_content read_bytes(const std::string& path, std::size_t bytes_max)
+{
+    constexpr int flags = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY;
+    const runtime::descriptor file{::open(path.c_str(), flags)};
+    struct stat status{};
+    if (!file.is_open() || ::fstat(file.get(), &status) != 0)
+        return {.bytes = {}, .problem = errno == ENOENT ? "" : std::strerror(errno)};
+    if (!S_ISREG(status.st_mode)) return {.bytes = {}, .problem = "It is no ordinary file."};
+    if (!is_trusted(status, path)) {
+        return {.bytes = {},
+                .problem = fmt::format("It belongs to the user with the number {}, who owns "
+                                       "neither this process nor the directory.",
+                                       status.st_uid)};
+    }
+    std::string bytes(bytes_max + 1, '\0');
+    const auto count = ::read(file.get(), bytes.data(), bytes.size());
+    if (count < 0) return {.bytes = {}, .problem = std::strerror(errno)};
+    if (static_cast<std::size_t>(count) == bytes.size())
+        return {.bytes = {}, .problem = "It is longer than it can be."};
+    bytes.resize(static_cast<std::size_t>(count));
+    return {.bytes = std::move(bytes), .problem = {}};
+}
+
+}  // namespace
+
+std::string work_file(const config::settings& settings, std::string_view name)
+{
+    return std::filesystem::absolute(std::filesystem::path{settings.work_dir} / name).string();
+}
+
+std::string read_work_file(const std::string& path, std::size_t bytes_max)
+{
+    auto content = read_bytes(path, bytes_max);
+    if (!content.problem.empty())
+        log_of_status(message_level::warning, fmt::format("\"{}\" is not used", path),
+                      content.problem);
+    return std::move(content.bytes);
+}
+
+std::vector<remembered_status> load_status_file(const std::string& path)
+{
+    const auto bytes = read_work_file(path);
+    if (bytes.empty()) return {};
+    auto read = read_status_file(bytes);
+    if (read.unreadable_line > 0) {
+        log_of_status(message_level::warning, "invalid data in status file, ignoring...",
+                      fmt::format("Line {} of \"{}\" is none of up, down and unused.",
+                                  read.unreadable_line, path));
+    }
+    if (read.is_useless) {
+        log_of_status(message_level::log, fmt::format("\"{}\" is not used", path),
+                      "It calls no server up.");
+        return {};
+    }
+    return std::move(read.nodes);
+}
+
+void discard_status_file(const std::string& path)
+{
+    if (::unlink(path.c_str()) == 0) {
+        log_of_status(message_level::log, fmt::format("Backend status file {} discarded", path),
+                      {});
+    } else if (errno != ENOENT) {
+        log_of_status(message_level::warning,
+                      fmt::format("failed to discard backend status file: \"{}\"", path),
+                      std::strerror(errno));
+    }
+}
+
+status_keeper::status_keeper(runtime::executor home, std::string path)
+    : home_(home),
+      path_(std::move(path)),
+      wake_(home),
+      tasks_(home)
+{
+}
+
+void status_keeper::start()
+{
+    tasks_.spawn([this] { return write(); });
+}
+
+void status_keeper::keep(std::string text)
+{
+    if (text.empty() || text == wanted_) return;
+    wanted_ = std::move(text);
+    wake_.cancel();
+}
+
+runtime::awaitable<void> status_keeper::finish()
+{
+    give_up_ = clock::now() + finish_limit;
+    wake_.cancel();
+    co_await tasks_.join();
+}
+
+runtime::awaitable<void> status_keeper::write()
+{
+    for (;;) {
+        if (written_ != wanted_) {
+            written_ = wanted_;
+            co_await write_now(written_);
+        } else if (give_up_ != clock::time_point::max()) {
+            co_return;
+        } else {
+            wake_.expires_at(clock::time_point::max());
+            const auto woken = co_await wake_.async_wait(runtime::tuple_token);
+            static_cast<void>(woken);
+        }
+    }
+}
+
+/// Never two at a time: the older text must not come last.
+runtime::awaitable<void> status_keeper::write_now(std::string text)
+{
+    using outcome = std::optional<config::problem>;
+    runtime::errand<outcome> writing{
+        home_, [path = path_, text] { return config::replace_own_file(path, text); }};
+    while (!writing.is_over() && clock::now() < give_up_) {
+        co_await writing.wait(clock::now() + look_period);
+    }
+    const auto result = writing.take();
+    const bool is_written = result && !*result;
+    if (std::exchange(has_failed_, !is_written) || is_written) co_return;
+    log_of_status(message_level::warning,
+                  "the status of the servers is not kept for the next start",
+                  result ? (*result)->message : "The disk does not answer.",
+                  "Set work_dir to a directory that this process may write to.");
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,153 @@
+#include "ha/vip/address_io.hpp"
+
+#include "core/runtime/log.hpp"
+#include "core/runtime/subprocess.hpp"
+#include "ha/vip/interface_address_io.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using runtime::awaitable;
+using runtime::tuple_token;
+
+address_result result_from(error_code failure)
+{
+    address_result how{.is_done = !failure};
+    if (!failure) return how;
+    how.cause = failure.message();
+    how.is_forbidden = failure.value() == EPERM || failure.value() == EACCES;
+    return how;
+}
+
+}  // namespace
+
+virtual_address::virtual_address(boost::asio::io_context& control, const config::settings& settings,
+                                 cache_clearer clear_cache)
+    : home_(control.get_executor()),
+      config_(address_config_of(settings)),
+      clear_cache_(std::move(clear_cache)),
+      plan_(config_),
+      wake_(home_),
+      rested_(home_),
+      tasks_(home_)
+{
+}
+
+void virtual_address::start()
+{
+    plan_.start(clock::now());
+    obey();
+    tasks_.spawn([this] { return work(); });
+}
+
+void virtual_address::on_lease(clock::time_point until)
+{
+    plan_.on_lease(until, clock::now());
+    obey();
+}
+
+void virtual_address::give_up()
+{
+    plan_.give_up(clock::now());
+    obey();
+}
+
+awaitable<void> virtual_address::release(clock::time_point until)
+{
+    give_up();
+    while (!plan_.is_at_rest() && !tasks_.is_stopped() && clock::now() < until) {
+        rested_.expires_at(until);
+        const auto woken = co_await rested_.async_wait(tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+address_report virtual_address::report() const
+{
+    return {.step = plan_.at(), .is_escalated = plan_.is_escalated(), .failure = plan_.failure()};
+}
+
+/// Wakes the plan when it wants to be woken.
+awaitable<void> virtual_address::work()
+{
+    for (;;) {
+        wake_.expires_at(plan_.wake_at());
+        const auto woken = co_await wake_.async_wait(tuple_token);
+        static_cast<void>(woken);
+        plan_.step(clock::now());
+        obey();
+    }
+}
+
+/// What the kernel does at once is told to the plan at once, and may bring new orders.
+void virtual_address::obey()
+{
+    for (auto orders = plan_.take_orders(); !orders.empty(); orders = plan_.take_orders())
+        for (auto& each : orders) carry_out(std::move(each));
+    for (const auto& each : plan_.take_log()) {
+        runtime::log::write(each.level, {},
+                            {.message = each.message, .detail = each.detail, .hint = each.hint});
+    }
+    if (plan_.is_at_rest()) rested_.cancel();
+    if (plan_.wake_at() != wake_.expiry()) wake_.cancel();
+}
+
+void virtual_address::carry_out(address_order order)
+{
+    if (order.what == address_order::kind::command)
+        tasks_.spawn([this, order = std::move(order)] { return run_command(order); });
+    else
+        plan_.on_result(order.id, result_of(order), clock::now());
+}
+
+awaitable<void> virtual_address::run_command(address_order what)
+{
+    const auto how =
+        co_await runtime::run_shell(home_, {.text = what.text, .time_limit = what.limit});
+    if (tasks_.is_stopped()) co_return;
+    address_result result{.is_done = how.succeeded()};
+    if (!result.is_done) result.cause = how.text_of_failure();
+    plan_.on_result(what.id, result, clock::now());
+    obey();
+}
+
+address_result virtual_address::result_of(const address_order& order) const
+{
+    switch (order.what) {
+    case address_order::kind::clear_cache: clear_cache_(); break;
+    case address_order::kind::set: {
+        const bool was_there = look().is_there;
+        auto how = result_from(set_address(*config_.address, *config_.place, order.lifetime));
+        how.is_there = was_there;
+        return how;
+    }
+    case address_order::kind::remove:
+        return result_from(remove_address(*config_.address, *config_.place));
+    case address_order::kind::announce:
+        return result_from(announce_address(*config_.address, config_.place->device));
+    case address_order::kind::look: return look();
+    case address_order::kind::command: break;
+    }
+    return {.is_done = true};
+}
+
+address_result virtual_address::look() const
+{
+    const auto held = list_addresses();
+    if (!held) return result_from(held.error());
+    address_result how{.is_done = true};
+    const auto ours = std::ranges::find_if(*held, [this](const held_address& each) {
+        return each.address == config_.address && !each.is_unusable;
+    });
+    if (ours == held->end()) return how;
+    how.is_there = true;
+    how.is_permanent = !ours->lifetime;
+    how.label = ours->label;
+    return how;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,121 @@
+#include "ha/vip/interface_address_io.hpp"
+
+#include "core/runtime/descriptor.hpp"
+#include "ha/vip/address_announcement.hpp"
+
+#include <linux/netlink.h>
+#include <linux/rtnetlink.h>
+#include <net/if.h>
+#include <net/if_arp.h>
+#include <netpacket/packet.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstddef>
+#include <cstring>
+
+namespace pgtorii::ha {
+namespace {
+
+using runtime::descriptor;
+
+/// The kernel never sends more in one datagram to who takes this much.
+constexpr std::size_t datagram_bytes_max = 32 * 1024;
+/// A request has a socket of its own, so that no other answer can come.
+constexpr std::uint32_t sequence = 1;
+
+error_code last_error()
+{
+    return {errno, boost::system::system_category()};
+}
+
+/// The kernel has made its answer before send() returns: nothing is waited for.
+result<std::vector<held_address>> ask_kernel(const octets& request)
+{
+    const descriptor socket{
+        ::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE)};
+    if (!socket.is_open()) return last_error();
+    if (::send(socket.get(), request.data(), request.size(), 0) < 0) return last_error();
+    std::vector<held_address> addresses;
+    octets buffer(datagram_bytes_max);
+    for (;;) {
+        const auto size = ::recv(socket.get(), buffer.data(), buffer.size(), MSG_TRUNC);
+        if (size < 0) return last_error();
+        if (static_cast<std::size_t>(size) > buffer.size())
+            return error_code{EMSGSIZE, boost::system::system_category()};
+        const auto answer =
+            read_answer(std::span{buffer}.first(static_cast<std::size_t>(size)), sequence);
+        if (answer.failure) return answer.failure;
+        addresses.insert(addresses.end(), answer.addresses.begin(), answer.addresses.end());
+        if (answer.is_over) return addresses;
+    }
+}
+
+error_code failure_of(const octets& request)
+{
+    const auto answer = ask_kernel(request);
+    return answer ? error_code{} : answer.error();
+}
+
+struct hardware {
+    bool has_neighbours = true;
+    mac_address address{};
+};
+
+result<hardware> hardware_of(int socket, const std::string& device)
+{
+    ifreq request{};
+    device.copy(request.ifr_name, sizeof request.ifr_name - 1);
+    if (::ioctl(socket, SIOCGIFHWADDR, &request) != 0) return last_error();
+    hardware found;
+    found.has_neighbours = request.ifr_hwaddr.sa_family != ARPHRD_LOOPBACK;
+    if (found.has_neighbours && request.ifr_hwaddr.sa_family != ARPHRD_ETHER)
+        return error_code{EOPNOTSUPP, boost::system::system_category()};
+    std::memcpy(found.address.data(), request.ifr_hwaddr.sa_data, found.address.size());
+    return found;
+}
+
+}  // namespace
+
+error_code set_address(const config::ip_address& address, const interface_place& place,
+                       std::chrono::seconds lifetime)
+{
+    const auto index = ::if_nametoindex(place.device.c_str());
+    if (index == 0) return last_error();
+    return failure_of(request_to_set(address, place, index, lifetime, sequence));
+}
+
+error_code remove_address(const config::ip_address& address, const interface_place& place)
+{
+    const auto index = ::if_nametoindex(place.device.c_str());
+    if (index == 0) return errno == ENODEV ? error_code{} : last_error();
+    const auto failure = failure_of(request_to_remove(address, place, index, sequence));
+    return failure.value() == EADDRNOTAVAIL ? error_code{} : failure;
+}
+
+result<std::vector<held_address>> list_addresses()
+{
+    return ask_kernel(request_to_list(sequence));
+}
+
+error_code announce_address(const config::ip_address& address, const std::string& device)
+{
+    const descriptor socket{::socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+    if (!socket.is_open()) return last_error();
+    const auto from = hardware_of(socket.get(), device);
+    if (!from) return from.error();
+    if (!from->has_neighbours) return {};
+    sockaddr_ll to{};
+    to.sll_family = AF_PACKET;
+    to.sll_ifindex = static_cast<int>(::if_nametoindex(device.c_str()));
+    for (const auto& frame : announcement_of(address, from->address)) {
+        if (::sendto(socket.get(), frame.data(), frame.size(), 0,
+                     reinterpret_cast<const sockaddr*>(&to), sizeof to) < 0)
+            return last_error();
+    }
+    return {};
+}
+
+}  // namespace pgtorii::ha

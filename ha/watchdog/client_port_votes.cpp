@@ -1,0 +1,38 @@
+#include "ha/watchdog/client_port_votes.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::ha {
+
+std::optional<bool> client_port_votes::verdict_on(int member) const
+{
+    const auto found = failures_.find(member);
+    if (found == failures_.end()) return std::nullopt;
+    if (found->second == 0) return true;
+    return found->second >= failure_count_max_ ? std::optional{false} : std::nullopt;
+}
+
+void client_port_votes::on_verdict(int from, std::string cause, clock::time_point now)
+{
+    verdicts_[from] = {std::move(cause), now};
+}
+
+std::string client_port_votes::flaw(clock::time_point now) const
+{
+    const auto answers = [](const auto& each) { return each.second == 0; };
+    if (std::ranges::none_of(failures_, answers)) return {};
+    std::string found;
+    for (const auto& [member, said] : verdicts_) {
+        if (now - said.at >= memory_) continue;
+        if (said.cause.empty()) return {};
+        if (found.empty())
+            found =
+                fmt::format("its client port does not answer member {}: {}", member, said.cause);
+    }
+    return found;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,98 @@
+#include "ha/watchdog/leader_decisions_io.hpp"
+
+#include "ha/view/boot_clock.hpp"
+
+#include <chrono>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::awaitable;
+using runtime::tuple_token;
+
+/// How often a decision looks for its votes.
+constexpr clock::duration vote_pause = 5ms;
+/// What a client has sent before it was cut off may still be on its way to the server.
+constexpr clock::duration closing_pause = 300ms;
+/// For open transactions at other members.
+constexpr clock::duration leaving_pause = 500ms;
+
+}  // namespace
+
+leader_decisions::leader_decisions(runtime::executor home, consensus& members,
+                                   std::function<void()> obey)
+    : home_(std::move(home)),
+      members_(members),
+      obey_(std::move(obey))
+{
+}
+
+std::uint64_t leader_decisions::leading_term() const
+{
+    const bool leads = members_.present_role() == consensus::role::leader &&
+                       members_.lease_until() != clock::time_point::min();
+    return leads ? members_.term() : 0;
+}
+
+bool leader_decisions::can_decide() const
+{
+    return members_.can_decide(boot_now());
+}
+
+/// False: this member leads no more.
+awaitable<bool> leader_decisions::pause(clock::duration length, std::uint64_t term)
+{
+    runtime::timer timer{home_, clock::now() + length};
+    const auto passed = co_await timer.async_wait(tuple_token);
+    static_cast<void>(passed);
+    co_return leading_term() == term;
+}
+
+awaitable<bool> leader_decisions::decide(agreed_state next, std::uint64_t term)
+{
+    if (term == 0 || leading_term() != term) co_return false;
+    if (!members_.decide(std::move(next), boot_now())) co_return false;
+    const auto wanted = members_.newest().id;
+    obey_();
+    while (members_.agreed().id < wanted || !can_decide()) {
+        if (!co_await pause(vote_pause, term)) co_return false;
+    }
+    co_return true;
+}
+
+awaitable<bool> leader_decisions::agree(failover_memory next, bool is_closed)
+{
+    const auto term = leading_term();
+    const auto& newest = members_.newest();
+    const bool is_other = next.epoch != newest.memory.epoch;
+    if (is_other || (is_closed && !newest.is_closed)) {
+        auto closed = newest;
+        closed.is_closed = true;
+        if (!co_await decide(std::move(closed), term)) co_return false;
+        while (members_.grants_end() > boot_now()) {
+            if (!co_await pause(vote_pause, term)) co_return false;
+        }
+        if (!co_await pause(closing_pause, term)) co_return false;
+    }
+    auto decided = newest;
+    decided.memory = next;
+    decided.is_closed = is_closed;
+    const bool is_named = is_closed && next.candidate >= 0 && (is_other || is_promoting(newest));
+    decided.plan = {.what = is_named ? agreed_plan::kind::failover : agreed_plan::kind::none,
+                    .target = is_named ? next.primary : -1};
+    co_return co_await decide(std::move(decided), term);
+}
+
+awaitable<bool> leader_decisions::announce_leaving()
+{
+    const auto term = leading_term();
+    auto next = members_.newest();
+    next.plan.what = agreed_plan::kind::switchover;
+    next.plan.target = next.memory.primary;
+    if (!co_await decide(std::move(next), term)) co_return false;
+    co_return co_await pause(leaving_pause, term);
+}
+
+}  // namespace pgtorii::ha

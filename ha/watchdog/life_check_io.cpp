@@ -1,0 +1,207 @@
+#include "ha/watchdog/life_check_io.hpp"
+
+#include "core/runtime/log.hpp"
+#include "ha/client/sql_connection_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using config::message_level;
+using runtime::awaitable;
+using runtime::tuple_token;
+
+/// Words to a member: why its client port does not answer, or nothing behind it.
+constexpr std::string_view port_words = "port ";
+constexpr std::size_t port_cause_bytes_max = 300;
+constexpr std::chrono::seconds interface_period = 1s;
+
+void log_of_life(message_level level, const std::string& message, const std::string& detail = {})
+{
+    runtime::log::write(level, {}, {.message = message, .detail = detail});
+}
+
+std::chrono::seconds round_length(const config::settings& settings)
+{
+    return std::max<std::chrono::seconds>(settings.wd_interval, 1s);
+}
+
+/// Pgpool-II's limit.
+std::chrono::milliseconds answer_limit(const config::settings& settings)
+{
+    return round_length(settings) / 2 + 1s;
+}
+
+/// What others say comes into the log.
+std::string port_cause_from(std::string_view words)
+{
+    std::string cause{words.substr(0, port_cause_bytes_max)};
+    std::ranges::replace_if(cause, [](unsigned char each) { return each < ' '; }, ' ');
+    return cause;
+}
+
+/// Whether one of these interfaces has a link; "any" stands for all but the loopback one.
+bool is_one_up(const config::string_list& names)
+{
+    ifaddrs* all = nullptr;
+    if (::getifaddrs(&all) != 0) return true;  // nothing is known against it
+    constexpr unsigned working = IFF_UP | IFF_RUNNING;
+    bool is_up = false;
+    for (const auto* each = all; each && !is_up; each = each->ifa_next) {
+        const bool is_meant = names.contains(each->ifa_name) ||
+                              (names.contains("any") && (each->ifa_flags & IFF_LOOPBACK) == 0);
+        is_up = is_meant && (each->ifa_flags & working) == working;
+    }
+    ::freeifaddrs(all);
+    return is_up;
+}
+
+}  // namespace
+
+life_check::life_check(runtime::executor home, settings_ptr settings, const watchdog_config& config,
+                       member_network& network, listener tell)
+    : home_(home),
+      settings_(std::move(settings)),
+      config_(config),
+      network_(network),
+      tell_(std::move(tell)),
+      votes_(std::max(settings_->wd_life_point, 1),
+             3 * round_length(*settings_) + 2 * answer_limit(*settings_)),
+      wake_(home),
+      tasks_(home)
+{
+    network_.listen([this](int member, std::string_view words) {
+        if (!words.starts_with(port_words)) return;
+        votes_.on_verdict(member, port_cause_from(words.substr(port_words.size())), clock::now());
+        judge();
+    });
+}
+
+void life_check::start()
+{
+    if (settings_->wd_lifecheck_method == config::lifecheck::query)
+        tasks_.spawn([this] { return ask_ports(); });
+    if (!settings_->wd_monitoring_interfaces_list.empty())
+        tasks_.spawn([this] { return watch_interfaces(); });
+}
+
+awaitable<void> life_check::ask_ports()
+{
+    std::vector<const watchdog_place*> others;
+    for (const auto& each : config_.places) {
+        if (each.id != config_.consensus.self) others.push_back(&each);
+    }
+    for (;;) {
+        const auto begun = clock::now();
+        co_await ask_each(others);
+        const auto is_silent = [this](const auto* each) { return !causes_[each->id].empty(); };
+        if (std::ranges::any_of(others, is_silent)) {
+            const auto found = causes_;
+            co_await ask_each({&config_.own_place()});
+            auto own = std::exchange(causes_, found)[config_.consensus.self];
+            if (!own.empty() && own != own_cause_) {
+                log_of_life(message_level::warning,
+                            "this node can't tell whether the others serve their clients",
+                            fmt::format("Its own client port does not answer wd_lifecheck_query, "
+                                        "either: {}",
+                                        own));
+            }
+            own_cause_ = std::move(own);
+        } else {
+            own_cause_.clear();
+        }
+        tell_others();
+        judge();
+        wake_.expires_at(begun + round_length(*settings_));
+        const auto woken = co_await wake_.async_wait(tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+/// All at once; the answers are in causes_.
+awaitable<void> life_check::ask_each(std::vector<const watchdog_place*> places)
+{
+    asked_count_ = places.size();
+    for (const auto* const each : places) tasks_.spawn([this, each] { return ask(each); });
+    while (asked_count_ > 0) {
+        wake_.expires_at(clock::time_point::max());
+        const auto woken = co_await wake_.async_wait(tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+awaitable<void> life_check::ask(const watchdog_place* place)
+{
+    const auto settings = settings_;
+    const auto limit = answer_limit(*settings);
+    const auto& user = settings->wd_lifecheck_user;
+    node_config there;
+    there.hostname = place->hostname;
+    there.port = place->pgpool_port;
+    there.login = {.user = user.empty() ? "postgres" : user,
+                   .database = settings->wd_lifecheck_dbname,
+                   .password = plain_password(settings->wd_lifecheck_password)};
+    there.connect_timeout = limit;
+    sql_connection visit{home_, std::move(there), settings->ssl ? tls_ : nullptr, limit};
+    const auto answer = co_await visit.ask(settings->wd_lifecheck_query);
+    static_cast<void>(answer);
+    causes_[place->id] = visit.cause();
+    if (--asked_count_ == 0) wake_.cancel();
+}
+
+void life_check::tell_others()
+{
+    for (const auto& [member, cause] : causes_) {
+        if (member == config_.consensus.self) continue;
+        const auto before = votes_.verdict_on(member);
+        if (cause.empty())
+            votes_.on_answer(member);
+        else if (own_cause_.empty())
+            votes_.on_silence(member);
+        const auto verdict = votes_.verdict_on(member);
+        // Of one that is not there at all the log has other lines.
+        if (!verdict || !network_.trouble_with(member).empty()) continue;
+        network_.say(member, fmt::format("{}{}", port_words, *verdict ? "" : cause));
+        if (!*verdict && before != verdict) {
+            log_of_life(message_level::warning,
+                        fmt::format("clients of member {} get no answer", member), cause);
+        }
+    }
+}
+
+awaitable<void> life_check::watch_interfaces()
+{
+    runtime::timer pause{home_};
+    for (;;) {
+        const auto& names = settings_->wd_monitoring_interfaces_list;
+        interface_flaw_ = names.empty() || is_one_up(names)
+                              ? ""
+                              : fmt::format("none of the interfaces {} is up", names.text);
+        judge();
+        pause.expires_after(interface_period);
+        const auto woken = co_await pause.async_wait(tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+void life_check::judge()
+{
+    auto flaw = interface_flaw_.empty() ? votes_.flaw(clock::now()) : interface_flaw_;
+    if (flaw == flaw_) return;
+    if (flaw.empty())
+        log_of_life(message_level::log, "this node may lead the watchdog again");
+    else if (flaw_.empty())
+        log_of_life(message_level::warning, "this node does not lead the watchdog", flaw);
+    flaw_ = std::move(flaw);
+    tell_(flaw_);
+}
+
+}  // namespace pgtorii::ha

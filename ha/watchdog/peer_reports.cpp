@@ -1,0 +1,94 @@
+#include "ha/watchdog/peer_reports.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// Servers that are lost are looked at so often, whatever their health check says.
+constexpr clock::duration pause_of_lost = 1s;
+/// Members report with each heartbeat.
+constexpr clock::duration report_delay = 2s;
+
+/// The longest time from the begin of one look at a server that hangs to the end of the next.
+clock::duration report_age_max(const node_config& node)
+{
+    auto limit = std::chrono::milliseconds{10s};
+    if (node.connect_timeout > 0ms) limit = std::min(limit, node.connect_timeout);
+    if (node.check_timeout > 0ms) limit = std::min(limit, node.check_timeout);
+    return 2 * limit + std::max<clock::duration>(pause_of_lost, node.health_period) + 1s;
+}
+
+}  // namespace
+
+std::vector<server_report> reports_of(const cluster_evidence& seen, clock::time_point now)
+{
+    std::vector<server_report> reports;
+    for (const auto& each : seen.servers) {
+        if (!each.config.is_configured || reports.size() == agreed_state::server_count_max)
+            continue;
+        const bool is_missed = each.is_lost && !each.is_detached;
+        const auto age = std::chrono::ceil<std::chrono::milliseconds>(now - each.looked_at);
+        reports.push_back({.node = each.config.id,
+                           .found = is_missed ? server_report::finding::unreachable
+                                              : server_report::finding::answers,
+                           .failure_count = is_missed ? 1U : 0U,
+                           .age = std::max(age, 0ms)});
+    }
+    return reports;
+}
+
+server_set missed_standbys(const cluster_evidence& seen, const consensus& leader, down_rules rules,
+                           clock::time_point now)
+{
+    server_set missed;
+    for (const auto& each : seen.servers) {
+        const int id = each.config.id;
+        const bool is_primary = id == seen.primary || id == leader.newest().memory.primary;
+        if (!each.config.is_configured || each.is_detached || is_primary) continue;
+        rules.age_max = report_age_max(each.config);
+        if (judge_server(id, leader, rules, now).is_down) missed.set(static_cast<std::size_t>(id));
+    }
+    return missed;
+}
+
+cluster_evidence judged_sight(cluster_evidence seen, const std::vector<bool>& was_usable,
+                              const consensus& leader, down_rules rules, clock::time_point now)
+{
+    for (auto& each : seen.servers) {
+        if (!each.is_lost || each.is_detached) continue;
+        rules.age_max = report_age_max(each.config);
+        if (judge_server(each.config.id, leader, rules, now).is_down) continue;
+        each.is_lost = false;
+        const auto id = static_cast<std::size_t>(each.config.id);
+        each.is_usable = id < was_usable.size() && was_usable[id];
+    }
+    return seen;
+}
+
+bool misses_primary_alone(const cluster_evidence& seen, int primary, const consensus& self,
+                          clock::time_point now)
+{
+    const auto id = static_cast<std::size_t>(primary);
+    if (primary < 0 || id >= seen.servers.size()) return false;
+    const auto& server = seen.servers[id];
+    if (!server.is_lost || server.is_detached) return false;
+    std::size_t reaching = 0;
+    std::size_t voting = 0;  // for one of them
+    for (const auto& peer : self.peers()) {
+        if (!self.is_there(peer, now)) continue;
+        const auto found = std::ranges::find(peer.reports, primary, &server_report::node);
+        const bool reaches = found != peer.reports.end() &&
+                             found->found == server_report::finding::answers &&
+                             peer.reported_at >= now - report_delay;
+        if (reaches) ++reaching;
+        if (reaches || peer.is_witness) ++voting;
+    }
+    // They can elect one of themselves.
+    return reaching > 0 && voting >= self.votes_needed();
+}
+
+}  // namespace pgtorii::ha

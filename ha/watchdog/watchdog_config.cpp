@@ -1,0 +1,112 @@
+#include "ha/watchdog/watchdog_config.hpp"
+
+#include "ha/view/number_text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// Pgpool-II's default. It is no wish for elections that take half a minute: what is heard each
+/// half second is missed much earlier.
+constexpr std::chrono::seconds usual_deadtime = 30s;
+
+constexpr std::string_view blanks = " \t\r\n\v\f";
+
+/// As Pgpool-II reads it: a number, and blanks around it.
+int node_id_from(std::string_view text, const std::string& path)
+{
+    const auto begin = std::min(text.find_first_not_of(blanks), text.size());
+    const auto end = text.find_last_not_of(blanks) + 1;
+    const auto word = begin < end ? text.substr(begin, end - begin) : std::string_view{};
+    const auto id = number_from<int>(word, 10);
+    if (id && *id >= 0) return *id;
+    throw watchdog_refusal{
+        word.empty() ? fmt::format("use_watchdog is on, and \"{}\" is missing or empty", path)
+                     : fmt::format("\"{}\" does not hold a number", path),
+        "Write this host's number there: the N of its hostnameN. It must be another one on each "
+        "host."};
+}
+
+watchdog_place place_of(const config::settings& settings, std::size_t index)
+{
+    const auto& node = settings.watchdog_nodes[index];
+    watchdog_place place{.id = static_cast<int>(index),
+                         .hostname = node.hostname,
+                         .pgpool_port = node.pgpool_port,
+                         .wd_port = node.wd_port,
+                         .addresses = {node.hostname}};
+    const bool is_usable = !place.hostname.empty() &&
+                           place.hostname.find_first_of(blanks) == std::string::npos &&
+                           place.hostname.size() < place_bytes_max - 20;
+    if (!is_usable) {
+        throw watchdog_refusal{fmt::format("hostname{} is no host name", index),
+                               "Set it to the name or address by which the others reach it."};
+    }
+    if (index >= settings.heartbeats.size() || !settings.heartbeats[index].configured) return place;
+    for (const auto& each : settings.heartbeats[index].heartbeat_hostname.items) {
+        if (!each.empty() && std::ranges::count(place.addresses, each) == 0)
+            place.addresses.push_back(each);
+    }
+    return place;
+}
+
+consensus_times times_of(const config::settings& settings)
+{
+    consensus_times times;
+    if (settings.wd_heartbeat_deadtime != usual_deadtime)
+        times.election = settings.wd_heartbeat_deadtime;
+    // Some may get lost before the others call this leader gone.
+    times.heartbeat = std::min<clock::duration>(times.heartbeat, times.election / 5);
+    return times;
+}
+
+}  // namespace
+
+const watchdog_place* watchdog_config::find(int id) const
+{
+    const auto found = std::ranges::find(places, id, &watchdog_place::id);
+    return found == places.end() ? nullptr : &*found;
+}
+
+watchdog_config watchdog_config_of(const config::settings& settings, std::string_view node_id,
+                                   const std::string& path)
+{
+    watchdog_config made;
+    auto& agreeing = made.consensus;
+    agreeing.self = node_id_from(node_id, path);
+    for (std::size_t i = 0; i < settings.watchdog_nodes.size(); ++i) {
+        if (!settings.watchdog_nodes[i].configured) continue;
+        auto place = place_of(settings, i);
+        agreeing.members.push_back(
+            {.id = place.id,
+             .place = fmt::format("{}:{}:{}", place.hostname, place.wd_port, place.pgpool_port)});
+        made.places.push_back(std::move(place));
+    }
+    if (made.places.size() > member_count_max) {
+        throw watchdog_refusal{fmt::format("the watchdog has more than {} nodes", member_count_max),
+                               {}};
+    }
+    const auto* const self = made.find(agreeing.self);
+    if (!self) {
+        throw watchdog_refusal{
+            fmt::format("\"{}\" says {}, and there is no wd_port{}", path, agreeing.self,
+                        agreeing.self),
+            fmt::format("Set hostname{0}, wd_port{0} and pgpool_port{0}, or correct the file.",
+                        agreeing.self)};
+    }
+    agreeing.priority = settings.wd_priority;
+    agreeing.takes_half_votes = settings.enable_consensus_with_half_votes;
+    agreeing.times = times_of(settings);
+    made.listen_addresses = {settings.wd_listen_address.empty() ? self->hostname
+                                                                : settings.wd_listen_address};
+    made.listen_port = static_cast<std::uint16_t>(
+        settings.wd_listen_port > 0 ? settings.wd_listen_port : self->wd_port);
+    return made;
+}
+
+}  // namespace pgtorii::ha

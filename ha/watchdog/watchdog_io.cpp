@@ -1,0 +1,474 @@
+#include "ha/watchdog/watchdog_io.hpp"
+
+#include "config/secret_file.hpp"
+#include "core/runtime/log.hpp"
+#include "ha/peers/member_settings.hpp"
+#include "ha/view/boot_clock.hpp"
+#include "ha/view/failover_memory.hpp"
+#include "ha/view/status_file_io.hpp"
+#include "ha/watchdog/peer_reports.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <random>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using config::message_level;
+using runtime::awaitable;
+using runtime::tuple_token;
+
+constexpr std::string_view node_id_file = "pgpool_node_id";
+constexpr std::size_t node_id_bytes_max = 100;
+/// The timer's clock stands still while the machine is suspended: soon after it the consensus must
+/// hear how late it is.
+constexpr clock::duration tick_period = 250ms;
+/// A disk that takes longer keeps a member from voting; a leader gives way.
+constexpr std::chrono::seconds disk_patience = 5s;
+/// For the last messages to leave.
+constexpr clock::duration goodbye_pause = 50ms;
+/// So long a member without a way to the primary leaves it to others to lead.
+constexpr clock::duration flaw_length = 60s;
+
+void log_of_watchdog(message_level level, const std::string& message, const std::string& detail,
+                     const std::string& hint = {})
+{
+    runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
+}
+
+/// A file that is there and can't be used must not look like none.
+consensus_memory load_memory(const std::string& path)
+{
+    auto text = read_work_file(path, agreed_state::total_bytes_max * 2);
+    std::error_code failure;
+    if (text.empty() && std::filesystem::exists(path, failure)) text = "unusable";
+    auto memory = read_consensus_memory(text);
+    if (memory.memory == recall::lost) {
+        log_of_watchdog(message_level::warning, fmt::format("\"{}\" is not used", path),
+                        "It is damaged, of a later version, or could not be read.",
+                        "This node votes again when all others have told it what they know.");
+    }
+    return memory;
+}
+
+consensus_config with_seed(consensus_config made)
+{
+    std::random_device chance;
+    made.seed = std::uint64_t{chance()} << 32U | chance();
+    return made;
+}
+
+member_network_config network_config_of(const watchdog_config& config,
+                                        const config::settings& settings)
+{
+    member_network_config made{.self = config.consensus.self,
+                               .members = {},
+                               .key = config::secret{settings.wd_authkey},
+                               .settings =
+                                   shared_settings_of(settings, config.consensus.times.election)};
+    for (const auto& each : config.places) {
+        made.members.push_back({.id = each.id,
+                                .hosts = each.addresses,
+                                .port = static_cast<std::uint16_t>(each.wd_port)});
+    }
+    return made;
+}
+
+}  // namespace
+
+watchdog_config read_watchdog_config(const config::settings& settings,
+                                     const std::string& config_file)
+{
+    const auto path =
+        (std::filesystem::absolute(config_file).parent_path() / node_id_file).string();
+    const auto file = config::read_secret_file(path, node_id_bytes_max);
+    return watchdog_config_of(settings, file.bytes.view(), path);
+}
+
+watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watchdog_config config,
+                   watchdog_board& board, virtual_address::cache_clearer clear_cache)
+    : home_(control.get_executor()),
+      config_(std::move(config)),
+      path_(work_file(*settings, failover_file::name)),
+      board_(board),
+      delegate_ip_(settings->delegate_ip),
+      consensus_(with_seed(config_.consensus), load_memory(path_), boot_now()),
+      decisions_(home_, consensus_, [this] { react(); }),
+      proposals_(home_, consensus_, decisions_, [this] { react(); }),
+      network_(control, network_config_of(config_, *settings),
+               [this](const member_message& message) {
+                   consensus_.on_message(message, boot_now());
+                   orders_.on_message(message);
+                   react();
+               }),
+      orders_(
+          home_, consensus_, config_,
+          [this](const member_message& message) { network_.send(message); }, [this] { react(); }),
+      address_(control, *settings, std::move(clear_cache)),
+      talk_(config_.consensus.times.election / 2),
+      rules_{.failover_when_quorum_exists = settings->failover_when_quorum_exists,
+             .failover_require_consensus = settings->failover_require_consensus,
+             .allow_multiple_failover_requests_from_node =
+                 settings->allow_multiple_failover_requests_from_node},
+      trusted_(
+          home_, settings,
+          [this](std::size_t answer_count, std::size_t count) { on_trusted(answer_count, count); }),
+      life_(home_, settings, config_, network_,
+            [this](const std::string& flaw) {
+                life_flaw_ = flaw;
+                set_flaw();
+            }),
+      wake_(home_),
+      write_wake_(home_),
+      tasks_(home_)
+{
+    report();
+}
+
+void watchdog::serve(household what)
+{
+    household_ = std::move(what);
+    proposals_.serve(household_.look, household_.promote);
+    orders_.serve(household_.obey);
+}
+
+void watchdog::start()
+{
+    network_.start();
+    address_.start();
+    trusted_.start();
+    life_.start();
+    tasks_.spawn([this] { return write(); });
+    tasks_.spawn([this] { return work(); });
+}
+
+void watchdog::reconfigure(const settings_ptr& settings)
+{
+    trusted_.reconfigure(settings);
+    life_.reconfigure(settings);
+    network_.set_settings(shared_settings_of(*settings, config_.consensus.times.election));
+}
+
+void watchdog::use_tls(const runtime::tls_contexts& tls)
+{
+    network_.use_tls(tls.members);
+    life_.use_tls(tls.servers);
+}
+
+void watchdog::stop()
+{
+    life_.stop();
+    trusted_.stop();
+    address_.stop();
+    network_.stop();
+    tasks_.stop();
+}
+
+awaitable<void> watchdog::join()
+{
+    co_await life_.join();
+    co_await trusted_.join();
+    co_await address_.join();
+    co_await network_.join();
+    co_await tasks_.join();
+}
+
+/// Of the address. The lease may still be renewed meanwhile: that must not bring it back.
+awaitable<void> watchdog::let_go()
+{
+    lets_go_ = true;
+    co_await address_.release(clock::now() + config_.consensus.times.election);
+}
+
+/// Gives up what this member leads with, so that another one needn't wait until it is missed.
+awaitable<void> watchdog::hand_over(std::string why)
+{
+    co_await let_go();
+    consensus_.leave(boot_now(), std::move(why));
+    react();
+    runtime::timer pause{home_};
+    // The consensus itself bounds that.
+    while (consensus_.leaves()) {
+        pause.expires_after(goodbye_pause / 5);
+        const auto passed = co_await pause.async_wait(tuple_token);
+        static_cast<void>(passed);
+    }
+}
+
+/// As hand_over(), and doesn't lead again while it has sight_flaw_.
+awaitable<void> watchdog::give_way()
+{
+    co_await hand_over(sight_flaw_);
+    set_flaw();
+    gives_way_ = lets_go_ = false;  // it may lead again later
+}
+
+awaitable<void> watchdog::leave()
+{
+    // Where all stop, nobody is to take over.
+    if (orders_.is_common_stop())
+        co_await let_go();
+    else
+        co_await hand_over("it stops");
+    consensus_.say_goodbye(boot_now());
+    obey();
+    runtime::timer pause{home_};
+    pause.expires_after(goodbye_pause);
+    const auto passed = co_await pause.async_wait(tuple_token);
+    static_cast<void>(passed);
+}
+
+awaitable<void> watchdog::work()
+{
+    for (;;) {
+        look_around();
+        orders_.repeat();
+        consensus_.tick(boot_now());
+        obey();
+        const auto now = boot_now();
+        auto length = consensus_.wake_at() - now;
+        const auto granted = consensus_.grant_until();
+        if (granted > now) length = std::min(length, granted - now);
+        wake_.expires_after(std::clamp(length, clock::duration{}, tick_period));
+        const auto woken = co_await wake_.async_wait(tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+/// Reports what this member sees of the servers. A leader that is the only one without a way to the
+/// primary gives way for a while.
+void watchdog::look_around()
+{
+    const auto seen = household_.look();
+    const auto now = boot_now();
+    consensus_.on_reports(reports_of(seen, clock::now()), now);
+    if (leading_term() > 0) consensus_.on_missed(missed_standbys(seen, consensus_, rules_, now));
+    tell_votes(now);
+    if (!sight_flaw_.empty() && (seen.primary >= 0 || now >= sight_flaw_until_)) {
+        sight_flaw_.clear();
+        set_flaw();
+    }
+    const int primary = consensus_.agreed().memory.primary;
+    const bool is_alone = can_decide() && !newest().is_closed && seen.primary < 0 &&
+                          misses_primary_alone(seen, primary, consensus_, now);
+    if (!is_alone) {
+        alone_since_.reset();
+        return;
+    }
+    // The others may just not have noticed yet.
+    if (!alone_since_) alone_since_ = now;
+    if (now < *alone_since_ + 2 * config_.consensus.times.election) return;
+    sight_flaw_ = fmt::format("it can't reach node {}, the primary, and others can", primary);
+    sight_flaw_until_ = now + flaw_length;
+    if (!std::exchange(gives_way_, true)) tasks_.spawn([this] { return give_way(); });
+}
+
+/// After each event but those of work(): the consensus may want to be woken at another time.
+void watchdog::react()
+{
+    obey();
+    wake_.cancel();
+}
+
+/// Of servers that some members can't reach.
+void watchdog::tell_votes(clock::time_point now)
+{
+    std::vector<log_text> texts;
+    const auto add = [&texts](const std::vector<log_text>& more) {
+        texts.insert(texts.end(), more.begin(), more.end());
+    };
+    const auto is_down = [this](int node) {
+        return consensus_.missed()[static_cast<std::size_t>(node)];
+    };
+    using finding = server_report::finding;
+    for (const auto& each : consensus_.reports())
+        add(talk_.on_own(each.node, each.found == finding::unreachable, is_down(each.node), now));
+    if (leading_term() > 0) {
+        for (const auto& peer : consensus_.peers()) {
+            for (const auto& each : peer.reports) {
+                const bool is_missed = each.found == finding::unreachable;
+                add(talk_.on_vote(peer.id, each.node, is_missed, is_down(each.node)));
+            }
+        }
+    }
+    for (const auto& each : texts) log_of_watchdog(each.level, each.message, each.detail);
+}
+
+/// What the consensus wants to be done.
+void watchdog::obey()
+{
+    for (const auto& each : consensus_.take_events()) on_event(each);
+    follow_lease();
+    // Before any message says that this member's clients don't write.
+    if (const auto now = present_permission(); now != permission_) {
+        permission_ = now;
+        household_.on_permission();
+    }
+    if (auto text = consensus_.take_write()) {
+        text_ = std::move(text);
+        write_wake_.cancel();
+    }
+    for (const auto& each : consensus_.take_messages()) network_.send(each);
+    tell_state();
+    report();
+}
+
+void watchdog::on_event(const consensus_event& event)
+{
+    if (event.what == consensus_event::kind::stepped_down) {
+        address_.give_up();
+        has_led_ = false;
+    }
+    using kind = consensus_event::kind;
+    if ((event.what == kind::leads || event.what == kind::follows) &&
+        !std::exchange(has_had_leader_, true)) {
+        log_of_watchdog(message_level::log, "watchdog: lifecheck started", {});
+    }
+    if (event.what == consensus_event::kind::agreed) household_.on_agreed(consensus_.agreed());
+    if (event.what == consensus_event::kind::asked)
+        tasks_.spawn([this, event] { return proposals_.answer(event); });
+    if (event.what == consensus_event::kind::answered) proposals_.end(event);
+    for (const auto& each : text_of(event, config_))
+        log_of_watchdog(each.level, each.message, each.detail, each.hint);
+}
+
+void watchdog::follow_lease()
+{
+    const auto now = boot_now();
+    const auto until = consensus_.lease_until();
+    if (until <= now || lets_go_) return;
+    if (!std::exchange(has_led_, true)) {
+        log_of_watchdog(message_level::log,
+                        "I am the cluster leader node. Starting escalation process", {});
+    }
+    // One without other members leads for ever.
+    const auto length = std::min(until - now, config_.consensus.times.election);
+    address_.on_lease(clock::now() + length);
+}
+
+write_permission watchdog::present_permission() const
+{
+    using enum write_permission::kind;
+    const auto now = boot_now();
+    const auto& agreed = consensus_.agreed();
+    const auto& state = agreed.id.number > 0 ? agreed : consensus_.newest();
+    const auto until = consensus_.grant_until();
+    const bool is_leaving = state.plan.what == agreed_plan::kind::switchover;
+    // A renewal is late.
+    const bool is_ending = is_leaving || until <= now + config_.consensus.times.lease() / 4;
+    return {.is = until <= now ? closed
+                  : is_ending  ? ending
+                               : open,
+            .primary = state.memory.primary,
+            .missed = consensus_.missed()};
+}
+
+cluster_evidence watchdog::judged(cluster_evidence seen, const std::vector<bool>& was_usable) const
+{
+    return judged_sight(std::move(seen), was_usable, consensus_, rules_, boot_now());
+}
+
+void watchdog::tell_state()
+{
+    const auto state = own_state(consensus_, boot_now());
+    const auto before = std::exchange(told_state_, state);
+    if (before == state) return;
+    log_of_watchdog(message_level::log,
+                    fmt::format("watchdog node state changed from [{}] to [{}]",
+                                name_of(before.value_or(watchdog_state::dead)), name_of(state)),
+                    {});
+}
+
+void watchdog::report()
+{
+    const auto now = boot_now();
+    auto made = report_of(
+        consensus_, config_, [this](int member) { return network_.trouble_with(member); }, now);
+    const auto until = consensus_.lease_until();
+    if (until > now)
+        made.lease_until = clock::now() + std::min(until - now, config_.consensus.times.election);
+    const auto address = address_.report();
+    made.delegate_ip = delegate_ip_;
+    made.address_step = name_of(address.step);
+    made.address_failure = address.failure;
+    made.is_escalated = address.is_escalated;
+    board_.set(std::move(made));
+}
+
+/// One that answers proves that the network works.
+void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
+{
+    consensus_.on_trusted(answer_count == count);
+    const bool was_lost = !network_flaw_.empty();
+    network_flaw_ = answer_count == 0 ? "none of the trusted_servers answers" : "";
+    if (was_lost == !network_flaw_.empty()) return;
+    if (was_lost) {
+        log_of_watchdog(message_level::log, "the trusted_servers answer again", {});
+    } else {
+        log_of_watchdog(message_level::warning, "none of the trusted_servers answers",
+                        "This node does not lead the watchdog until one of them does.");
+    }
+    set_flaw();
+}
+
+void watchdog::set_flaw()
+{
+    const auto& flaw = !network_flaw_.empty() ? network_flaw_
+                       : !disk_flaw_.empty()  ? disk_flaw_
+                       : !life_flaw_.empty()  ? life_flaw_
+                                              : sight_flaw_;
+    consensus_.on_flaw(flaw, boot_now());
+    react();
+}
+
+awaitable<void> watchdog::write()
+{
+    for (;;) {
+        if (auto text = std::exchange(text_, std::nullopt)) {
+            co_await write_now(std::move(*text));
+            continue;
+        }
+        write_wake_.expires_at(clock::time_point::max());
+        const auto woken = co_await write_wake_.async_wait(tuple_token);
+        static_cast<void>(woken);
+    }
+}
+
+/// Never two at a time: the older text must not come last.
+awaitable<void> watchdog::write_now(std::string text)
+{
+    using written = std::optional<config::problem>;
+    runtime::errand<written> writing{
+        home_, [path = path_, text] { return config::replace_own_file(path, text); }};
+    co_await writing.wait(clock::now() + disk_patience);
+    if (!writing.is_over()) {
+        disk_flaw_ = "its disk does not answer";
+        log_of_watchdog(
+            message_level::warning,
+            fmt::format("\"{}\" could not be written for {} s", path_, disk_patience.count()),
+            "This node does not vote in the watchdog until that has ended.");
+        set_flaw();
+    }
+    while (!writing.is_over()) co_await writing.wait(clock::time_point::max());
+    const auto result = writing.take();
+    const bool is_written = result && !*result;
+    if (!std::exchange(write_has_failed_, !is_written) && !is_written) {
+        log_of_watchdog(message_level::warning,
+                        fmt::format("\"{}\" could not be written: this node does not vote", path_),
+                        result ? (*result)->message : "No thread could be made.",
+                        "Set work_dir to a directory that this process may write to.");
+    }
+    consensus_.on_written(is_written, boot_now());
+    if (!disk_flaw_.empty()) {
+        disk_flaw_.clear();
+        set_flaw();
+    }
+    react();
+}
+
+}  // namespace pgtorii::ha

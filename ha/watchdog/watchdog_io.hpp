@@ -1,0 +1,164 @@
+#pragma once
+
+#include "config/problem.hpp"
+#include "config/settings.hpp"
+#include "core/runtime/errand.hpp"
+#include "core/runtime/executor.hpp"
+#include "core/runtime/task_group.hpp"
+#include "ha/consensus/consensus.hpp"
+#include "ha/peers/member_network_io.hpp"
+#include "ha/view/evidence.hpp"
+#include "ha/view/refusal.hpp"
+#include "ha/vip/address_io.hpp"
+#include "ha/watchdog/leader_decisions_io.hpp"
+#include "ha/watchdog/life_check_io.hpp"
+#include "ha/watchdog/member_proposals_io.hpp"
+#include "ha/watchdog/order_broadcast_io.hpp"
+#include "ha/watchdog/server_votes.hpp"
+#include "ha/watchdog/trusted_servers_io.hpp"
+#include "ha/watchdog/vote_log.hpp"
+#include "ha/watchdog/watchdog_config.hpp"
+#include "ha/watchdog/watchdog_report.hpp"
+#include "ha/watchdog/write_permission.hpp"
+
+#include <boost/asio/io_context.hpp>
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// What the file pgpool_node_id beside pgpool.conf makes of these settings. Throws
+/// watchdog_refusal. Blocks: for the start.
+watchdog_config read_watchdog_config(const config::settings& settings,
+                                     const std::string& config_file);
+
+/// This process as a member of the watchdog: carries the messages of the consensus, keeps its file,
+/// and lets the virtual IP address follow the lease. Control thread only.
+///
+/// The consensus counts by a clock that goes on while the machine is suspended; all that others see
+/// of it is on the clock of deadlines.
+class watchdog {
+public:
+    using settings_ptr = std::shared_ptr<const config::settings>;
+
+    /// Reads the file of before. `board` gets each new report.
+    watchdog(boost::asio::io_context& control, settings_ptr settings, watchdog_config config,
+             watchdog_board& board, virtual_address::cache_clearer clear_cache);
+
+    /// Throws what member_network::start() throws.
+    void start();
+    /// Gives up what this member leads with, and says goodbye. Returns when another one may lead,
+    /// or after a few seconds. Before stop().
+    runtime::awaitable<void> leave();
+    void stop();
+    runtime::awaitable<void> join();
+    /// A connection to wd_port.
+    void take_in(runtime::descriptor socket) { network_.take_in(std::move(socket)); }
+
+    /// What the members agree on concerns these.
+    struct household {
+        std::function<cluster_evidence()> look;  ///< The servers as this member sees them.
+        /// permission() has changed.
+        std::function<void()> on_permission;
+        std::function<void(const agreed_state&)> on_agreed;
+        /// As the leader, for a member whose administrator has asked.
+        member_proposals::promoter promote;
+        /// Carries out what an administrator wants of all members.
+        order_broadcast::servant obey;
+    };
+    /// Before start().
+    void serve(household what);
+
+    /// What this member's clients may do at the primary.
+    const write_permission& permission() const { return permission_; }
+    /// Of all that is decided.
+    const agreed_state& newest() const { return consensus_.newest(); }
+
+    /// As the leader: see leader_decisions.
+    std::uint64_t leading_term() const { return decisions_.leading_term(); }
+    bool can_decide() const { return decisions_.can_decide(); }
+    runtime::awaitable<bool> agree(failover_memory next, bool is_closed)
+    {
+        return decisions_.agree(next, is_closed);
+    }
+    runtime::awaitable<bool> announce_leaving() { return decisions_.announce_leaving(); }
+    /// See judged_sight().
+    cluster_evidence judged(cluster_evidence seen, const std::vector<bool>& was_usable) const;
+
+    /// Asks the leader for what an administrator wants: see member_proposals.
+    runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit)
+    {
+        return proposals_.propose(wanted, limit);
+    }
+
+    /// Orders of administrators to all members: see order_broadcast.
+    runtime::awaitable<outcome> tell_members(member_order what) { return orders_.tell(what); }
+    runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
+    void stop_alone() { orders_.stop_alone(); }
+
+    /// After a reload.
+    void reconfigure(const settings_ptr& settings);
+    /// Before start(), and after a reload.
+    void use_tls(const runtime::tls_contexts& tls);
+
+private:
+    runtime::awaitable<void> work();
+    runtime::awaitable<void> write();
+    runtime::awaitable<void> write_now(std::string text);
+    void obey();
+    void react();
+    write_permission present_permission() const;
+    void on_event(const consensus_event& event);
+    void on_trusted(std::size_t answer_count, std::size_t count);
+    void set_flaw();
+    void look_around();
+    void tell_votes(clock::time_point now);
+    runtime::awaitable<void> let_go();
+    runtime::awaitable<void> hand_over(std::string why);
+    runtime::awaitable<void> give_way();
+    void follow_lease();
+    void tell_state();
+    void report();
+
+    runtime::executor home_;
+    const watchdog_config config_;
+    std::string path_;
+    watchdog_board& board_;
+    std::string delegate_ip_;
+    consensus consensus_;
+    leader_decisions decisions_;
+    member_proposals proposals_;
+    member_network network_;
+    order_broadcast orders_;
+    virtual_address address_;
+    household household_;
+    vote_log talk_;
+    const down_rules rules_;
+    write_permission permission_{.is = write_permission::kind::closed};
+    trusted_servers trusted_;
+    life_check life_;
+    std::string network_flaw_;  // trusted_servers don't answer
+    std::string disk_flaw_;     // it doesn't answer
+    std::string life_flaw_;     // see life_check
+    std::string sight_flaw_;    // others reach the primary, and this member doesn't
+    clock::time_point sight_flaw_until_{};
+    std::optional<clock::time_point> alone_since_;  // the others have reached it since
+    bool lets_go_ = false;                          // of the address, whatever the lease says
+    bool gives_way_ = false;                        // to another leader, for sight_flaw_
+    bool has_had_leader_ = false;                   // since the start
+    bool has_led_ = false;                          // with a lease, since the last election
+    std::optional<watchdog_state> told_state_;
+    std::string told_trouble_;
+    std::optional<std::string> text_;  // to be written
+    bool write_has_failed_ = false;    // and the log has been told
+    runtime::timer wake_;
+    runtime::timer write_wake_;
+    runtime::task_group tasks_;
+};
+
+}  // namespace pgtorii::ha

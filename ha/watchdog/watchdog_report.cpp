@@ -1,0 +1,148 @@
+#include "ha/watchdog/watchdog_report.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <sys/utsname.h>
+
+namespace pgtorii::ha {
+namespace {
+
+using config::message_level;
+
+constexpr auto unnamed_member = "Not_Set";  // Pgpool-II's word
+
+/// Pgpool-II's names have a host's own one at the end, which other members don't tell here.
+std::string name_of_member(const watchdog_place& place, bool is_self)
+{
+    utsname system{};
+    const bool is_known = is_self && ::uname(&system) == 0;
+    return fmt::format("{}:{} Linux {}", place.hostname, place.pgpool_port,
+                       is_known ? system.nodename : place.hostname.c_str());
+}
+
+std::string trouble_of(const peer_sight& peer, watchdog_state state,
+                       const std::function<std::string(int)>& trouble_with)
+{
+    if (peer.has_left) return "it was shut down";
+    auto trouble = trouble_with(peer.id);
+    if (!trouble.empty()) return trouble;
+    if (!peer.has_same_list)
+        return "its hostnameN, wd_portN and pgpool_portN differ from those here";
+    if (state == watchdog_state::dead || state == watchdog_state::lost)
+        return "nothing is heard of it";
+    if (peer.memory == recall::lost) return "its file was damaged or another member's";
+    return {};
+}
+
+std::string why_no_leader(const consensus& self, const watchdog_report& report,
+                          clock::time_point now)
+{
+    if (report.leader >= 0) return {};
+    if (report.there_count < report.votes_needed) {
+        auto text = fmt::format("{} of {} members must agree, and {} there", report.votes_needed,
+                                report.members.size(),
+                                report.there_count == 1 ? "only this one is" : "too few are");
+        for (const auto& each : report.members) {
+            if (!each.trouble.empty() && each.id != report.self)
+                text += fmt::format("; {}:{}: {}", each.hostname, each.wd_port, each.trouble);
+        }
+        return text;
+    }
+    if (const auto reason = self.mute_reason(now); !reason.empty())
+        return "this member does not vote: " + reason;
+    if (!self.flaw().empty()) return "this member does not stand for leader: " + self.flaw();
+    return "an election is under way";
+}
+
+}  // namespace
+
+const watchdog_member* watchdog_report::find(int id) const
+{
+    const auto found = std::ranges::find(members, id, &watchdog_member::id);
+    return found == members.end() ? nullptr : &*found;
+}
+
+std::chrono::milliseconds watchdog_report::lease_left(clock::time_point now) const
+{
+    if (lease_until <= now) return {};
+    return std::chrono::duration_cast<std::chrono::milliseconds>(lease_until - now);
+}
+
+watchdog_report report_of(const consensus& self, const watchdog_config& config,
+                          const std::function<std::string(int)>& trouble_with,
+                          clock::time_point now)
+{
+    watchdog_report report{.is_on = true,
+                           .self = self.self(),
+                           .leader = self.leader(),
+                           .term = self.term(),
+                           .epoch = self.newest().memory.epoch,
+                           .quorum = quorum_of(self, now),
+                           .votes_needed = self.votes_needed(),
+                           .there_count = 1,
+                           .may_write = self.may_write(now)};
+    const auto add = [&report](const watchdog_place& place) -> watchdog_member& {
+        return report.members.emplace_back(watchdog_member{.id = place.id,
+                                                           .name = unnamed_member,
+                                                           .hostname = place.hostname,
+                                                           .pgpool_port = place.pgpool_port,
+                                                           .wd_port = place.wd_port});
+    };
+    auto& own = add(config.own_place());
+    own.name = name_of_member(config.own_place(), true);
+    own.priority = config.consensus.priority;
+    own.is_witness = config.consensus.is_witness;
+    own.state = own_state(self, now);
+    own.trouble = self.flaw().empty() ? self.mute_reason(now) : self.flaw();
+    for (const auto& peer : self.peers()) {
+        const auto& place = *config.find(peer.id);
+        auto& shown = add(place);
+        shown.state = state_of(peer, self, now);
+        shown.priority = peer.priority;
+        shown.is_witness = peer.is_witness;
+        if (shown.state != watchdog_state::dead) shown.name = name_of_member(place, false);
+        const bool is_there = self.is_there(peer, now);
+        if (is_there) ++report.there_count;
+        if (!is_there || !peer.has_same_list || peer.memory == recall::lost)
+            shown.trouble = trouble_of(peer, shown.state, trouble_with);
+    }
+    report.why_leaderless = why_no_leader(self, report, now);
+    return report;
+}
+
+std::vector<log_text> text_of(const consensus_event& event, const watchdog_config& config)
+{
+    using kind = consensus_event::kind;
+    const auto* const place = config.find(event.member);
+    const auto name = place ? name_of_member(*place, event.member == config.consensus.self)
+                            : std::string{unnamed_member};
+    const auto log = [](std::string message, std::string detail = {}, std::string hint = {}) {
+        return std::vector{
+            log_text{message_level::log, std::move(message), std::move(detail), std::move(hint)}};
+    };
+    switch (event.what) {
+    case kind::leads: return log("I am the cluster leader node");
+    case kind::stepped_down: return log("I am the cluster leader node no more", event.text);
+    case kind::follows:
+        return log("successfully joined the watchdog cluster as standby node",
+                   fmt::format("The leader is \"{}\".", name));
+    case kind::leader_lost: return log(fmt::format("remote node \"{}\" is lost", name));
+    case kind::left: return log(fmt::format("remote node \"{}\" is shutting down", name));
+    case kind::muted: return log("this node of the watchdog does not vote yet", event.text);
+    case kind::speaks: return log("this node of the watchdog votes");
+    case kind::list_differs: {
+        auto text = log(fmt::format("node \"{}\" has another list of the watchdog's nodes", name),
+                        "Nothing else that it says counts.",
+                        "Set hostnameN, wd_portN and pgpool_portN alike on all nodes.");
+        text.front().level = message_level::warning;
+        return text;
+    }
+    case kind::agreed:
+    case kind::asked:
+    case kind::answered: break;
+    }
+    return {};
+}
+
+}  // namespace pgtorii::ha

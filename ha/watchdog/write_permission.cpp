@@ -1,0 +1,32 @@
+#include "ha/watchdog/write_permission.hpp"
+
+namespace pgtorii::ha {
+
+cluster_view_ptr restricted_view(const cluster_view_ptr& seen, const write_permission& allowed,
+                                 std::uint64_t epoch)
+{
+    using enum write_permission::kind;
+    auto made = std::make_shared<cluster_view>(*seen);
+    made->epoch = epoch;
+    for (auto& node : made->nodes) {
+        const auto id = static_cast<std::size_t>(node.id);
+        const bool is_missed = id < allowed.missed.size() && allowed.missed[id];
+        if (!is_missed || node.id == seen->primary || !node.is_valid()) continue;
+        node.status = node_status::down;
+        node.why_down = down_reason::unreachable;
+    }
+    const int primary = seen->primary >= 0 ? seen->primary : seen->leaving;
+    if (primary < 0) return made;
+    const bool is_other = allowed.primary >= 0 && allowed.primary != primary;
+    if (allowed.is == open && !is_other) return made;
+    made->primary = -1;
+    made->leaving = primary;
+    if (allowed.is != closed) return made;
+    made->leaving = -1;
+    auto& node = made->nodes[static_cast<std::size_t>(primary)];
+    if (node.is_valid()) node.status = node_status::quarantine;
+    node.role = node_role::standby;
+    return made;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,447 @@
+// What members of a watchdog do in one known situation after the other. The world in which they
+// live checks all promises after each event.
+
+#include "test/unit/ha/consensus/consensus_world.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <string>
+
+using namespace pgtorii::ha;
+using namespace pgtorii::ha::simulation;
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr instant election = 5 * second;
+
+/// Members that have started at once, and agreed on a leader.
+class cluster : public member_world {
+public:
+    explicit cluster(std::vector<consensus_config> configs, std::uint64_t seed = 1)
+        : member_world(std::move(configs), seed)
+    {
+        for (int id = 0; id < count(); ++id) start(id);
+        run_for(3 * election);
+    }
+    explicit cluster(int count) : cluster(configs_of(count)) {}
+
+    bool may_write(int id) { return machine(id).may_write(local(at(id))); }
+    std::string mute_reason(int id) { return machine(id).mute_reason(local(at(id))); }
+    void restart(int id)
+    {
+        crash(id);
+        start(id);
+    }
+    /// Decides on another epoch, as a failover does.
+    void change_epoch()
+    {
+        const int id = leader();
+        auto next = machine(id).newest();
+        next.is_closed = true;
+        decide(id, next);
+        run_for(election);  // until no gate has a grant
+        next = machine(id).newest();
+        next.is_closed = false;
+        ++next.memory.epoch;
+        decide(id, next);
+        run_for(second);
+    }
+    /// The texts of all events of one kind since the member's start.
+    std::vector<std::string> texts(int id, consensus_event::kind what)
+    {
+        std::vector<std::string> found;
+        for (const auto& each : at(id).events) {
+            if (each.what == what) found.push_back(each.text);
+        }
+        return found;
+    }
+};
+
+}  // namespace
+
+TEST_CASE("One pgtorii alone leads at once")
+{
+    member_world alone{configs_of(1), 1};
+    alone.at(0).is.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
+    alone.start(0);
+    alone.run_for(100 * millisecond);
+    REQUIRE(alone.is_well());
+    CHECK(alone.machine(0).agreed().memory == failover_memory{7, 1, -1});
+    CHECK(alone.machine(0).lease_until() == pgtorii::clock::time_point::max());
+}
+
+TEST_CASE("Members that start together soon have a leader")
+{
+    auto configs = configs_of(3);
+    configs[1].priority = 5;
+    for (std::uint64_t seed = 1; seed < 20; ++seed) {
+        cluster three{configs, seed};
+        INFO("seed " << seed << three.describe());
+        CHECK(three.is_well());
+        CHECK(three.leader() == 1);  // the highest wd_priority
+    }
+}
+
+TEST_CASE("What one pgtorii alone has decided holds for the cluster that it becomes")
+{
+    member_world three{configs_of(3), 1};
+    three.at(2).is.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
+    for (int id = 0; id < 3; ++id) three.start(id);
+    three.run_for(3 * election);
+    REQUIRE(three.is_well());
+    CHECK(three.machine(0).agreed().memory.epoch == 7);
+}
+
+TEST_CASE("A first start doesn't wait for all members")
+{
+    member_world three{configs_of(3), 1};
+    three.start(0);
+    three.start(1);
+    three.run_for(5 * election);
+    REQUIRE(three.leader() >= 0);
+    three.start(2);
+    three.run_for(2 * election);
+    CHECK(three.is_well());
+}
+
+TEST_CASE("A member that is cut off disturbs nobody")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    const int lonely = (leader + 1) % 3;
+    const auto term = three.machine(leader).term();
+    three.at(lonely).is_cut = true;
+    three.run_for(election);
+    CHECK_FALSE(three.may_write(lonely));
+    three.run_for(60 * second);
+    CHECK(three.leader() == leader);
+    CHECK(three.machine(lonely).term() == term);
+    three.at(lonely).is_cut = false;
+    three.run_for(election);
+    CHECK(three.is_well());
+    CHECK(three.machine(leader).term() == term);
+}
+
+TEST_CASE("A leader that is lost is replaced within two elections, and what was agreed stays")
+{
+    cluster three{3};
+    three.change_epoch();
+    const int leader = three.leader();
+    SECTION("killed")
+    {
+        three.crash(leader);
+    }
+    SECTION("cut off")
+    {
+        three.at(leader).is_cut = true;
+    }
+    SECTION("stopped")
+    {
+        three.at(leader).stopped_until = three.now() + 60 * second;
+    }
+    three.run_for(2 * election);
+    REQUIRE(three.leader() >= 0);
+    CHECK(three.leader() != leader);
+    CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
+    three.at(leader).is_cut = false;
+    three.start(leader);
+    three.run_for(60 * second);
+    CHECK(three.is_well());
+}
+
+TEST_CASE("Nobody leaves the first word to a leader that is lost")
+{
+    auto configs = configs_of(3);
+    configs[1].priority = 5;
+    int late_count = 0;
+    constexpr std::uint64_t seed_count = 50;
+    for (std::uint64_t seed = 1; seed <= seed_count; ++seed) {
+        cluster three{configs, seed};
+        REQUIRE(three.leader() == 1);
+        three.crash(1);
+        three.run_for(election + 3 * second / 2);
+        if (three.leader() < 0) ++late_count;
+        three.run_for(election);
+        REQUIRE(three.leader() >= 0);
+    }
+    CHECK(late_count < 10);  // two that stand at the same time have to stand again
+}
+
+TEST_CASE("A leader that sends, and hears nothing, is replaced once")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    const auto term = three.machine(leader).term();
+    three.at(leader).is_deaf = true;
+    three.run_for(4 * election);
+    CHECK(three.leader() >= 0);
+    CHECK(three.leader() != leader);
+    three.run_for(60 * second);
+    CHECK(three.machine(three.leader()).term() == term + 1);
+}
+
+TEST_CASE("Short troubles change no leader")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    SECTION("it stands still for half an election")
+    {
+        three.at(leader).stopped_until = three.now() + election / 2;
+    }
+    SECTION("another one has a slow disk")
+    {
+        three.at((leader + 1) % 3).is_slow = true;
+    }
+    SECTION("another one is restarted again and again")
+    {
+        for (int i = 0; i < 20; ++i) {
+            three.restart((leader + 1) % 3);
+            three.run_for(second);
+        }
+    }
+    three.change_epoch();
+    three.run_for(20 * second);
+    CHECK(three.leader() == leader);
+    CHECK(three.machine(leader).term() == 1);
+}
+
+TEST_CASE("A leader that stops hands over")
+{
+    cluster three{3};
+    three.change_epoch();
+    const int leader = three.leader();
+    three.machine(leader).leave(three.local(three.at(leader)));
+    three.obey(leader);
+    CHECK(three.machine(leader).leaves());
+    three.run_for(second);
+    CHECK_FALSE(three.machine(leader).leaves());
+    CHECK(three.leader() >= 0);
+    CHECK(three.leader() != leader);
+    CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
+}
+
+TEST_CASE("A member that has said goodbye says nothing more")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    const int leaving = (leader + 1) % 3;
+    three.machine(leaving).say_goodbye(three.local(three.at(leaving)));
+    three.obey(leaving);
+    three.run_for(2 * second);  // it hears the leader, and doesn't answer
+    const auto peers = three.machine(leader).peers();
+    const auto found = std::ranges::find(peers, leaving, &peer_sight::id);
+    REQUIRE(found != peers.end());
+    CHECK(found->has_left);
+    CHECK(three.texts(leader, consensus_event::kind::left).size() == 1);
+}
+
+TEST_CASE("A member that waits for the others to stop still votes")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    const int other = (leader + 1) % 3;
+    const auto is_at_rest = [&](int id) {
+        const auto peers = three.machine(leader).peers();
+        const auto peer = std::find_if(peers.begin(), peers.end(),
+                                       [id](const peer_sight& each) { return each.id == id; });
+        return three.machine(leader).is_at_rest(*peer, three.local(three.at(leader)));
+    };
+    CHECK_FALSE(is_at_rest(other));
+    three.machine(other).say_rest(three.local(three.at(other)));
+    three.obey(other);
+    three.crash((leader + 2) % 3);
+    three.run_for(election);
+    CHECK(is_at_rest(other));
+    CHECK(three.leader() == leader);
+    three.run_for(2 * election);
+    CHECK(is_at_rest((leader + 2) % 3));  // nobody has to wait for one that is gone
+    CHECK_FALSE(is_at_rest(other));       // it has said so once, and may have been restarted since
+}
+
+TEST_CASE("A member whose disk is full says so, and doesn't vote")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    three.at(leader).is_full = true;
+    three.decide(leader, three.machine(leader).newest());
+    three.run_for(3 * election);
+    CHECK(three.leader() != leader);
+    CHECK(three.mute_reason(leader) == "its state can't be written");
+    CHECK(three.may_write(leader));  // the others lead, and it has their state
+    three.at(leader).is_full = false;
+    three.run_for(2 * election);
+    CHECK(three.is_well());
+}
+
+TEST_CASE("A member that has lost its file first hears what the others know")
+{
+    cluster three{3};
+    three.change_epoch();
+    for (int id = 0; id < 3; ++id) three.crash(id);
+    auto& file = three.at(0).is.file;
+    std::string reason;
+    SECTION("it is damaged")
+    {
+        file[file.size() / 2] ^= 1;
+        reason = "its file was damaged";
+    }
+    SECTION("it is another member's")
+    {
+        file = three.at(1).is.file;
+        reason = "its file was damaged or another member's";
+    }
+    SECTION("it is gone")
+    {
+        file.clear();
+        reason = "it has no file";
+    }
+    three.start(0);
+    three.start(1);
+    three.run_for(60 * second);
+    CHECK_THAT(three.mute_reason(0), Catch::StartsWith(reason));
+    CHECK_THAT(three.mute_reason(0), Catch::EndsWith("must first hear what these members know: 2"));
+    CHECK(three.leader() < 0);
+    three.start(2);
+    three.run_for(3 * election);
+    CHECK(three.is_well());
+    CHECK(three.machine(0).agreed().memory.epoch == 1);
+}
+
+TEST_CASE("Two hosts and a witness survive the loss of one host")
+{
+    auto configs = configs_of(3);
+    configs[2].is_witness = true;
+    configs[2].priority = 100;
+    cluster three{configs};
+    const int leader = three.leader();
+    REQUIRE(leader < 2);
+    // Only the leader and the witness have the last decision.
+    three.at(1 - leader).is_cut = true;
+    three.change_epoch();
+    three.crash(leader);
+    three.at(1 - leader).is_cut = false;
+    three.run_for(3 * election);
+    CHECK(three.leader() == 1 - leader);
+    CHECK(three.machine(1 - leader).agreed().memory.epoch == 1);
+    CHECK(three.may_write(1 - leader));
+}
+
+TEST_CASE("Of two members, one leads alone only if half of the votes are enough")
+{
+    auto configs = configs_of(2);
+    const bool is_half_enough = GENERATE(true, false);
+    const bool do_trusted_answer = GENERATE(true, false);
+    for (auto& each : configs) each.takes_half_votes = is_half_enough;
+    cluster two{configs};
+    REQUIRE(two.is_well());
+    const int leader = two.leader();
+    two.machine(1 - leader).on_trusted(do_trusted_answer);
+    two.crash(leader);
+    two.run_for(4 * election);
+    CHECK((two.leader() == 1 - leader) == (is_half_enough && do_trusted_answer));
+    two.start(leader);
+    two.run_for(4 * election);
+    CHECK(two.is_well());
+}
+
+TEST_CASE("What a member proposes is decided by the leader")
+{
+    using kind = consensus_event::kind;
+    cluster three{3};
+    const int leader = three.leader();
+    const int other = (leader + 1) % 3;
+    const auto ask = [&](int id) {
+        const auto present = three.local(three.at(id));
+        const auto number = three.machine(id).propose({.node = 1}, present + 10s, present);
+        three.obey(id);
+        three.run_for(2 * second);
+        return number;
+    };
+    const auto answer = [&](int id, std::uint64_t number, const std::string& refusal) {
+        three.machine(leader).answer(id, number, refusal, three.local(three.at(leader)));
+        three.obey(leader);
+        three.run_for(second);
+    };
+    SECTION("done, and asked for once")
+    {
+        const int from = GENERATE_COPY(as<int>{}, leader, other);
+        const auto number = ask(from);
+        REQUIRE(three.texts(leader, kind::asked).size() == 1);
+        CHECK(three.at(leader).events.back().wanted == proposal{.node = 1});
+        answer(from, number, "");
+        CHECK(three.texts(from, kind::answered) == std::vector<std::string>{""});
+    }
+    SECTION("refused")
+    {
+        answer(other, ask(other), "node 1 is the last one");
+        CHECK(three.texts(other, kind::answered) ==
+              std::vector{std::string{"node 1 is the last one"}});
+    }
+    SECTION("without a leader")
+    {
+        three.crash(leader);
+        three.at(other).is_cut = true;
+        ask(other);
+        three.run_for(10 * second);
+        REQUIRE(three.texts(other, kind::answered).size() == 1);
+        CHECK_THAT(three.texts(other, kind::answered)[0], Catch::StartsWith("no leader"));
+    }
+}
+
+TEST_CASE("Another list of members needs the word of all that are on it")
+{
+    cluster four{4};
+    four.change_epoch();
+    const auto before = four.at(0).config.members;
+    const auto give = [&](int id, member_list members) {
+        four.at(id).config.members = std::move(members);
+        four.restart(id);
+        four.run_for(3 * election);
+    };
+    SECTION("one leaves")
+    {
+        const member_list after{before.begin(), before.begin() + 3};
+        four.crash(3);
+        give(0, after);
+        CHECK_THAT(four.mute_reason(0), Catch::StartsWith("the list of members has changed"));
+        CHECK(four.leader() < 0);  // of four, two are not enough
+        give(1, after);
+        CHECK(four.leader() < 0);
+        give(2, after);
+        CHECK(four.leader() >= 0);
+        CHECK(four.machine(0).agreed().memory.epoch == 1);
+    }
+    SECTION("most of them leave")
+    {
+        for (int id = 1; id < 4; ++id) four.crash(id);
+        give(0, {before[0]});
+        CHECK_THAT(four.mute_reason(0), Catch::Contains("delete their pgtorii_ha"));
+        four.run_for(10 * election);
+        CHECK(four.leader() < 0);
+    }
+}
+
+TEST_CASE("A member with the file of another cluster forgets it")
+{
+    cluster three{3};
+    three.change_epoch();
+    auto configs = configs_of(3);
+    for (auto& config : configs) {
+        for (auto& each : config.members) each.place += ".elsewhere";
+    }
+    cluster others{configs};
+    for (int i = 0; i < 3; ++i) others.change_epoch();
+    three.crash(0);
+    auto foreign = read_consensus_memory(others.at(0).is.file);
+    foreign.members = three.at(0).config.members;
+    foreign.term = 50;
+    three.at(0).is.file = text_of(foreign);
+    three.start(0);
+    three.run_for(60 * second);
+    INFO(three.describe());
+    CHECK(three.is_well());
+    CHECK(three.machine(0).agreed().memory.epoch == 1);
+    CHECK(three.machine(0).term() < 50);
+}

@@ -1,0 +1,201 @@
+#include "ha/consensus/consensus_file.hpp"
+#include "ha/consensus/member_message.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <random>
+#include <string>
+#include <vector>
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+using namespace std::chrono_literals;
+
+namespace {
+
+using bytes = std::vector<std::byte>;
+
+agreed_state rich_state()
+{
+    agreed_state state;
+    state.id = {.term = 5, .number = 12};
+    state.cluster = 77;
+    state.memory = {.epoch = 7, .primary = 1, .candidate = 2};
+    state.system_identifier = 7123456789012345678;
+    state.timeline = 3;
+    state.switch_lsn = 0x1'5000'0000;
+    state.is_closed = true;
+    state.servers = {{.is = agreed_server::standing::detached,
+                      .why = agreed_server::reason::administrator,
+                      .said_by = 2},
+                     {}};
+    state.plan = {.what = agreed_plan::kind::failover,
+                  .target = 0,
+                  .evidence = "members 0, 2 can't reach it",
+                  .steps = {{.name = "close", .how = agreed_plan::progress::done},
+                            {.name = "promote", .result = "exit code 1"}}};
+    return state;
+}
+
+/// As large as any can be.
+agreed_state greatest_state()
+{
+    const std::string longest(1000, 'x');
+    auto state = rich_state();
+    state.servers.resize(agreed_state::server_count_max, state.servers.front());
+    state.plan.evidence = longest;
+    state.plan.steps.resize(agreed_state::step_count_max, {.name = longest, .result = longest});
+    return state;
+}
+
+std::vector<member_message::body> all_bodies()
+{
+    const clock::time_point when{12345s};
+    server_set some_servers;
+    some_servers.set(0).set(63).set(64).set(127);
+    std::vector<server_report> reports(3);
+    reports[1] = {
+        .node = 1, .found = server_report::finding::unreachable, .failure_count = 4, .age = 1500ms};
+    return {
+        member_message::question{member_talk::question::kind::vote, when, {1, 2}, 3},
+        member_message::answer{member_talk::question::kind::look, when, true, rich_state()},
+        member_message::heartbeat{when, {1, 2}, 3s, when, 4, true, some_servers, greatest_state()},
+        member_message::heartbeat{.sent_at = when},
+        member_message::heartbeat_answer{when, {1, 2}, true, true, when, reports},
+        member_message::handover{},
+        member_message::proposal_request{9, {.what = proposal::kind::promote, .node = 2}},
+        member_message::proposal_answer{9, "node 2 is not there"},
+        member_message::farewell{},
+        member_message::order{8, member_order::stop_fast},
+        member_message::order_answer{8, "logging_collector is disabled"},
+        member_message::rest{}};
+}
+
+member_message message_with(member_message::body body)
+{
+    return {.from = 1,
+            .to = 2,
+            .cluster = 3,
+            .members = 4,
+            .term = 5,
+            .priority = -1,
+            .memory = recall::lost,
+            .is_witness = true,
+            .content = std::move(body)};
+}
+
+std::string cause_of(const bytes& input)
+{
+    const auto found = decode_member_message(input);
+    return found ? "" : std::string{found.error().cause};
+}
+
+}  // namespace
+
+TEST_CASE("What a member says arrives as it was said")
+{
+    for (const auto& body : all_bodies()) {
+        const auto said = message_with(body);
+        const auto encoded = encode(said);
+        CHECK(encoded.size() <= member_message::bytes_max);
+        const auto heard = decode_member_message(encoded);
+        REQUIRE(heard.has_value());
+        CHECK(encode(*heard) == encoded);
+        CHECK(heard->content.index() == body.index());
+    }
+    const auto said = message_with(all_bodies()[1]);
+    CHECK(*decode_member_message(encode(said)) == said);
+}
+
+TEST_CASE("Bytes that are no message are refused with a cause")
+{
+    for (const auto& body : all_bodies()) {
+        const auto whole = encode(message_with(body));
+        for (std::size_t size = 0; size < std::min<std::size_t>(whole.size(), 1000); ++size) {
+            const bytes part{whole.begin(), whole.begin() + static_cast<std::ptrdiff_t>(size)};
+            CHECK_FALSE(cause_of(part).empty());
+        }
+        auto longer = whole;
+        longer.push_back(std::byte{0});
+        CHECK(cause_of(longer) == "bytes stand behind the message");
+    }
+    auto other_version = encode(message_with(member_message::farewell{}));
+    other_version[0] = std::byte{'2'};
+    CHECK_THAT(cause_of(other_version), Catch::StartsWith("the message is of another version"));
+    CHECK(cause_of(bytes(member_message::bytes_max + 1)) == "the message is too long");
+}
+
+TEST_CASE("A hostile member can't make the decoder do more than refuse")
+{
+    std::mt19937 chance{1};
+    const auto bodies = all_bodies();
+    for (int i = 0; i < 20'000; ++i) {
+        auto input = encode(message_with(bodies[static_cast<std::size_t>(i) % bodies.size()]));
+        for (auto count = chance() % 4 + 1; count > 0; --count)
+            input[chance() % input.size()] = static_cast<std::byte>(chance());
+        const auto found = decode_member_message(input);
+        // What it takes can be said again.
+        if (found.has_value()) CHECK(encode(*found).size() <= member_message::bytes_max);
+    }
+}
+
+TEST_CASE("A member remembers what its file says")
+{
+    consensus_memory memory{.memory = recall::whole,
+                            .self = 1,
+                            .members = {{0, "a:9000:9999"}, {1, "b:9000:9999"}},
+                            .is_settled = false,
+                            .former = {{2, "c:9000:9999"}},
+                            .former_majority = 2,
+                            .term = 5,
+                            .vote = 0,
+                            .state = rich_state()};
+    const auto text = text_of(memory);
+    SECTION("whole")
+    {
+        CHECK(read_consensus_memory(text) == memory);
+    }
+    SECTION("cut off or altered at any place")
+    {
+        for (std::size_t i = 1; i < text.size(); ++i) {
+            auto altered = text;
+            altered[i] ^= 1;
+            CHECK(read_consensus_memory(altered).memory == recall::lost);
+            CHECK(read_consensus_memory(text.substr(0, i)).memory == recall::lost);
+        }
+    }
+    SECTION("no file")
+    {
+        CHECK(read_consensus_memory("") == consensus_memory{});
+    }
+    SECTION("version 1")
+    {
+        const failover_memory alone{.epoch = 7, .primary = 1, .candidate = 2};
+        const auto found = read_consensus_memory(text_of(alone));
+        CHECK(found.memory == recall::fresh);
+        CHECK(found.state.memory == alone);
+        CHECK(found.state.id == state_id{0, 7});
+    }
+    SECTION("a later version")
+    {
+        auto later = text;
+        later.replace(later.find('2'), 1, "3");
+        CHECK(read_consensus_memory(later).memory == recall::lost);
+    }
+}
+
+TEST_CASE("Texts in a state take one line, and no more than they may")
+{
+    auto state = rich_state();
+    state.plan.evidence = "two\nlines\t" + std::string(500, 'x');
+    state.plan.steps[0].name = "two words";
+    const auto text = text_of(state);
+    std::string_view rest = text;
+    const auto read = take_agreed_state(rest);
+    REQUIRE(read.has_value());
+    CHECK(rest.empty());
+    CHECK(read->plan.evidence.substr(0, 10) == "two lines ");
+    CHECK(read->plan.evidence.size() == agreed_state::text_bytes_max);
+    CHECK(read->plan.steps[0].name == "two_words");
+}

@@ -1,0 +1,97 @@
+#include "ha/monitor/check_statistics.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+using namespace std::chrono_literals;
+
+namespace {
+
+using check_outcome = check_tally::outcome;
+
+/// A tally and its time.
+struct counted {
+    void attempt(check_outcome how, clock::duration took)
+    {
+        const auto begun = clock::time_point(now);
+        now += took;
+        tally.on_attempt(how, begun, clock::time_point(now), wall());
+    }
+    check_statistics::wall_time wall() const { return check_statistics::wall_time(now); }
+
+    clock::duration now = 1h;
+    check_tally tally;
+};
+
+}  // namespace
+
+TEST_CASE("Before the first health check all figures are zero")
+{
+    const check_tally tally;
+    CHECK(tally.figures() == check_statistics{});
+    CHECK(tally.figures().average_duration() == 0);
+    CHECK(tally.figures().average_retry_count() == 0);
+}
+
+TEST_CASE("A health check is an attempt with its retries")
+{
+    counted checks;
+    checks.attempt(check_outcome::success, 4ms);
+    checks.attempt(check_outcome::retry, 10ms);
+    checks.now += 1s;  // health_check_retry_delay
+    checks.attempt(check_outcome::retry, 10ms);
+    checks.now += 1s;
+    checks.attempt(check_outcome::failure, 10ms);
+    const auto failed = checks.wall();
+    checks.now += 10s;
+    checks.attempt(check_outcome::retry, 1ms);
+    checks.attempt(check_outcome::success, 1ms);
+
+    const auto& figures = checks.tally.figures();
+    CHECK(figures.total_count == 3);
+    CHECK(figures.success_count == 2);
+    CHECK(figures.fail_count == 1);
+    CHECK(figures.retry_count == 3);
+    CHECK(figures.retry_count_max == 2);
+    CHECK(figures.average_retry_count() == 1);
+    CHECK(figures.duration_max == 2030ms);
+    CHECK(figures.duration_min == 2ms);
+    CHECK(figures.average_duration() == Approx(2036.0 / 3));
+    CHECK(figures.last == checks.wall());
+    CHECK(figures.last_success == checks.wall());
+    CHECK(figures.last_failure == failed);
+    CHECK_FALSE(figures.last_skip);
+}
+
+TEST_CASE("A skipped health check counts, but for the averages")
+{
+    counted checks;
+    checks.tally.on_skip(checks.wall());
+    CHECK(checks.tally.figures().average_duration() == 0);
+    checks.attempt(check_outcome::retry, 5ms);
+    checks.tally.on_skip(checks.wall());  // the server was detached meanwhile
+    checks.now += 1h;
+    checks.attempt(check_outcome::success, 5ms);
+    const auto& figures = checks.tally.figures();
+    CHECK(figures.total_count == 3);
+    CHECK(figures.skip_count == 2);
+    CHECK(figures.duration_min == 5ms);
+    CHECK(figures.duration_max == 5ms);
+    CHECK(figures.retry_count_max == 0);
+    CHECK(figures.average_duration() == 5);
+}
+
+TEST_CASE("The board shows what was last put there, by node")
+{
+    check_board board;
+    CHECK(board.all().empty());
+    check_statistics figures;
+    figures.total_count = 7;
+    board.put(2, figures);
+    board.put(0, {});
+    const auto all = board.all();
+    REQUIRE(all.size() == 3);
+    CHECK(all[2] == figures);
+    CHECK(all[1] == check_statistics{});
+}

@@ -1,0 +1,145 @@
+#include "test/unit/ha/monitor/cluster_world.hpp"
+
+#include <catch2/catch.hpp>
+
+// What failovers tell cluster_state, and what it keeps away for their sake.
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+using namespace pgtorii::ha::test;
+
+namespace {
+
+observation streaming(int node, std::uint32_t timeline = 1)
+{
+    auto seen = standby(node, timeline);
+    seen.facts.is_receiving = true;
+    return seen;
+}
+
+world streaming_cluster(cluster_config config = three_nodes())
+{
+    world cluster{std::move(config)};
+    cluster.see_all({primary(0), streaming(1), streaming(2)});
+    return cluster;
+}
+
+bool serves(const world& cluster, int node)
+{
+    return cluster.node(node).status != node_status::down;
+}
+
+}  // namespace
+
+TEST_CASE("A standby that was lost stays away until it is attached")
+{
+    auto config = three_nodes();
+    config.keeps_lost_away = true;
+    auto cluster = streaming_cluster(config);
+    cluster.see_all({absent(1), streaming(1)});
+    CHECK_FALSE(serves(cluster, 1));
+    CHECK_FALSE(cluster.state.attach(1, cluster.at()).has_value());
+    CHECK(serves(cluster, 1));
+
+    SECTION("but a primary is back as soon as it answers, if nobody has taken its place")
+    {
+        cluster.see(absent(0));
+        CHECK(cluster.view().primary == -1);
+        cluster.see(primary(0));
+        CHECK(cluster.view().primary == 0);
+    }
+}
+
+TEST_CASE("auto_failback attaches a standby when it streams, and one that comes and goes later")
+{
+    auto config = three_nodes();
+    config.keeps_lost_away = config.has_auto_failback = true;
+    config.auto_failback_interval = 60s;
+    auto cluster = streaming_cluster(config);
+    cluster.see_all({absent(1), standby(1)});
+    CHECK_FALSE(serves(cluster, 1));
+    cluster.see(streaming(1));
+    CHECK(serves(cluster, 1));
+    cluster.pass(1s);
+    cluster.see_all({absent(1), streaming(1)});
+    CHECK_FALSE(serves(cluster, 1));
+    cluster.pass(40s);
+    cluster.see_all({absent(1), streaming(1)});
+    cluster.pass(59s);
+    cluster.see(streaming(1));
+    CHECK_FALSE(serves(cluster, 1));
+    cluster.pass(1s);
+    cluster.see(streaming(1));
+    CHECK(serves(cluster, 1));
+    cluster.pass(60s);
+    cluster.see_all({absent(1), streaming(1)});
+    CHECK(serves(cluster, 1));
+}
+
+TEST_CASE("Who has lost its place serves again as a standby only")
+{
+    auto cluster = streaming_cluster();
+    cluster.see(absent(0));
+    cluster.state.put_aside(0, cluster.at());
+    SECTION("when it comes back before the other one is promoted")
+    {
+        cluster.see(primary(0));
+        CHECK(cluster.view().primary == -1);
+        CHECK_FALSE(serves(cluster, 0));
+        CHECK(cluster.state.attach(0, cluster.at()).has_value());
+        cluster.see(primary(1, 2));
+        CHECK(cluster.view().primary == 1);
+        cluster.see(streaming(0, 2));
+        CHECK(serves(cluster, 0));
+    }
+    SECTION("unless nobody was promoted")
+    {
+        cluster.state.restore(0, cluster.at());
+        cluster.see(primary(0));
+        CHECK(cluster.view().primary == 0);
+    }
+}
+
+TEST_CASE("A switchover holds transactions back, and no others")
+{
+    auto cluster = streaming_cluster();
+    cluster.state.leave(0, cluster.at());
+    CHECK(cluster.view().primary == -1);
+    CHECK(cluster.view().leaving == 0);
+    CHECK(serves(cluster, 0));
+    cluster.state.leave(-1, cluster.at());
+    CHECK(cluster.view().primary == 0);
+    CHECK(cluster.view().leaving == -1);
+}
+
+TEST_CASE("Several servers behind one address are known by their start times")
+{
+    auto cluster = streaming_cluster();
+    const auto start = [&cluster](const char* time) {
+        auto seen = streaming(1);
+        seen.facts.start_time = time;
+        cluster.see(std::move(seen));
+        return cluster.node(1).is_several;
+    };
+    cluster.log();
+    CHECK_FALSE(start("100"));
+    CHECK_FALSE(start("100"));
+    CHECK_FALSE(start("200"));  // a restart
+    CHECK_FALSE(start("200"));
+    CHECK(cluster.log().empty());
+    CHECK(start("100"));
+    CHECK(start("300"));
+    CHECK(cluster.node(1).replication_delay == 0);
+    CHECK(cluster.log() ==
+          std::vector<std::string>{"node 1 (server1:5432) is the address of several servers"});
+}
+
+TEST_CASE("A standby that does not follow the new primary is astray")
+{
+    auto cluster = streaming_cluster();
+    cluster.see_all({absent(0), primary(1, 2)});
+    CHECK(cluster.view().primary == 1);
+    CHECK(cluster.node(2).is_astray);
+    cluster.see(streaming(2, 2));
+    CHECK_FALSE(cluster.node(2).is_astray);
+}

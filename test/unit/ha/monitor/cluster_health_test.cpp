@@ -1,0 +1,251 @@
+// Health checks beside looks at roles: which of them says what of a server.
+
+#include "ha/monitor/cluster_state.hpp"
+
+#include "test/unit/ha/monitor/cluster_world.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+using namespace pgtorii::ha::test;
+
+namespace {
+
+using lines = std::vector<std::string>;
+
+world checked_cluster(cluster_config config = with_health_check(three_nodes()))
+{
+    world cluster(std::move(config));
+    cluster.see_all({primary(0), standby(1), standby(2)});
+    for (int node = 0; node < 3; ++node) cluster.check(standby(node));
+    cluster.log();
+    return cluster;
+}
+
+observation reported(observation seen)
+{
+    seen.was_reported = true;
+    return seen;
+}
+
+}  // namespace
+
+TEST_CASE("Without a health check nothing is checked, and looks at roles tell who is there")
+{
+    world cluster;
+    cluster.see_all({primary(0), standby(1), standby(2)});
+    CHECK_FALSE(cluster.state.pause_until_next_check(1));
+    CHECK(cluster.node(1).answers);
+    cluster.see(absent(1));
+    CHECK(cluster.node(1).status == node_status::down);
+}
+
+TEST_CASE("With a health check a look at the role says nothing of a server's life")
+{
+    auto cluster = checked_cluster();
+    CHECK(*cluster.state.pause_until_next_look(1) == 10s);
+    CHECK(*cluster.state.pause_until_next_check(1) == 20s);
+    cluster.see(absent(1));
+    CHECK(cluster.node(1).is_valid());
+    CHECK(cluster.node(1).answers);
+    CHECK(*cluster.state.pause_until_next_check(1) == 0s);  // but it is checked at once
+
+    SECTION("the check finds it: it is well, and yet tells no role")
+    {
+        cluster.check(standby(1));
+        CHECK(*cluster.state.pause_until_next_check(1) == 20s);
+        CHECK(cluster.log().empty());
+        for (int i = 0; i < 3; ++i) {
+            cluster.see(absent(1));
+            cluster.check(standby(1));
+        }
+        CHECK(cluster.log() == lines{"node 1 (server1:5432) does not tell its role"});
+        CHECK(cluster.node(1).is_valid());
+    }
+    SECTION("the check finds nobody either")
+    {
+        cluster.check(absent(1));
+        CHECK(cluster.node(1).status == node_status::down);
+        CHECK(cluster.node(1).why_down == down_reason::unreachable);
+        CHECK_FALSE(cluster.node(1).answers);
+        CHECK(cluster.log() == lines{"node 1 (server1:5432) is down"});
+    }
+}
+
+TEST_CASE("A lost server is back when both kinds of looks have found it")
+{
+    auto cluster = checked_cluster();
+    cluster.check(absent(1));
+    REQUIRE(cluster.node(1).status == node_status::down);
+    CHECK(cluster.state.skips_check(1));
+    CHECK(*cluster.state.pause_until_next_look(1) == 1s);
+    CHECK(*cluster.state.pause_until_next_check(1) == 20s);
+    cluster.log();
+
+    cluster.see(absent(1));
+    CHECK(cluster.state.skips_check(1));
+    cluster.see(standby(1));
+    CHECK(cluster.node(1).status == node_status::down);
+    CHECK_FALSE(cluster.state.skips_check(1));
+    CHECK(*cluster.state.pause_until_next_check(1) == 0s);
+
+    SECTION("and not before")
+    {
+        cluster.check(absent(1));
+        CHECK(cluster.node(1).status == node_status::down);
+        CHECK(cluster.state.skips_check(1));
+        cluster.see(standby(1));
+        cluster.check(refused(1, "57P03"));
+        CHECK(cluster.node(1).status == node_status::down);
+        cluster.see(standby(1));
+    }
+    cluster.check(standby(1));
+    CHECK(cluster.node(1).status == node_status::up);
+    CHECK(cluster.log() == lines{"node 1 (server1:5432) is up"});
+    CHECK(*cluster.state.pause_until_next_check(1) == 20s);
+}
+
+TEST_CASE("Health checks are retried as configured")
+{
+    auto config = with_health_check(three_nodes());
+    config.nodes[1].failure_count_max = 2;
+    config.nodes[1].retry_delay = 3s;
+    auto cluster = checked_cluster(config);
+    cluster.check(absent(1));
+    CHECK(*cluster.state.pause_until_next_check(1) == 3s);
+    cluster.see(absent(1));
+    CHECK(*cluster.state.pause_until_next_check(1) == 3s);  // it is under suspicion already
+    cluster.check(absent(1));
+    CHECK(cluster.node(1).is_valid());
+
+    SECTION("the third failure in a row is the end")
+    {
+        cluster.check(absent(1));
+        CHECK(cluster.node(1).status == node_status::down);
+        const auto figures = cluster.state.statistics(1);
+        CHECK(figures.total_count == 2);
+        CHECK(figures.fail_count == 1);
+        CHECK(figures.retry_count == 2);
+    }
+    SECTION("a success between them ends the check")
+    {
+        cluster.check(standby(1));
+        CHECK(*cluster.state.pause_until_next_check(1) == 20s);
+        const auto figures = cluster.state.statistics(1);
+        CHECK(figures.success_count == 2);
+        CHECK(figures.fail_count == 0);
+        CHECK(figures.retry_count_max == 2);
+        cluster.check(absent(1));
+        CHECK(cluster.node(1).is_valid());
+    }
+    SECTION("what a session has seen makes one enough")
+    {
+        cluster.check(standby(1));
+        cluster.check(reported(absent(1)));
+        CHECK(cluster.node(1).status == node_status::down);
+        CHECK(cluster.state.statistics(1).fail_count == 1);
+    }
+}
+
+TEST_CASE("A server that refuses a health check is alive, and the check has succeeded")
+{
+    auto cluster = checked_cluster();
+    const auto sqlstate = GENERATE("53300", "28P01", "28000", "3D000");
+    cluster.check(refused(1, sqlstate));
+    cluster.check(refused(1, sqlstate));
+    CHECK(cluster.node(1).is_valid());
+    CHECK_FALSE(cluster.node(1).is_closed);
+    CHECK_FALSE(cluster.node(1).answers);
+    CHECK(cluster.log() == lines{"node 1 (server1:5432) is alive but refuses the health check"});
+    CHECK(cluster.state.statistics(1).success_count == 3);
+}
+
+TEST_CASE("Whichever look is newer says whether a server is closed")
+{
+    auto cluster = checked_cluster();
+    cluster.check(refused(1, "57P03"));
+    CHECK(cluster.node(1).is_closed);
+    CHECK(*cluster.state.pause_until_next_look(1) == 1s);
+    cluster.see(standby(1));
+    CHECK_FALSE(cluster.node(1).is_closed);
+    cluster.see(refused(1, "57P03"));
+    CHECK(cluster.node(1).is_closed);
+    cluster.check(standby(1));
+    CHECK_FALSE(cluster.node(1).is_closed);
+}
+
+TEST_CASE("A user who can't look at roles is told apart from a health check that fails")
+{
+    auto cluster = checked_cluster();
+    cluster.see(refused(2, "28P01"));
+    cluster.see(refused(2, "28P01"));
+    CHECK(cluster.log() == lines{"node 2 (server2:5432) does not tell its role"});
+    CHECK(cluster.node(2).is_valid());
+    CHECK(cluster.node(2).answers);
+}
+
+TEST_CASE("A primary that a health check has lost makes room for its successor")
+{
+    auto cluster = checked_cluster();
+    cluster.check(absent(0));
+    CHECK(cluster.view().primary == -1);
+    CHECK(*cluster.state.pause_until_next_look(1) == 1s);
+    cluster.see(primary(1, 2));
+    CHECK(cluster.view().primary == 1);
+    cluster.see(primary(0, 1));
+    cluster.check(primary(0));
+    CHECK(cluster.node(0).why_down == down_reason::stale_timeline);
+}
+
+TEST_CASE("A node that must not fail over is checked, counted and never down")
+{
+    auto config = with_health_check(three_nodes());
+    config.nodes[2].disallow_failover = true;
+    auto cluster = checked_cluster(config);
+    for (int i = 0; i < 3; ++i) cluster.check(reported(absent(2)));
+    CHECK(cluster.node(2).is_valid());
+    CHECK(*cluster.state.pause_until_next_check(2) == 20s);
+    CHECK(cluster.state.statistics(2).fail_count == 3);
+}
+
+TEST_CASE("In raw mode a server that doesn't know the checks' users comes back all the same")
+{
+    auto config = three_nodes();
+    config.mode = config::clustering_mode::raw;
+    const bool is_checked = GENERATE(true, false);
+    world cluster(is_checked ? with_health_check(config) : config);
+    const auto look = [&](const observation& seen) {
+        cluster.see(seen);
+        if (is_checked) cluster.check(seen);
+    };
+    look(refused(0, "28000"));
+    CHECK(cluster.view().primary == 0);
+    look(absent(0));
+    CHECK(cluster.view().primary == -1);
+    look(refused(0, "57P03"));
+    CHECK(cluster.view().primary == -1);
+    look(refused(0, "28000"));
+    CHECK(cluster.view().primary == 0);
+}
+
+TEST_CASE("A reload begins and ends health checks")
+{
+    world cluster;
+    cluster.see_all({primary(0), standby(1), absent(2)});
+    cluster.state.on_configuration(with_health_check(three_nodes()), cluster.at());
+    CHECK(*cluster.state.pause_until_next_check(1) == 20s);
+    cluster.see(standby(2));
+    CHECK(cluster.node(2).status == node_status::down);
+    SECTION("a lost server has to pass its first one")
+    {
+        cluster.check(standby(2));
+    }
+    SECTION("or needs none, when they are off again")
+    {
+        cluster.state.on_configuration(three_nodes(), cluster.at());
+        CHECK_FALSE(cluster.state.pause_until_next_check(2));
+        cluster.see(standby(2));
+    }
+    CHECK(cluster.node(2).status == node_status::up);
+}

@@ -1,0 +1,22 @@
+#include "ha/monitor/down_request.hpp"
+
+#include <catch2/catch.hpp>
+
+using pgtorii::ha::calls_down;
+
+TEST_CASE("A line of a node id, a tab and \"down\" calls that node down")
+{
+    CHECK(calls_down("1\tdown\n", 1));
+    CHECK(calls_down("0\talready_down\n1\tdown", 1));
+    CHECK(calls_down("1 down\r\n", 1));
+    CHECK(calls_down("1\tup\n1\tdown\n", 1));
+}
+
+TEST_CASE("All other lines call nobody down")
+{
+    const char* const text =
+        GENERATE("", "\n\n", "0\tdown\n", "10\tdown\n", "1\talready_down\n", "1\tdowned\n", "1\n",
+                 "down\n", "1\n\tdown\n", "one\tdown\n", "99999999999\tdown\n", "1\tDOWN\n");
+    CAPTURE(text);
+    CHECK_FALSE(calls_down(text, 1));
+}

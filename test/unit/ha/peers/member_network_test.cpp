@@ -1,0 +1,428 @@
+#include "ha/peers/member_network_io.hpp"
+
+#include "ha/peers/complaint_list.hpp"
+#include "ha/peers/member_queue.hpp"
+#include "ha/peers/peer_connection_io.hpp"
+#include "test/unit/core/tls_files.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/write.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <deque>
+#include <memory>
+#include <string>
+#include <vector>
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+
+namespace {
+
+using namespace std::chrono_literals;
+using boost::asio::ip::tcp;
+
+/// The host of a member: its port stays open while the member is restarted.
+class station {
+public:
+    station(boost::asio::io_context& control, int id)
+        : control_(control),
+          id_(id),
+          port_(control, tcp::endpoint{boost::asio::ip::address_v4::loopback(), 0})
+    {
+        accept();
+    }
+    ~station() { end(); }
+    station(const station&) = delete;
+    station& operator=(const station&) = delete;
+
+    member_place place() const
+    {
+        return {.id = id_, .hosts = {"127.0.0.1"}, .port = port_.local_endpoint().port()};
+    }
+    void begin(std::vector<member_place> members, std::string_view key = "abracadabra",
+               runtime::tls_context_ptr tls = nullptr, std::string settings = {})
+    {
+        network = std::make_unique<member_network>(
+            control_,
+            member_network_config{.self = id_,
+                                  .members = std::move(members),
+                                  .key = config::secret{key},
+                                  .settings = std::move(settings)},
+            [this](const member_message& message) { got.push_back(message); });
+        network->use_tls(std::move(tls));
+        network->listen([this](int, std::string_view words) { heard = words; });
+        network->start();
+    }
+    void end()
+    {
+        if (!network) return;
+        network->stop();
+        bool has_ended = false;
+        runtime::task_group waiting{control_.get_executor()};
+        // NOLINTNEXTLINE: the group keeps it to its end
+        waiting.spawn([&]() -> runtime::awaitable<> {
+            co_await network->join();
+            has_ended = true;
+        });
+        while (!has_ended || waiting.task_count() > 0) control_.run_one();
+        network.reset();
+    }
+    void send(int to, std::uint64_t number) const
+    {
+        network->send({.from = id_,
+                       .to = to,
+                       .content = member_message::proposal_answer{
+                           .number = number, .refusal = std::string(1000, 'x')}});
+    }
+    /// A message of this member has come.
+    bool has_from(int member) const
+    {
+        return std::ranges::any_of(got, [member](const auto& each) { return each.from == member; });
+    }
+
+    std::unique_ptr<member_network> network;
+    std::vector<member_message> got;
+    std::string heard;
+
+private:
+    void accept()
+    {
+        port_.async_accept([this](error_code failure, tcp::socket socket) {
+            if (failure) return;
+            if (network) network->take_in(runtime::descriptor{socket.release()});
+            accept();
+        });
+    }
+
+    boost::asio::io_context& control_;
+    int id_;
+    tcp::acceptor port_;
+};
+
+/// Lets all of them work until it holds, or for too long.
+template <class Condition>
+bool comes_true(boost::asio::io_context& control, Condition holds, clock::duration limit = 20s)
+{
+    const auto until = clock::now() + limit;
+    while (!holds() && clock::now() < until) control.run_one_for(10ms);
+    return holds();
+}
+
+bool is_connected(const station& from, int to)
+{
+    return from.network->trouble_with(to).empty();
+}
+
+/// Sends until something arrives: a message may get lost.
+bool reaches(boost::asio::io_context& control, const station& from, station& to, int from_id,
+             int to_id)
+{
+    to.got.clear();
+    return comes_true(control, [&] {
+        from.send(to_id, 1);
+        return to.has_from(from_id);
+    });
+}
+
+}  // namespace
+
+TEST_CASE("The newest heartbeat takes the place of one that waits, and old messages make room")
+{
+    member_queue queue;
+    member_message beat{.from = 1, .to = 2, .content = member_message::heartbeat{}};
+    member_message request{.from = 1, .to = 2, .content = member_message::proposal_request{}};
+    beat.term = 1;
+    queue.push(beat);
+    queue.push(request);
+    beat.term = 2;
+    queue.push(beat);
+    CHECK(*decode_member_message(*queue.pop()) == request);
+    CHECK(*decode_member_message(*queue.pop()) == beat);
+    CHECK_FALSE(queue.pop().has_value());
+
+    for (std::uint64_t term = 0; term < 100; ++term) {
+        request.term = term;
+        queue.push(request);
+    }
+    CHECK(decode_member_message(*queue.pop())->term == 100 - member_queue::count_max);
+}
+
+TEST_CASE("A complaint is written once a minute, and not too many different ones")
+{
+    complaint_list told;
+    const clock::time_point start{1h};
+    CHECK(told.lets_pass("wrong key", start));
+    CHECK_FALSE(told.lets_pass("wrong key", start + 59s));
+    CHECK(told.lets_pass("wrong id", start + 59s));
+    CHECK(told.lets_pass("wrong key", start + 60s));
+    std::size_t count = 0;
+    for (int i = 0; i < 1000; ++i) count += told.lets_pass(std::to_string(i), start + 61s) ? 1 : 0;
+    CHECK(count == complaint_list::count_max - 2);
+}
+
+TEST_CASE("Two members talk both ways, and the last words of one that ends arrive")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    const std::vector all{one.place(), two.place()};
+    one.begin(all);
+    CHECK(one.network->trouble_with(2) == "not connected yet");
+    CHECK(one.network->trouble_with(3) == "it is not configured");
+    two.begin(all);
+    REQUIRE(comes_true(control, [&] { return is_connected(one, 2) && is_connected(two, 1); }));
+    one.send(2, 7);
+    two.send(1, 8);
+    REQUIRE(comes_true(control, [&] { return !one.got.empty() && !two.got.empty(); }));
+    CHECK(std::get<member_message::proposal_answer>(one.got[0].content).number == 8);
+    CHECK(std::get<member_message::proposal_answer>(two.got[0].content).number == 7);
+
+    two.got.clear();
+    one.network->send({.from = 1, .to = 2, .content = member_message::farewell{}});
+    one.end();
+    REQUIRE(comes_true(control, [&] { return !two.got.empty(); }));
+    CHECK(std::holds_alternative<member_message::farewell>(two.got[0].content));
+    REQUIRE(comes_true(control, [&] { return !is_connected(two, 1); }));
+}
+
+TEST_CASE("Three members talk, also after a restart; one with another key stays out")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    station three{control, 3};
+    const std::vector all{one.place(), two.place(), three.place()};
+    one.begin(all);
+    two.begin(all);
+    three.begin(all, "sesame");
+    REQUIRE(reaches(control, one, two, 1, 2));
+    const auto is_told = [&] {
+        return one.network->trouble_with(3) == "its wd_authkey is another one than here" &&
+               three.network->trouble_with(2) == "its wd_authkey is another one than here";
+    };
+    REQUIRE(comes_true(control, is_told));
+    CHECK(three.got.empty());
+
+    three.end();
+    three.begin(all);
+    REQUIRE(reaches(control, three, one, 3, 1));
+    REQUIRE(reaches(control, two, three, 2, 3));
+
+    one.end();
+    REQUIRE(comes_true(control, [&] { return !is_connected(two, 1) && !is_connected(three, 1); }));
+    one.begin(all);
+    REQUIRE(reaches(control, two, one, 2, 1));
+    REQUIRE(reaches(control, one, three, 1, 3));
+}
+
+TEST_CASE("Members that show each other good certificates talk by TLS, and others stay out")
+{
+    test::tls_files files;
+    test::tls_files foreign;
+    for (auto* const each : {&files, &foreign}) each->issue("good", "/CN=any", "IP:127.0.0.1");
+    files.issue("other", "/CN=127.0.0.1", "IP:10.0.0.1");
+    const auto tls_of = [](const test::tls_files& from, const std::string& name) {
+        config::settings values;
+        values.config_directory = from.directory();
+        values.use_watchdog = values.wd_ssl = true;
+        values.ssl_cert = name + ".crt";
+        values.ssl_key = name + ".key";
+        values.ssl_ca_cert = "root.crt";
+        return runtime::make_tls_contexts(values).members;
+    };
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    const std::vector all{one.place(), two.place()};
+    one.begin(all, "", tls_of(files, "good"));
+    const auto find_causes = [&](std::string_view here, std::string_view there) {
+        const auto is_found = [&] {
+            return one.network->trouble_with(2).starts_with(here) &&
+                   two.network->trouble_with(1).starts_with(there);
+        };
+        const bool is_told = comes_true(control, is_found);
+        INFO(one.network->trouble_with(2));
+        INFO(two.network->trouble_with(1));
+        CHECK(is_told);
+        CHECK(one.got.empty());
+        CHECK(two.got.empty());
+    };
+    SECTION("good ones")
+    {
+        two.begin(all, "", tls_of(files, "good"));
+        REQUIRE(reaches(control, one, two, 1, 2));
+        REQUIRE(reaches(control, two, one, 2, 1));
+        constexpr std::uint64_t count = 3000;  // more than a socket takes at a time
+        for (std::uint64_t number = 1; number <= count; ++number) one.send(2, number);
+        CHECK(comes_true(control, [&] {
+            const auto& last = std::get<member_message::proposal_answer>(two.got.back().content);
+            return last.number == count;
+        }));
+    }
+    SECTION("of another authority")
+    {
+        two.begin(all, "", tls_of(foreign, "good"));
+        find_causes("its certificate can't be trusted: ", "its certificate can't be trusted: ");
+    }
+    SECTION("made out to another host")
+    {
+        two.begin(all, "", tls_of(files, "other"));
+        find_causes("its certificate is not made out to 127.0.0.1",
+                    "it says that this member's certificate is not made out to its hostname");
+    }
+    SECTION("none")
+    {
+        two.begin(all, "");
+        find_causes("wd_ssl is off there, and on here", "wd_ssl is on there, and off here");
+    }
+    SECTION("a good one, but another key")
+    {
+        two.begin(all, "sesame", tls_of(files, "good"));
+        find_causes("its wd_authkey is another one than here",
+                    "its wd_authkey is another one than here");
+    }
+}
+
+TEST_CASE("Members whose settings don't go together say so, and leave each other alone")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    const std::vector all{one.place(), two.place()};
+    one.begin(all, "", nullptr, "!the time=5 s\n");
+    two.begin(all, "", nullptr, "!the time=9 s\n");
+    const auto is_told = [&] {
+        return one.network->trouble_with(2) == "the time is 9 s there, and 5 s here" &&
+               two.network->trouble_with(1) == "the time is 5 s there, and 9 s here";
+    };
+    CHECK(comes_true(control, is_told));
+    two.network->set_settings("!the time=5 s\n");
+    REQUIRE(reaches(control, one, two, 1, 2));
+    REQUIRE(comes_true(control, [&] {
+        two.network->say(1, "hello");
+        return one.heard == "hello";
+    }));
+}
+
+TEST_CASE("Two members talk when only one can reach the other")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    one.begin({one.place(), two.place()});
+    two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
+    REQUIRE(reaches(control, one, two, 1, 2));
+    REQUIRE(reaches(control, two, one, 2, 1));
+}
+
+TEST_CASE("A member is reached at its second host when the first one is closed")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    auto place = two.place();
+    place.hosts = {"127.0.0.2", "127.0.0.1"};
+    // Bound, so that no other program has it, but nothing listens there.
+    const boost::asio::ip::address_v4 closed{{127, 0, 0, 2}};
+    const tcp::socket taken{control, tcp::endpoint{closed, place.port}};
+    one.begin({one.place(), place});
+    REQUIRE(comes_true(control, [&] {
+        return one.network->trouble_with(2).starts_with("Connection refused; ");  // and the other's
+    }));
+    two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
+    REQUIRE(reaches(control, one, two, 1, 2));
+}
+
+TEST_CASE("A member can't speak in the name of another one")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    one.begin({one.place(), {.id = 2, .hosts = {}, .port = 0}, {.id = 3, .hosts = {}, .port = 0}});
+    const auto key = member_key_of(config::secret{"abracadabra"});
+    const auto two =
+        std::make_shared<peer_connection>(peer_connection::socket{control.get_executor()},
+                                          member_handshake::of_caller(key, 2, 1, {}));
+    runtime::task_group tasks{control.get_executor()};
+    bool is_proven = false;
+    // NOLINTNEXTLINE: the group keeps it to its end
+    tasks.spawn([&]() -> runtime::awaitable<> {
+        const auto where = literal_address("127.0.0.1", one.place().port);
+        const bool is_there = co_await two->connect(*where);
+        is_proven = is_there && co_await two->shake_hands();
+        if (is_proven) two->say("s");  // as its settings
+    });
+    REQUIRE(comes_true(control, [&] { return is_proven && is_connected(one, 2); }));
+    two->send({.from = 3, .to = 1, .content = member_message::farewell{}});
+    two->send({.from = 2, .to = 3, .content = member_message::farewell{}});
+    two->send({.from = 2, .to = 1, .content = member_message::farewell{}});
+    REQUIRE(comes_true(control, [&] { return !one.got.empty(); }));
+    CHECK(one.got.size() == 1);
+    CHECK(one.got[0].from == 2);
+    CHECK(one.network->trouble_with(3) == "not connected yet");
+    two->end("it was a test");
+}
+
+TEST_CASE("Strangers keep no member out, and are sent away")
+{
+    boost::asio::io_context control{1};
+    station one{control, 1};
+    station two{control, 2};
+    const std::vector all{one.place(), two.place()};
+    one.begin(all);
+    const tcp::endpoint port{boost::asio::ip::address_v4::loopback(), one.place().port};
+    std::deque<tcp::socket> strangers;
+    const auto add = [&](std::string_view words) {
+        strangers.emplace_back(control).connect(port);
+        boost::asio::write(strangers.back(), boost::asio::buffer(words));
+        control.poll();
+    };
+    add("GET / HTTP/1.1\r\n\r\n");
+    for (int count = 0; count < 100; ++count) add("pgtM");
+    two.begin(all);
+    REQUIRE(reaches(control, two, one, 2, 1));
+    // The last ones have three seconds.
+    const auto are_gone = [&] {
+        return std::ranges::all_of(strangers, [](tcp::socket& each) {
+            std::byte unread;
+            return runtime::receive_some(each.native_handle(), {&unread, 1}).has_error();
+        });
+    };
+    CHECK(comes_true(control, are_gone, peer_connection::proof_limit + 5s));
+    CHECK(is_connected(one, 2));
+}
+
+TEST_CASE("A member that hangs holds nobody up, loses what is old, and is noticed")
+{
+    boost::asio::io_context control{1};
+    boost::asio::io_context other_control{1};
+    station one{control, 1};
+    station two{other_control, 2};
+    const std::vector all{one.place(), two.place()};
+    one.begin(all);
+    two.begin(all);
+    REQUIRE(comes_true(control, [&] {
+        other_control.poll();
+        return is_connected(one, 2) && is_connected(two, 1);
+    }));
+    constexpr std::uint64_t count = 20'000;
+    for (std::uint64_t number = 1; number <= count; ++number) one.send(2, number);
+    const auto newest = [&]() -> std::uint64_t {
+        if (two.got.empty()) return 0;
+        return std::get<member_message::proposal_answer>(two.got.back().content).number;
+    };
+    REQUIRE(comes_true(control, [&] {
+        other_control.poll();
+        return newest() == count;
+    }));
+    CHECK(two.got.size() < count);
+
+    REQUIRE(comes_true(control, [&] { return !is_connected(one, 2); }));
+    CHECK(comes_true(control, [&] {
+        other_control.poll();
+        return is_connected(one, 2) && is_connected(two, 1);
+    }));
+}

@@ -1,0 +1,94 @@
+#include "ha/peers/member_settings.hpp"
+
+#include "config/load.hpp"
+
+#include <catch2/catch.hpp>
+#include <fmt/format.h>
+
+using namespace pgtorii;
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr auto two_servers = R"(
+backend_hostname0 = 'db1'
+backend_port0 = 5432
+backend_hostname1 = 'db2'
+backend_port1 = 5432
+)";
+
+std::string settings_text(const std::string& conf, clock::duration election = 5s)
+{
+    const auto loaded = config::load_text("pgpool.conf", conf);
+    REQUIRE_FALSE(loaded.has_errors());
+    return ha::shared_settings_of(loaded.values, election);
+}
+
+ha::settings_difference difference_to(const std::string& its)
+{
+    return ha::compare_settings(settings_text(two_servers), its);
+}
+
+}  // namespace
+
+TEST_CASE("Members with the same settings find no difference")
+{
+    CHECK(difference_to(settings_text(two_servers)) == ha::settings_difference{});
+    CHECK(difference_to("") == ha::settings_difference{});
+    CHECK(difference_to("a_setting_of_a_later_version=on\n") == ha::settings_difference{});
+}
+
+TEST_CASE("Members that promise different things don't go together")
+{
+    CHECK(difference_to(settings_text(two_servers, 2s)).refusal ==
+          "the time of wd_heartbeat_deadtime is 2000 ms there, and 5000 ms here");
+    const auto half = std::string{two_servers} + "enable_consensus_with_half_votes = on\n";
+    CHECK(difference_to(settings_text(half)).refusal ==
+          "enable_consensus_with_half_votes is on there, and off here");
+}
+
+TEST_CASE("A server that has another number there would be the wrong one")
+{
+    const auto found = difference_to(settings_text(R"(
+backend_hostname0 = 'db2'
+backend_port0 = 5432
+backend_hostname1 = 'db1'
+backend_port1 = 5432
+)"));
+    CHECK(found.refusal == "db2:5432 is node 0 there, and node 1 here");
+    // Each host may have a server of its own, and reach it so.
+    const auto local = [](int id) {
+        return settings_text(fmt::format("backend_hostname{0} = 'localhost'\n"
+                                         "backend_port{0} = 5432\n",
+                                         id));
+    };
+    CHECK(ha::compare_settings(local(0), local(1)).refusal.empty());
+}
+
+TEST_CASE("Of other differences the log gets one line")
+{
+    const auto found = difference_to(settings_text(R"(
+backend_hostname0 = '10.0.0.1'
+backend_port0 = 5432
+failover_require_consensus = off
+failover_when_quorum_exists = off
+auto_promote = on
+delegate_ip = '10.0.0.100'
+)"));
+    CHECK(found.refusal.empty());
+    CHECK(found.remark ==
+          "auto_promote is on there, and off here; delegate_ip is 10.0.0.100 there, and empty "
+          "here; failover_require_consensus is off there, and on here; and 2 more");
+}
+
+TEST_CASE("What another member says of its settings is bounded, and harmless in a log")
+{
+    std::string its = "node 0=db1\x1b[31m:1\nno value\n=\n";
+    its += "auto_promote=" + std::string(100'000, 'x');
+    const auto found = difference_to(its);
+    CHECK(found.remark.size() < 1000);
+    CHECK(found.remark.find('\x1b') == std::string::npos);
+    std::string many;
+    for (int i = 0; i < 10'000; ++i) many += fmt::format("node {}=db{}:1\n", i, i);
+    CHECK(difference_to(many).remark.size() < 1000);
+}

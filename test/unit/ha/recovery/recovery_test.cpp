@@ -1,0 +1,212 @@
+#include "ha/recovery/recovery_plan.hpp"
+#include "ha/recovery/recovery_talk.hpp"
+#include "ha/view/error.hpp"
+#include "protocol/byte_reader.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <variant>
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+using protocol::message_buffer;
+
+namespace {
+
+/// Node 0 is the primary, 1 a standby that serves, 2 is down and 3 is not configured.
+cluster_view four_nodes()
+{
+    cluster_view view;
+    view.primary = 0;
+    for (int id = 0; id < 4; ++id) {
+        node_view node;
+        node.id = id;
+        node.hostname = "server" + std::to_string(id);
+        node.port = 5432 + id;
+        node.data_directory = "/data" + std::to_string(id);
+        view.nodes.push_back(node);
+    }
+    view.nodes[0].status = node_status::up;
+    view.nodes[1].status = node_status::waiting;
+    view.nodes[2].status = node_status::down;
+    return view;
+}
+
+config::settings settings_of_recovery()
+{
+    config::settings settings;
+    settings.backend_clustering_mode = config::clustering_mode::streaming_replication;
+    settings.recovery_1st_stage_command = "copy.sh";
+    settings.recovery_user = "boss";
+    settings.recovery_password = "TEXTsecret";
+    settings.recovery_timeout = std::chrono::seconds(90);
+    return settings;
+}
+
+std::string text_of(const refusal& why)
+{
+    return why.detail.empty() ? why.message : why.message + " / " + why.detail;
+}
+
+std::string answer_to(const cluster_view& view, const config::settings& settings, int node)
+{
+    const auto planned = plan_recovery(view, settings, node);
+    const auto* const refused = std::get_if<refusal>(&planned);
+    return refused ? text_of(*refused) : "a plan";
+}
+
+recovery_plan plan_for_node_2()
+{
+    return std::get<recovery_plan>(plan_recovery(four_nodes(), settings_of_recovery(), 2));
+}
+
+void log_in(recovery_talk& talk)
+{
+    const std::array<std::byte, 4> secret{};
+    message_buffer said;
+    said.authentication_ok().backend_key_data(1234, secret).ready_for_query('I');
+    talk.on_sent();
+    talk.on_bytes(said.bytes());
+}
+
+/// What was sent, with the zero byte behind each text as a bar.
+std::string question_in(recovery_talk& talk)
+{
+    auto sent = std::string(protocol::as_text(talk.output()));
+    talk.on_sent();
+    std::ranges::replace(sent, '\0', '|');
+    return sent;
+}
+
+}  // namespace
+
+TEST_CASE("Only a node that is down can be recovered")
+{
+    const auto view = four_nodes();
+    const auto settings = settings_of_recovery();
+    CHECK(answer_to(view, settings, 2) == "a plan");
+    CHECK(answer_to(view, settings, 0) == "process recovery request failed / primary server cannot "
+                                          "be recovered by online recovery.");
+    CHECK(answer_to(view, settings, 1) == "node recovery failed, node id: 1 is alive");
+    CHECK(answer_to(view, settings, 3) == "node recovery failed, node id: 3 is unused");
+    for (const int unknown : {-1, 4}) {
+        CHECK(answer_to(view, settings, unknown) == "process recovery request failed / node id " +
+                                                        std::to_string(unknown) + " is not valid");
+    }
+}
+
+TEST_CASE("Recovery needs streaming replication and a primary")
+{
+    auto view = four_nodes();
+    auto settings = settings_of_recovery();
+    settings.backend_clustering_mode = config::clustering_mode::raw;
+    CHECK(answer_to(view, settings, 2) ==
+          "process recovery request failed / recovery request is only allowed in replication and "
+          "streaming replication modes.");
+    settings.backend_clustering_mode = config::clustering_mode::streaming_replication;
+    view.primary = -1;
+    view.nodes[0].status = node_status::down;
+    CHECK(answer_to(view, settings, 2) ==
+          "process recovery request failed / there is no primary server to copy from");
+}
+
+TEST_CASE("The plan logs in as recovery_user, and by default as postgres")
+{
+    CHECK(plan_for_node_2().login ==
+          check_login{.user = "boss", .database = "postgres", .password = "secret"});
+    auto settings = settings_of_recovery();
+    settings.recovery_user.clear();
+    settings.recovery_password.clear();
+    settings.recovery_database = "template1";
+    const auto planned = plan_recovery(four_nodes(), settings, 2);
+    CHECK(std::get<recovery_plan>(planned).login ==
+          check_login{.user = "postgres", .database = "template1", .password = ""});
+}
+
+TEST_CASE("Scripts get seven values, none of which is part of the statement")
+{
+    auto plan = plan_for_node_2();
+    plan.first_stage_command = "it's.sh";
+    plan.source.hostname = "/run/postgresql";
+    recovery_talk talk(plan.login);
+    log_in(talk);
+    talk.lift_limits();
+    CHECK(question_in(talk).find("'statement_timeout'") != std::string::npos);
+    message_buffer said;
+    said.command_complete("SELECT 1").ready_for_query('I');
+    talk.on_bytes(said.bytes());
+    REQUIRE(talk.is_done());
+
+    talk.run_first_stage(plan);
+    auto sent = question_in(talk);
+    const auto bind = sent.find("SELECT pgpool_recovery(");
+    REQUIRE(bind != std::string::npos);
+    std::size_t at = sent.find("||", bind);  // behind the text
+    REQUIRE(at != std::string::npos);
+    for (const std::string_view value :
+         {"it's.sh", "server2", "/data2", "5432", "2", "5434", "localhost"}) {
+        INFO(value);
+        const auto length = std::string("|||") + static_cast<char>(value.size());
+        at = sent.find(length + std::string(value), at);
+        REQUIRE(at != std::string::npos);
+        at += length.size() + value.size();
+    }
+}
+
+TEST_CASE("The primary's own words tell why a call has failed, until the next one")
+{
+    const auto plan = plan_for_node_2();
+    recovery_talk talk(plan.login);
+    log_in(talk);
+    talk.start_target(plan);
+    CHECK(question_in(talk).find("SELECT pgpool_remote_start(") != std::string::npos);
+    message_buffer said;
+    said.error_response({.severity = "ERROR",
+                         .sqlstate = "XX000",
+                         .message = "pgpool_remote_start failed",
+                         .detail = {},
+                         .hint = {}});
+    said.ready_for_query('I');
+    talk.on_bytes(said.bytes());
+    REQUIRE(talk.is_done());
+    CHECK_FALSE(talk.failure());
+    CHECK(text_of(remote_start_failed(talk.refusal())) ==
+          "executing remote start failed with error: \"pgpool_remote_start failed\"");
+    talk.start_target(plan);
+    CHECK(talk.refusal().empty());
+}
+
+TEST_CASE("A primary that lets recovery_user in no more says why")
+{
+    const auto plan = plan_for_node_2();
+    recovery_talk talk(plan.login);
+    message_buffer said;
+    said.error_response({.severity = "FATAL",
+                         .sqlstate = "28000",
+                         .message = "role \"boss\" does not exist",
+                         .detail = {},
+                         .hint = {}});
+    talk.on_bytes(said.bytes());
+    CHECK(talk.failure() == errc::server_refused);
+    CHECK(talk.refusal() == "role \"boss\" does not exist");
+}
+
+TEST_CASE("A failed first stage names the command, and what the server adds to it")
+{
+    const auto plan = plan_for_node_2();
+    CHECK(text_of(first_stage_failed(plan, "pgpool_recovery failed")) ==
+          "executing recovery, execution of command failed at \"1st stage\" / command:\"copy.sh\"");
+    CHECK(text_of(first_stage_failed(plan, "permission denied")) ==
+          "executing recovery, execution of command failed at \"1st stage\" / command:\"copy.sh\": "
+          "permission denied");
+}
+
+TEST_CASE("A server that doesn't come up is named as Pgpool-II names it")
+{
+    CHECK(text_of(target_did_not_start(plan_for_node_2(), "Connection refused")) ==
+          "recovery is checking if postmaster is started / postmaster on hostname:\"server2\" "
+          "database:\"postgres\" user:\"boss\" failed to start in 90 second: Connection refused");
+}

@@ -1,0 +1,215 @@
+#include "ha/view/status_file.hpp"
+
+#include "ha/view/status_file_io.hpp"
+
+#include "test/unit/temporary_directory.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <boost/asio/io_context.hpp>
+
+#include <array>
+#include <cstring>
+#include <random>
+#include <unistd.h>
+
+using namespace pgtorii;
+using namespace pgtorii::ha;
+
+namespace {
+
+using statuses = std::vector<remembered_status>;
+using enum remembered_status;
+
+cluster_view view_of(const std::vector<down_reason>& nodes)
+{
+    cluster_view view;
+    for (const auto reason : nodes) {
+        node_view node;
+        node.id = static_cast<int>(view.nodes.size());
+        node.status = reason == down_reason::none ? node_status::waiting : node_status::down;
+        node.why_down = reason;
+        view.nodes.push_back(node);
+    }
+    return view;
+}
+
+std::string old_form(std::vector<std::int32_t> numbers)
+{
+    numbers.resize(128);
+    std::string bytes(numbers.size() * sizeof(std::int32_t), '\0');
+    std::memcpy(bytes.data(), numbers.data(), bytes.size());
+    return bytes;
+}
+
+/// What Pgpool-II takes the lines for: eight bytes at a time, by their beginning.
+std::vector<std::string> read_as_pgpool(std::string_view text)
+{
+    std::vector<std::string> words;
+    while (!text.empty()) {
+        const auto end = std::min(text.find('\n') + 1, std::size_t{8});
+        const auto line = text.substr(0, end);
+        text.remove_prefix(line.size());
+        for (const std::string word : {"up", "down", "unused"}) {
+            if (line.starts_with(word)) words.push_back(word);
+        }
+    }
+    return words;
+}
+
+}  // namespace
+
+TEST_CASE("The status file tells of each node whether it is up, in Pgpool-II's words")
+{
+    auto view = view_of({down_reason::none, down_reason::stale_timeline, down_reason::unreachable,
+                         down_reason::administrator, down_reason::none});
+    view.nodes[4].status = node_status::unused;
+    const auto text = status_file_text(view);
+    CHECK(text == "up\ndown\ndown u\ndown a\nunused\n");
+    CHECK(read_as_pgpool(text) == std::vector<std::string>{"up", "down", "down", "down", "unused"});
+    const auto read = read_status_file(text);
+    CHECK(read.nodes == statuses{usable, down, unreachable, detached, usable});
+    CHECK_FALSE(read.is_useless);
+    CHECK(read.unreadable_line == 0);
+}
+
+TEST_CASE("When all nodes are down, the file stays as it is")
+{
+    CHECK(
+        status_file_text(view_of({down_reason::unreachable, down_reason::administrator})).empty());
+    CHECK(status_file_text(view_of({})).empty());
+}
+
+TEST_CASE("A file that Pgpool-II or a person has written is read as Pgpool-II reads it")
+{
+    CHECK(read_status_file("UP\r\nDown \nUNUSED\nup").nodes ==
+          statuses{usable, down, usable, usable});
+    SECTION("an unknown reason is none")
+    {
+        CHECK(read_status_file("up\ndown x\ndownhill\n").nodes == statuses{usable, down, down});
+    }
+    SECTION("a line that can't be read says nothing, and the first one is told")
+    {
+        const auto read = read_status_file("up\n\nsideways\ndown\n");
+        CHECK(read.nodes == statuses{usable, usable, usable, down});
+        CHECK(read.unreadable_line == 2);
+    }
+    SECTION("without a node that is up it is useless")
+    {
+        CHECK(read_status_file("down\ndown a\nunused\n").is_useless);
+        CHECK(read_status_file("").is_useless);
+        CHECK(read_status_file("\x7f"
+                               "ELF")
+                  .is_useless);
+    }
+}
+
+TEST_CASE("The old binary form of the status file has a number for each node")
+{
+    const auto read = read_status_file(old_form({1, 3, 2, 0}));
+    CHECK_FALSE(read.is_useless);
+    REQUIRE(read.nodes.size() == 128);
+    CHECK(statuses(read.nodes.begin(), read.nodes.begin() + 4) ==
+          statuses{usable, down, usable, usable});
+    CHECK(read_status_file(old_form({3, 3})).is_useless);
+    CHECK(read_status_file(old_form({1, 77})).unreadable_line == 1);
+    // More than 73 nodes make a text as long as that form.
+    std::string text = "up\n";
+    for (int i = 0; i < 127; ++i) text += "unused\n";
+    CHECK(read_status_file(text).nodes.size() == 128);
+    CHECK(read_status_file(text + text).nodes.size() == 128);
+}
+
+TEST_CASE("Whatever the status file holds, reading it ends with what its nodes may be")
+{
+    std::mt19937 random{13};
+    constexpr std::string_view letters{"up\ndown a u\0\3\xff", 14};
+    for (int i = 0; i < 20'000; ++i) {
+        std::string bytes(std::uniform_int_distribution<std::size_t>(0, 600)(random), '\0');
+        for (auto& each : bytes)
+            each = letters[std::uniform_int_distribution<std::size_t>(0, 14)(random)];
+        const auto read = read_status_file(bytes);
+        REQUIRE(read.nodes.size() <= 128);
+        REQUIRE(read.unreadable_line <= 128);
+    }
+}
+
+TEST_CASE("Only an ordinary file of this user counts as a status file")
+{
+    const pgtorii::test::temporary_directory place;
+    const auto path = (place / "pgpool_status").string();
+    CHECK(load_status_file(path).empty());
+    pgtorii::test::write_file(path, "up\ndown a\n");
+    CHECK(load_status_file(path) == statuses{usable, detached});
+    SECTION("a link is none")
+    {
+        std::filesystem::rename(path, place / "elsewhere");
+        std::filesystem::create_symlink(place / "elsewhere", path);
+        CHECK(load_status_file(path).empty());
+    }
+    SECTION("nor is a pipe, which hangs nobody")
+    {
+        std::filesystem::remove(path);
+        REQUIRE(::mkfifo(path.c_str(), 0600) == 0);
+        CHECK(load_status_file(path).empty());
+    }
+    SECTION("nor one that is too long")
+    {
+        std::string text;
+        while (text.size() <= status_file::bytes_max) text += "up\n";
+        pgtorii::test::write_file(path, text);
+        CHECK(load_status_file(path).empty());
+    }
+    SECTION("nor is a directory")
+    {
+        std::filesystem::remove(path);
+        std::filesystem::create_directory(path);
+        CHECK(load_status_file(path).empty());
+    }
+    SECTION("one that is discarded is gone")
+    {
+        discard_status_file(path);
+        CHECK_FALSE(std::filesystem::exists(path));
+        discard_status_file(path);
+    }
+}
+
+TEST_CASE("The keeper writes the last text that it was given")
+{
+    const pgtorii::test::temporary_directory place;
+    const auto path = (place / "pgpool_status").string();
+    boost::asio::io_context context;
+    status_keeper keeper{context.get_executor(), path};
+    keeper.start();
+    runtime::task_group end{context.get_executor()};
+    SECTION("and replaces a link instead of what it names")
+    {
+        pgtorii::test::write_file(place / "precious", "other things");
+        std::filesystem::create_symlink(place / "precious", path);
+        keeper.keep("up\n");
+    }
+    SECTION("of many")
+    {
+        for (int i = 0; i < 100; ++i) keeper.keep("down\nup\n" + std::to_string(i));
+        keeper.keep("up\n");
+        keeper.keep("");
+    }
+    end.spawn([&] { return keeper.finish(); });
+    context.run();
+    CHECK(pgtorii::test::read_file(path) == "up\n");
+    CHECK_FALSE(std::filesystem::is_symlink(path));
+    if (std::filesystem::exists(place / "precious"))
+        CHECK(pgtorii::test::read_file(place / "precious") == "other things");
+}
+
+TEST_CASE("A directory that can't be written to keeps nobody from ending")
+{
+    boost::asio::io_context context;
+    status_keeper keeper{context.get_executor(), "/nonexistent/pgpool_status"};
+    keeper.start();
+    runtime::task_group end{context.get_executor()};
+    keeper.keep("up\n");
+    end.spawn([&] { return keeper.finish(); });
+    context.run();
+    CHECK_FALSE(std::filesystem::exists("/nonexistent"));
+}

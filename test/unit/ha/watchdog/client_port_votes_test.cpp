@@ -1,0 +1,62 @@
+#include "ha/watchdog/client_port_votes.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii;
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr clock::time_point begun{1h};
+constexpr int failures_max = 3;
+
+ha::client_port_votes fresh_votes()
+{
+    return {failures_max, 30s};
+}
+
+}  // namespace
+
+TEST_CASE("A client port is called silent after so many failures in a row")
+{
+    auto votes = fresh_votes();
+    CHECK_FALSE(votes.verdict_on(1).has_value());
+    votes.on_silence(1);
+    votes.on_silence(1);
+    CHECK_FALSE(votes.verdict_on(1).has_value());
+    votes.on_answer(1);
+    CHECK(votes.verdict_on(1) == true);
+    for (int count = 0; count < failures_max; ++count) votes.on_silence(1);
+    CHECK(votes.verdict_on(1) == false);
+    votes.on_answer(1);
+    CHECK(votes.verdict_on(1) == true);
+}
+
+TEST_CASE("A member whose clients get no answer gives way to one that serves its own")
+{
+    auto votes = fresh_votes();
+    votes.on_verdict(1, "Connection refused", begun);
+    SECTION("but not to nobody")
+    {
+        CHECK(votes.flaw(begun).empty());
+        votes.on_silence(1);
+        CHECK(votes.flaw(begun).empty());
+    }
+    votes.on_answer(1);
+    CHECK(votes.flaw(begun) == "its client port does not answer member 1: Connection refused");
+    SECTION("until it answers again")
+    {
+        votes.on_verdict(1, "", begun + 1s);
+        CHECK(votes.flaw(begun + 1s).empty());
+    }
+    SECTION("unless it answers another one")
+    {
+        votes.on_verdict(2, "", begun);
+        CHECK(votes.flaw(begun).empty());
+    }
+    SECTION("until nobody says so any more")
+    {
+        CHECK_FALSE(votes.flaw(begun + 29s).empty());
+        CHECK(votes.flaw(begun + 30s).empty());
+    }
+}

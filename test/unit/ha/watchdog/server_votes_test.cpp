@@ -1,0 +1,126 @@
+#include "ha/watchdog/server_votes.hpp"
+#include "ha/watchdog/watchdog_state.hpp"
+#include "test/unit/ha/consensus/consensus_world.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii::ha;
+using namespace pgtorii::ha::simulation;
+using namespace std::chrono_literals;
+
+namespace {
+
+/// Three members with a leader, who see one server.
+class watchers : public member_world {
+public:
+    explicit watchers(std::vector<consensus_config> configs = configs_of(3))
+        : member_world(std::move(configs), 1)
+    {
+        for (int id = 0; id < count(); ++id) start(id);
+        run_for(15 * second);
+    }
+    void report(int id, server_report::finding found, std::uint32_t failures = 1,
+                std::chrono::milliseconds age = 0ms)
+    {
+        machine(id).on_reports({{.node = 0, .found = found, .failure_count = failures, .age = age}},
+                               local(at(id)));
+        run_for(2 * second);
+    }
+    down_verdict judge(down_rules rules = {})
+    {
+        rules.age_max = 10s;
+        return judge_server(0, machine(leader()), rules, local(at(leader())));
+    }
+    watchdog_state state_of(int id) { return own_state(machine(id), local(at(id))); }
+};
+
+constexpr auto not_seen = server_report::finding::unreachable;
+
+}  // namespace
+
+TEST_CASE("A server is lost when a majority of the members can't reach it")
+{
+    watchers three;
+    const int leader = three.leader();
+    const int other = (leader + 1) % 3;
+    three.report(leader, not_seen, 5);
+    SECTION("one member is not enough")
+    {
+        CHECK_FALSE(three.judge().is_down);
+        CHECK(three.judge({.failover_require_consensus = false}).is_down);
+        CHECK(three.judge({.allow_multiple_failover_requests_from_node = true}).is_down);
+    }
+    SECTION("two are")
+    {
+        three.report(other, not_seen);
+        const auto verdict = three.judge();
+        CHECK(verdict.is_down);
+        CHECK(verdict.members.size() == 2);
+        CHECK_THAT(text_of(verdict), Catch::StartsWith("2 of 2 votes"));
+    }
+    SECTION("a server that refuses is alive")
+    {
+        three.report(other, server_report::finding::refuses);
+        CHECK_FALSE(three.judge().is_down);
+    }
+    SECTION("old reports say nothing")
+    {
+        three.report(other, not_seen, 1, 9s);
+        CHECK_FALSE(three.judge().is_down);
+    }
+    SECTION("without failover_require_consensus only the leader's own report counts")
+    {
+        three.report(leader, server_report::finding::answers);
+        three.report(other, not_seen);
+        CHECK_FALSE(three.judge({.failover_require_consensus = false}).is_down);
+        CHECK(three.judge({.failover_when_quorum_exists = false}).is_down);
+    }
+}
+
+TEST_CASE("Of two hosts with a witness, the one that is left decides")
+{
+    auto configs = configs_of(3);
+    configs[2].is_witness = true;
+    watchers three{configs};
+    const int leader = three.leader();
+    three.report(leader, not_seen);
+    CHECK_FALSE(three.judge().is_down);
+    three.crash(1 - leader);
+    three.run_for(12 * second);
+    three.report(leader, not_seen);
+    CHECK(three.judge().is_down);
+}
+
+TEST_CASE("Witnesses don't count among those that must miss a server")
+{
+    auto configs = configs_of(5);
+    configs[3].is_witness = configs[4].is_witness = true;
+    watchers five{configs};
+    const int leader = five.leader();
+    REQUIRE(leader < 3);
+    five.report(leader, not_seen);
+    CHECK_FALSE(five.judge().is_down);
+    five.report((leader + 1) % 3, not_seen);
+    CHECK(five.judge().is_down);  // two of three, though three of five lead
+}
+
+TEST_CASE("Members show the states that Pgpool-II's tools know")
+{
+    watchers three;
+    const int leader = three.leader();
+    const int other = (leader + 1) % 3;
+    const int last = (leader + 2) % 3;
+    CHECK(three.state_of(leader) == watchdog_state::leader);
+    CHECK(three.state_of(other) == watchdog_state::standby);
+    CHECK(name_of(quorum_of(three.machine(other), three.local(three.at(other)))) == "QUORUM EXIST");
+    three.crash(leader);
+    three.crash(last);
+    three.run_for(15 * second);
+    CHECK(three.state_of(other) == watchdog_state::standing);
+    const auto present = three.local(three.at(other));
+    CHECK(name_of(quorum_of(three.machine(other), present)) == "QUORUM ABSENT");
+    for (const auto& each : three.machine(other).peers())
+        CHECK(name_of(state_of(each, three.machine(other), present)) == "LOST");
+    three.start(last);
+    CHECK(three.state_of(last) == watchdog_state::initializing);
+}
