@@ -6,6 +6,12 @@
 
 namespace pgtorii::core {
 
+namespace {
+
+constexpr std::string_view own_name = "pgtorii: brings a statement";
+
+}  // namespace
+
 void send_built(session_state& session, server_link& link)
 {
     auto& built = session.home.replies;
@@ -31,7 +37,6 @@ void send_own_sync(session_state& session, server_link& link)
 
 void run_within(session_state& session, server_link& link, std::string_view sql, std::uint32_t tag)
 {
-    constexpr std::string_view own_name = "pgtorii: brings a statement";
     using protocol::expected_kind;
     auto& out = session.home.replies;
     // One that has failed has left it there.
@@ -41,6 +46,14 @@ void run_within(session_state& session, server_link& link, std::string_view sql,
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,
                             expected_kind::execute, expected_kind::close, expected_kind::close})
         link.ledger.expect(kind, tag, true);
+}
+
+void parse_within(session_state& session, server_link& link, std::string_view sql)
+{
+    using protocol::expected_kind;
+    session.home.replies.close_statement(own_name).parse(own_name, sql).close_statement(own_name);
+    for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::close})
+        link.ledger.expect(kind, own_tag, true);
 }
 
 void close_on_link(session_state& session, server_link& link, const std::string& name)

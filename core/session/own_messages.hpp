@@ -24,6 +24,8 @@ void send_own_query(session_state& session, server_link& link, std::string_view 
 void send_own_sync(session_state& session, server_link& link);
 /// Adds a statement of ours to the reply buffer, as part of an extended unit.
 void run_within(session_state& session, server_link& link, std::string_view sql, std::uint32_t tag);
+/// As run_within(), but the statement is only parsed.
+void parse_within(session_state& session, server_link& link, std::string_view sql);
 /// Closes a prepared statement, as part of an extended unit.
 void close_on_link(session_state& session, server_link& link, const std::string& name);
 /// Has a server send the replies that it keeps until a Sync or a Flush.

@@ -85,16 +85,21 @@ bool must_show_earlier_reads(const session_state& session, const server_link& li
         case statement_kind::discard:
         case statement_kind::maintenance:
         case statement_kind::ddl:
-        case statement_kind::other: return true;
+        case statement_kind::other: return session.work->now.has_executed;
         default: return false;
         }
     });
 }
 
-/// A query of ours stands for those that other servers have run.
-void take_snapshot_within(session_state& session, server_link& link)
+/// An internal statement stands for what standbys have done in this request, and must not do more.
+/// In PostgreSQL the Parse of a query takes the snapshot, but only an Execute begins a pipeline.
+void show_earlier_reads(session_state& session, server_link& link)
 {
-    run_within(session, link, "SELECT 1", own_tag);
+    const auto* const sql = session.transaction.reader_has_queried ? "SELECT 1" : "SHOW port";
+    if (session.work->now.has_executed)
+        run_within(session, link, sql, own_tag);
+    else
+        parse_within(session, link, sql);
     send_built(session, link);
 }
 
@@ -119,6 +124,7 @@ void note_execute(session_state& session, server_link& link, const unit_item& it
     if (session.client.settings->log_statement && item.statement && !work.repair.runs_again())
         session.client.log_statement(item.statement->text);
     if (item.statement && item.statement->facts) {
+        work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
         count_statements(session, link, *item.statement->facts);
         note_sent(session, link, item.statement->facts);
         log_node_statement(session, link, prefix_of('E'), item.statement->text);
@@ -126,7 +132,7 @@ void note_execute(session_state& session, server_link& link, const unit_item& it
         session.record.tracker.sent_unknown();
         note_all_written(session);
         session.transaction.touches_data = true;
-        work.now.may_end_refusal = true;
+        work.now.may_end_refusal = work.now.has_executed = true;
     }
     if (!changes_record(session, item)) return;
     work.now.record_is_behind = true;
@@ -359,7 +365,7 @@ void send_extended(session_state& session, server_link& link, std::span<const st
     const bool may_rename = session.lease.shares_links();
     // One call for all of it, though it isn't in one piece.
     link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
-    if (must_show_earlier_reads(session, link)) take_snapshot_within(session, link);
+    if (must_show_earlier_reads(session, link)) show_earlier_reads(session, link);
     for (const auto& item : work.items) {
         if (prepare_item(session, link, item, bytes.subspan(run, item.offset - run)))
             run = item.offset;

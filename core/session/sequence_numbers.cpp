@@ -73,7 +73,8 @@ void discard_sequences_before(session_state& session, server_link& link)
 {
     if (session.work->way.is_single_read && session.work->way.plain_read) return;
     const bool is_needed = std::ranges::any_of(session.work->items, [&](const unit_item& item) {
-        const bool may_run = item.type == 'E' || (item.type == 'P' && !session.work->way.has_end);
+        const bool prepares = item.type == 'P' || item.type == 'B';
+        const bool may_run = item.type == 'E' || (prepares && !session.work->way.has_end);
         return may_run && item.statement && item.statement->facts &&
                must_discard_sequences(session, link, item.statement->facts);
     });

@@ -108,6 +108,7 @@ struct unit_progress {
     bool pins = false;                ///< Something in it pins the session.
     bool may_end_refusal = false;     ///< What has been sent of it, as far as is known.
     bool has_ended_transaction = false;
+    bool has_executed = false;  ///< An Execute has been sent to a server.
     bool has_failed = false;
     bool has_failed_on_main = false;  ///< By an error of ours: another part of it has failed.
     /// What was sent changes what later messages mean, and is not answered.

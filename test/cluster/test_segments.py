@@ -1,8 +1,10 @@
 """Extended units that are served in parts: Flush, portals on a standby, and a change of servers before the Sync."""
 
+import itertools
+
 import harness
 from gate import Gate
-from wire import FLUSH, SYNC, bind, cstr, execute, message, parse, query
+from wire import FLUSH, SYNC, Wire, bind, cstr, execute, message, parse, query
 
 PORT = "SELECT inet_server_port()"
 BROKEN = "SELECT 1 / (i - 1) FROM t WHERE i = 1"
@@ -60,6 +62,36 @@ def test_what_a_standby_has_shown_is_no_query_before_begin(cluster):
         assert answer.tags == ["SHOW", "BEGIN", "SELECT 1"] and answer.status == "T"
         client.query("ROLLBACK")
         assert client.ask(run_one("SELECT 1"), FLUSH, begin, SYNC).error["C"] == "25001"
+
+
+def test_only_an_execute_on_a_standby_begins_a_pipeline(cluster):
+    """The Flush sends the first part to the standby. PostgreSQL itself says what is right."""
+    begin = "BEGIN ISOLATION LEVEL REPEATABLE READ"
+    parsed = parse("SELECT 1", "s")
+    firsts = (parsed, parsed + bind(statement="s"), run_one("SELECT 1"), run_one(""), run_one("SHOW work_mem"),
+              run_one("SELECT i FROM t", rows=1))
+    seconds = (run_one("DISCARD ALL"), run_one("VACUUM t"), run_one(begin), parse(begin, "b") + run_one("VACUUM t"),
+               parse("VACUUM t", "v") + run_one(begin))
+    with Gate(cluster) as gate:
+        for first, second in itertools.product(firsts, seconds):
+            answers = []
+            for port in (cluster.primary.port, gate.port):
+                with Wire(port).log_in(user="postgres", database="postgres") as client:
+                    client.send(first, FLUSH).answer(until="1")
+                    answer = client.ask(second, SYNC)
+                    answers.append((answer.kinds, answer.tags, answer.status))
+            assert answers[0] == answers[1], (first, second)
+
+
+def test_discarding_another_clients_sequence_values_begins_no_pipeline(cluster):
+    cluster.run("CREATE SEQUENCE counter")
+    with Gate(cluster, pool_mode="transaction", num_init_children=1, max_pool=1) as gate:
+        with gate.wire() as client, gate.wire() as other:
+            assert not client.ask(parse("CREATE INDEX CONCURRENTLY ON t (note)", "index"), SYNC).error
+            assert not other.query("SELECT nextval('counter')").error
+            client.send(bind(statement="index"), FLUSH).answer(until="2")
+            answer = client.ask(execute(), SYNC)
+            assert not answer.error, answer.error
 
 
 def test_an_error_in_any_part_leaves_nothing(cluster):
