@@ -127,6 +127,22 @@ void check_watchdog(const settings& values, findings& found)
     }
 }
 
+/// Watchdog nodes don't report writes to each other; only memcached carries invalidations.
+void check_watchdog_cache(const settings& values, findings& found)
+{
+    const auto node_count =
+        std::ranges::count(values.watchdog_nodes, true, &watchdog_node::configured);
+    if (!values.use_watchdog || node_count < 2 || !values.memory_cache_enabled ||
+        values.memqcache_method != cache_store::shmem || values.memqcache_expire.count() != 0)
+        return;
+    found.push_back({severity::warning,
+                     "memory_cache_enabled",
+                     {"each watchdog node has its own query cache, and memqcache_expire is 0: "
+                      "after a write through one node, the others return old results indefinitely",
+                      "Unless all clients connect to delegate_ip, set memqcache_method to "
+                      "memcached, or set memqcache_expire."}});
+}
+
 void check_sizes(const settings& values, findings& found)
 {
     if (values.process_management_mode == management_mode::dynamic &&
@@ -169,6 +185,7 @@ std::vector<finding> cross_check(const settings& values)
     check_reserve(values, found);
     check_logins(values, found);
     check_watchdog(values, found);
+    check_watchdog_cache(values, found);
     check_sizes(values, found);
     return found;
 }

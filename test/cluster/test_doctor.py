@@ -179,3 +179,12 @@ def test_no_byte_of_a_server_reaches_the_terminal_as_it_is(cluster):
         threading.Thread(target=answer, args=(listener,), daemon=True).start()
         doctor = Doctor(cluster.primary, backend_hostname1="127.0.0.1", backend_port1=listener.getsockname()[1])
         doctor.has_one("node 1 ", r"\x1b[2Jgone\x07\x0anode 9")
+
+
+def test_watchdog_nodes_with_caches_of_their_own(cluster):
+    settings = {"use_watchdog": "on", "memory_cache_enabled": "on"}
+    for node in range(3):
+        settings |= {f"hostname{node}": "127.0.0.1", f"wd_port{node}": 9000 + node, f"pgpool_port{node}": 9990 + node}
+    for more, warns in (({}, True), ({"memqcache_expire": 5}, False), ({"use_watchdog": "off"}, False)):
+        lines = Doctor(*cluster.servers, **(settings | more)).lines
+        assert any("its own query cache" in line for line in lines) == warns, lines
