@@ -186,8 +186,10 @@ octets request_to_set(const config::ip_address& address, const interface_place& 
     if (address.is_ipv4() && !place.label.empty())
         message.add(IFA_LABEL, place.label.c_str(), place.label.size() + 1);
     ifa_cacheinfo times{};
-    times.ifa_prefered = static_cast<std::uint32_t>(lifetime.count());
-    times.ifa_valid = times.ifa_prefered;
+    times.ifa_valid = static_cast<std::uint32_t>(lifetime.count());
+    // A deprecated IPv6 address accepts connections, but is not chosen as the source of outgoing
+    // ones (RFC 6724, rule 3), which would break when it moves.
+    times.ifa_prefered = address.is_ipv4() ? times.ifa_valid : 0;
     message.add(IFA_CACHEINFO, &times, sizeof times);
     return message.take();
 }
