@@ -57,10 +57,13 @@ void consensus::begin(clock::time_point now)
 void consensus::finish()
 {
     pay_debts();
+    send_status();
     if (role_ == role::leader) {
         extend_lease();
+        const auto before = agreed_.id;
         agree_if_written();
-        if (is_leaving_) hand_over();
+        // A new agreement has just sent grants: the handover continues with their answers.
+        if (leaves() && agreed_.id == before) hand_over();
     }
     const bool is_mute = !is_certain() || !has_disk_;
     if (is_mute != std::exchange(was_mute_, is_mute)) {
@@ -258,7 +261,8 @@ void consensus::raise_term(std::uint64_t term)
     role_ = role::follower;
     leader_ = -1;
     vote_owed_ = -1;
-    grant_until_ = clock::time_point::min();
+    // A grant stays valid: the next leader is elected after its end, or inherits it.
+    grant_until_ = std::min(grant_until_, grant_until());
 }
 
 void consensus::adopt(const agreed_state& state)

@@ -51,6 +51,9 @@ struct peer_sight {
     clock::time_point rested_at{};  ///< When it said last that it waits for the others to stop.
     std::vector<server_report> reports{};
     clock::time_point reported_at{};  ///< The reports are at least so new.
+    /// Nullopt until the node has sent one; a node of the first release never does.
+    std::optional<member_message::status> status{};
+    clock::time_point status_at{};  ///< When it arrived.
 };
 
 /// One member's part in the agreement: who leads, and on which state all go on. Knows no socket,
@@ -67,6 +70,8 @@ struct peer_sight {
 /// - A new leader writes the newest state again, with its own term. When a majority has that on
 ///   disk, all that was ever agreed is part of it.
 /// - A gate writes to the primary only with a grant, which ends before the lease does.
+/// - A leader that hands over releases all promises, also those that a restart has erased, but only
+///   for its successor. The successor inherits the grants, or the leader revokes them first.
 /// - A member without a trustworthy file votes only after all others have told it what they know.
 ///
 /// Times are of a clock that never goes back, and that counts while the machine is suspended.
@@ -101,11 +106,17 @@ public:
     /// The leader's answer to `asked`. Empty: it is agreed.
     void answer(int member, std::uint64_t number, const std::string& refusal,
                 clock::time_point now);
-    /// The leader stops leading, without a pause for others. The lease ends at once: what hangs on
-    /// it must have been given up before. A process that stops calls it, and ends when leaves() is
-    /// false. Nothing happens if it doesn't lead.
-    void leave(clock::time_point now, std::string why = "it stops");
-    bool leaves() const { return is_leaving_; }
+    /// Begins to hand the leadership to another node; leaves() is true until that is over. The
+    /// lease can end at any moment from now on, so the virtual IP must have been released. The
+    /// other nodes keep their grants, and so does this one if `keeps_serving`. Does nothing in a
+    /// follower.
+    void leave(clock::time_point now, std::string why = "it stops", bool keeps_serving = false);
+    bool leaves() const { return departure_.has_value(); }
+    /// Reports whether this node, as the leader, fails to set the virtual IP at present.
+    void on_vip(bool has_failed, clock::time_point now);
+    /// Whether this leader can't set the virtual IP, and another node should try. A node that has
+    /// failed in the same series doesn't count, so the last one to try remains the leader.
+    bool should_leave_for_vip(clock::time_point now) const;
     /// The process ends: nobody has to wait until it is silent.
     void say_goodbye(clock::time_point now);
     /// All members are to stop, and this one has no clients left: to be said again and again until
@@ -132,7 +143,7 @@ public:
     bool may_write(clock::time_point now) const;
     /// Until when it may, if nothing comes in between.
     clock::time_point grant_until() const;
-    /// When the last grant ends that this leader has given, its own one not counted.
+    /// When the last grant ends that this leader has given or inherited, its own one not counted.
     clock::time_point grants_end() const;
     /// The last state that a majority was known to have; number 0: none since the start.
     const agreed_state& agreed() const { return agreed_; }
@@ -165,6 +176,7 @@ private:
         bool has_granted = false;      // in this round
         bool is_lost = false;          // it led, and has said nothing since it was missed
         clock::time_point answered{};  // when the newest heartbeat was sent that it answered
+        clock::time_point replied{};   // the same, even if the answer was no promise
         state_id on_disk{};
         state_id confirmed{};                // the same, when it votes
         clock::time_point grant_asked_at{};  // on its clock
@@ -183,6 +195,19 @@ private:
         std::uint64_t number;
         bool is_answered = false;
         std::string refusal{};
+    };
+    /// A handover that is under way.
+    struct departure {
+        enum class step : std::uint8_t {
+            polling,   // a heartbeat finds out which nodes are running
+            renewing,  // a second one gives them grants of full length
+            revoking,  // the successor can't inherit grants; the lease is over
+        };
+        std::string reason;
+        bool keeps_serving;
+        clock::time_point begun;
+        clock::time_point polled_at{};  // when the heartbeat of this step was sent
+        step at = step::polling;
     };
     using question = member_message::question;
 
@@ -207,16 +232,15 @@ private:
     void settle();
     std::string doubt() const;
     void forget();
-    bool votes() const { return is_certain() && has_disk_ && now_ >= votes_from_; }
+    bool votes(std::uint64_t released = 0) const;
     bool is_foreign(const member_message& from) const;
 
     // Elections: consensus_election.cpp.
     void on(const member_message& from, const question& what);
     void on(const member_message& from, const member_message::answer& what);
-    void on(const member_message& from, const member_message::handover& what);
     bool would_vote(const member_message& from, const question& what) const;
     bool is_promised(std::uint64_t released) const;
-    bool may_stand() const;
+    bool may_stand(std::uint64_t released = 0) const;
     bool is_first_choice() const;
     clock::duration some(clock::duration most);
     void stand_later();
@@ -244,7 +268,18 @@ private:
     void extend_lease();
     void agree_if_written();
     void agree();
+
+    // Handing over: consensus_handover.cpp.
+    void on(const member_message& from, const member_message::handover& what);
+    void on(const member_message& from, const member_message::succession& what);
+    void on(const member_message& from, const member_message::status& what);
+    void send_status();
+    bool is_revoking() const { return departure_ && departure_->at == departure::step::revoking; }
+    bool can_succeed(const peer& other) const;
+    const peer* best_successor() const;
+    void enter(departure::step next);
     void hand_over();
+    void send_succession(int to);
 
     // Proposals: consensus_proposals.cpp.
     void on(const member_message& from, const member_message::proposal_request& what);
@@ -303,15 +338,18 @@ private:
     clock::time_point sent_at_{};       // the last heartbeat
     clock::time_point confirmed_at_{};  // when the newest was sent that a majority has answered
     clock::time_point lease_until_ = clock::time_point::min();
-    bool is_leaving_ = false;
-    clock::time_point leave_until_{};
+    std::optional<departure> departure_;
+    member_set inherited_holders_;         // these nodes may have a grant of the predecessor ...
+    clock::time_point inherited_until_{};  // ... until then
+    std::optional<member_message::status> sent_status_;  // nullopt: it is due
+    std::optional<clock::time_point> vip_failed_at_;  // the last failure, unless a success followed
+    std::optional<clock::time_point> vip_failing_since_;  // as the leader of this term
 
     clock::time_point beat_heard_{};  // when the newest heartbeat was sent, on the leader's clock
     clock::time_point grant_until_ = clock::time_point::min();
     std::uint64_t grant_epoch_ = 0;
     std::vector<server_report> reports_;
     server_set missed_{};
-    std::string leave_reason_;
     bool has_left_ = false;  // has said goodbye: a word behind it would take it back
     clock::time_point reported_at_{};
 

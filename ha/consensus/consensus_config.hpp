@@ -25,6 +25,12 @@ struct consensus_times {
         const auto count = static_cast<double>(length.count()) * (1 - drift) / (1 + drift);
         return clock::duration{static_cast<clock::rep>(count)};
     }
+    /// A wait on one clock that is certain to outlast `length` on another one.
+    clock::duration outlasting(clock::duration length) const
+    {
+        const auto count = static_cast<double>(length.count()) * (1 + drift) / (1 - drift);
+        return clock::duration{static_cast<clock::rep>(count) + 1};
+    }
     /// How long after a heartbeat was sent its leader may act on the promises that answered it.
     clock::duration lease() const { return on_other_clock(election) - margin; }
 };
@@ -50,6 +56,7 @@ struct consensus_rules {
     bool asks_before_standing = true;  ///< Pre-vote.
     bool renews_state_first = true;    ///< A leader writes the newest state again in its term.
     bool grants_inside_lease = true;   ///< A gate may write no longer than its leader leads.
+    bool inherits_grants = true;       ///< A successor counts the grants of its predecessor.
 };
 
 }  // namespace pgtorii::ha

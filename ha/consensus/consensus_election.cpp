@@ -16,7 +16,7 @@ bool consensus::is_promised(std::uint64_t released) const
 
 bool consensus::would_vote(const member_message& from, const question& asked) const
 {
-    if (!votes() || is_foreign(from) || is_promised(asked.released)) return false;
+    if (!votes(asked.released) || is_foreign(from) || is_promised(asked.released)) return false;
     if (asked.newest < memory_.state.id) return false;
     if (asked.what == question::kind::pre_vote) return from.term >= memory_.term;
     const bool is_free = memory_.vote < 0 || memory_.vote == from.from;
@@ -61,14 +61,9 @@ void consensus::on(const member_message& from, const member_message::answer& wha
     count_votes();
 }
 
-void consensus::on(const member_message& from, const member_message::handover&)
+bool consensus::may_stand(std::uint64_t released) const
 {
-    if (from.term == memory_.term && from.from == leader_ && may_stand()) stand(from.term);
-}
-
-bool consensus::may_stand() const
-{
-    return !config_.is_witness && flaw_.empty() && votes();
+    return !config_.is_witness && flaw_.empty() && votes(released);
 }
 
 /// No member that is there has a higher priority. The leader isn't counted: another one is needed

@@ -21,9 +21,11 @@ void consensus::lead()
     lease_until_ = never;
     is_ready_ = false;
     for (auto& each : peers_) {
-        each.answered = each.grant_asked_at = each.grant_sent_at = {};
+        each.answered = each.replied = each.grant_asked_at = each.grant_sent_at = {};
         each.on_disk = each.confirmed = {};
-        each.grant_until = never;
+        const bool inherits =
+            rules_.inherits_grants && inherited_holders_[static_cast<std::size_t>(each.sight.id)];
+        each.grant_until = inherits ? inherited_until_ : never;
     }
     auto& state = memory_.state;
     if (state.cluster == 0) state.cluster = list_;
@@ -44,7 +46,8 @@ void consensus::step_down(const std::string& why)
         promised_term_ = memory_.term;
     }
     lease_until_ = never;
-    is_leaving_ = false;
+    departure_.reset();
+    vip_failing_since_.reset();
     tickets_.clear();
     tell(consensus_event::kind::stepped_down, config_.self, why);
     stand_later();
@@ -78,14 +81,14 @@ void consensus::extend_lease()
 
 clock::time_point consensus::lease_until() const
 {
-    if (role_ != role::leader || !is_ready_ || is_leaving_) return never;
+    if (role_ != role::leader || !is_ready_ || is_revoking()) return never;
     return is_alone() ? clock::time_point::max() : lease_until_;
 }
 
 bool consensus::decide(agreed_state next, clock::time_point now)
 {
     begin(now);
-    if (role_ != role::leader || !is_ready_ || is_leaving_) return false;
+    if (role_ != role::leader || !is_ready_ || is_revoking()) return false;
     const auto& state = memory_.state;
     always_assert(next.memory.epoch == state.memory.epoch || grants_end() <= now_);
     next.id = {memory_.term, state.id.number + 1};
@@ -106,6 +109,7 @@ void consensus::agree_if_written()
     if (on_disk_.state == newest) ++count;
     if (count < votes_needed()) return;
     is_ready_ = true;
+    grant_until_ = never;  // the lease replaces a grant of the predecessor
     agree();
     send_heartbeats();
 }
@@ -127,7 +131,7 @@ void consensus::send_heartbeats()
 bool consensus::gives_grants() const
 {
     const auto& state = memory_.state;
-    return is_ready_ && !is_leaving_ && !state.is_closed &&
+    return is_ready_ && !is_revoking() && !state.is_closed &&
            state.memory.epoch == agreed_.memory.epoch;
 }
 
@@ -135,7 +139,7 @@ void consensus::send_heartbeat(peer& to)
 {
     member_message::heartbeat beat{.sent_at = sent_at_,
                                    .agreed = is_ready_ ? agreed_.id : state_id{}};
-    beat.is_closed = is_ready_ && !gives_grants();
+    beat.is_closed = is_revoking() || (is_ready_ && !gives_grants());
     beat.missed = missed_;
     if (to.on_disk != memory_.state.id) beat.state = memory_.state;
     const auto left = lease_until_ == never ? clock::duration{} : lease_until_ - now_;
@@ -145,7 +149,7 @@ void consensus::send_heartbeat(peer& to)
         beat.grant_asked_at = to.grant_asked_at;
         beat.grant_epoch = agreed_.memory.epoch;
         to.grant_sent_at = sent_at_;
-        to.grant_until = lease_until_;
+        to.grant_until = std::max(to.grant_until, lease_until_);
     }
     send(to.sight.id, std::move(beat));
 }
@@ -158,6 +162,7 @@ void consensus::on(const member_message& from, const member_message::heartbeat_a
     if (!is_mine) return;
     auto& peer = *find(from.from);
     peer.on_disk = std::max(peer.on_disk, what.on_disk);
+    peer.replied = std::max(peer.replied, what.sent_at);
     if (what.counts) {
         peer.answered = std::max(peer.answered, rules_.leases_from_sending ? what.sent_at : now_);
         peer.confirmed = std::max(peer.confirmed, what.on_disk);
@@ -176,32 +181,6 @@ clock::time_point consensus::grants_end() const
     auto last = never;
     for (const auto& each : peers_) last = std::max(last, each.grant_until);
     return last;
-}
-
-/// Waits until no gate has a grant; then the best member takes over.
-void consensus::hand_over()
-{
-    if (grants_end() > now_) return;
-    const peer* best = nullptr;
-    for (const auto& each : peers_) {
-        const bool can_lead = !each.sight.is_witness && each.confirmed == memory_.state.id &&
-                              now_ < each.answered + config_.times.election;
-        if (can_lead && (!best || each.sight.priority > best->sight.priority)) best = &each;
-    }
-    if (!best && now_ < leave_until_) return;  // somebody may get the newest state yet
-    if (best) send(best->sight.id, member_message::handover{});
-    lease_until_ = never;
-    step_down(leave_reason_);
-}
-
-void consensus::leave(clock::time_point now, std::string why)
-{
-    begin(now);
-    if (role_ != role::leader || std::exchange(is_leaving_, true)) return;
-    leave_reason_ = std::move(why);
-    leave_until_ = now_ + config_.times.election;
-    send_heartbeats();
-    finish();
 }
 
 void consensus::say_goodbye(clock::time_point now)
@@ -239,6 +218,7 @@ void consensus::on(const member_message& from, const member_message::heartbeat& 
     if (what.agreed == memory_.state.id && what.agreed != agreed_.id) agree();
     missed_ = what.missed;
     take_grant(what);
+    send_status();  // the answer can make the leader choose its successor
     answer_heartbeat();
 }
 
@@ -246,6 +226,7 @@ void consensus::follow(int leader)
 {
     role_ = role::follower;
     leader_ = leader;
+    sent_status_.reset();
     tell(consensus_event::kind::follows, leader);
 }
 
@@ -289,7 +270,7 @@ clock::time_point consensus::grant_until() const
     const auto& newest = memory_.state;
     if (!uses_grants()) return newest.is_closed ? never : clock::time_point::max();
     if (newest.is_closed || newest.memory.epoch != agreed_.memory.epoch) return never;
-    if (role_ == role::leader) return gives_grants() ? lease_until() : never;
+    if (role_ == role::leader && is_ready_) return gives_grants() ? lease_until() : never;
     return grant_epoch_ == agreed_.memory.epoch ? grant_until_ : never;
 }
 

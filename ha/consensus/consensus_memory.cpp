@@ -36,7 +36,9 @@ void consensus::look_around()
 {
     look_at_ = now_ + (is_certain() ? config_.times.election : 2 * config_.times.heartbeat);
     settle();
-    for (const auto& each : peers_) {
+    sent_status_.reset();
+    for (auto& each : peers_) {
+        if (now_ >= each.sight.status_at + 2 * config_.times.election) each.sight.status.reset();
         send(each.sight.id,
              question{.what = question::kind::look, .asked_at = now_, .newest = memory_.state.id});
     }
@@ -100,6 +102,14 @@ void consensus::forget()
     votes_from_ = now_ + config_.times.election;
     looks_since_ = look_at_ = now_;
     for (auto& each : peers_) each.has_told = false;
+}
+
+/// The wait after a start stands for forgotten promises. None of them is of a later term than a
+/// leader that was heard since, so that leader's release ends the wait.
+bool consensus::votes(std::uint64_t released) const
+{
+    const bool is_released = released != 0 && released == promised_term_;
+    return is_certain() && has_disk_ && (now_ >= votes_from_ || is_released);
 }
 
 bool consensus::is_foreign(const member_message& from) const

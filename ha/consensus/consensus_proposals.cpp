@@ -109,6 +109,7 @@ void consensus::on(const member_message& from, const member_message::proposal_an
 
 void consensus::on(const member_message& from, const member_message::farewell&)
 {
+    find(from.from)->sight.status.reset();
     if (!std::exchange(find(from.from)->sight.has_left, true))
         tell(consensus_event::kind::left, from.from);
 }

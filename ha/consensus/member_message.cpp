@@ -145,6 +145,8 @@ constexpr std::string_view bad_answer = "an answer is malformed";
 constexpr std::string_view bad_heartbeat = "a heartbeat is malformed";
 constexpr std::string_view bad_report = "a report on a server is malformed";
 constexpr std::string_view bad_proposal = "a proposal is malformed";
+constexpr std::string_view bad_status = "a status is malformed";
+constexpr std::string_view bad_succession = "a succession is malformed";
 constexpr std::string_view bad_order = "an order is malformed";
 
 void put_set(writer& out, server_set which)
@@ -305,6 +307,33 @@ void take(reader& in, message::order_answer& what)
 
 void put(writer&, const message::rest&) {}
 void take(reader&, message::rest&) {}
+
+void put(writer& out, const message::status& what)
+{
+    out.put(what.can_vote);
+    out.put(what.can_lead);
+    put_set(out, what.unreachable);
+    out.put(what.vip_failure_age.has_value());
+    if (what.vip_failure_age) out.put(*what.vip_failure_age);
+}
+void take(reader& in, message::status& what)
+{
+    what.can_vote = in.flag(bad_status);
+    what.can_lead = in.flag(bad_status);
+    what.unreachable = take_set(in, bad_status);
+    if (in.flag(bad_status)) what.vip_failure_age = in.length(bad_status);
+}
+
+void put(writer& out, const message::succession& what)
+{
+    put_set(out, what.holders);
+    out.put(what.grant_length);
+}
+void take(reader& in, message::succession& what)
+{
+    what.holders = take_set(in, bad_succession);
+    what.grant_length = in.length(bad_succession);
+}
 
 /// Reads the body that has this place in the variant.
 template <std::size_t... Index>

@@ -2,9 +2,11 @@
 
 #include "core/base/clock.hpp"
 #include "ha/consensus/agreed_state.hpp"
+#include "ha/consensus/member_list.hpp"
 
 #include <boost/system/result.hpp>
 
+#include <bitset>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -16,6 +18,9 @@
 #include <vector>
 
 namespace pgtorii::ha {
+
+/// Some of the watchdog nodes, by their ids.
+using member_set = std::bitset<member_count_max>;
 
 /// What a member still knows of what it has promised.
 enum class recall : std::uint8_t {
@@ -148,6 +153,24 @@ struct rest {
     friend bool operator==(const rest&, const rest&) = default;
 };
 
+/// What the sender can do at present. It is sent to all nodes when it changes, and with each look.
+/// A node that sends it also understands `succession`.
+struct status {
+    bool can_vote = false;
+    bool can_lead = false;
+    server_set unreachable{};  ///< The servers that the sender can't reach.
+    /// Time since the sender last failed to set the virtual IP; nullopt if it has not failed.
+    std::optional<clock::duration> vip_failure_age{};
+    friend bool operator==(const status&, const status&) = default;
+};
+
+/// As `handover`, but the grants stay valid, and the receiver must count them as its own.
+struct succession {
+    member_set holders{};            ///< The nodes that may still have a grant.
+    clock::duration grant_length{};  ///< On the sender's clock, until the last of them ends.
+    friend bool operator==(const succession&, const succession&) = default;
+};
+
 }  // namespace member_talk
 
 /// One message from a member to another.
@@ -166,9 +189,11 @@ struct member_message {
     using order = member_talk::order;
     using order_answer = member_talk::order_answer;
     using rest = member_talk::rest;
+    using status = member_talk::status;
+    using succession = member_talk::succession;
     using body =
         std::variant<question, answer, heartbeat, heartbeat_answer, handover, proposal_request,
-                     proposal_answer, farewell, order, order_answer, rest>;
+                     proposal_answer, farewell, order, order_answer, rest, status, succession>;
 
     int from = 0;
     int to = 0;
@@ -181,6 +206,13 @@ struct member_message {
     body content{};
     friend bool operator==(const member_message&, const member_message&) = default;
 };
+
+/// Nodes of the first release can't read such a message: see reads_extensions().
+inline bool is_extension(const member_message& message)
+{
+    return std::holds_alternative<member_message::status>(message.content) ||
+           std::holds_alternative<member_message::succession>(message.content);
+}
 
 /// Why bytes are no message: for the log.
 struct unreadable {

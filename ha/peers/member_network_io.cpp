@@ -91,6 +91,7 @@ struct member_network::peer {
     line_ptr called;                                         // by this member; null: not proven
     line_ptr calls;                                          // the other way round
     std::string calls_from;
+    bool reads_extensions = false;  // by its newest connection
     std::string trouble = "not connected yet";
 };
 
@@ -178,6 +179,7 @@ void member_network::send(const member_message& message)
     const auto* const to = find(message.to);
     always_assert(to != nullptr && message.from == self_);
     cluster_ = message.cluster;
+    if (is_extension(message) && !to->reads_extensions) return;
     for (const auto& line : {to->called, to->calls}) {
         if (line && !line->has_ended()) return line->send(message);
     }
@@ -239,7 +241,7 @@ peer_connection_tls member_network::line_tls() const
 }
 
 /// The first that two members say to each other. False: the connection has ended.
-runtime::awaitable<bool> member_network::compare_settings_with(const peer& other, line_ptr line)
+runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line_ptr line)
 {
     line->say(settings_mark + settings_);
     const auto first = co_await line->receive();
@@ -254,6 +256,7 @@ runtime::awaitable<bool> member_network::compare_settings_with(const peer& other
         line->refuse(found.refusal);
         co_return false;
     }
+    other.reads_extensions = reads_extensions(its.substr(1));
     if (!found.remark.empty()) {
         complain_of(other.id, found.remark, told_,
                     fmt::format("member {} has other settings, and those of the leader count: {}",

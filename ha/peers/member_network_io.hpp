@@ -100,7 +100,7 @@ private:
     runtime::awaitable<void> listen_to(const peer& from, line_ptr line);
     runtime::awaitable<void> keep_alive();
     void take(const peer& from, std::span<const std::byte> bytes);
-    runtime::awaitable<bool> compare_settings_with(const peer& other, line_ptr line);
+    runtime::awaitable<bool> compare_settings_with(peer& other, line_ptr line);
     peer_connection_tls line_tls() const;
     void tell(complaint_list& told, config::message_level level, const std::string& text);
     void complain(const std::string& text);

@@ -16,6 +16,8 @@ namespace {
 /// Stands before a name whose values must be the same: two leaders could be the price.
 constexpr char vital_mark = '!';
 constexpr std::string_view node_name = "node ";
+/// A capability, not a setting: a node that doesn't know the name ignores it.
+constexpr std::string_view extensions_name = "reads status and succession";
 
 // Of these only the leader's value counts.
 constexpr std::string_view leaders_parameters[] = {
@@ -94,6 +96,7 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
                     std::chrono::duration_cast<std::chrono::milliseconds>(election).count()));
     add("!enable_consensus_with_half_votes",
         settings.enable_consensus_with_half_votes ? "on" : "off");
+    add(extensions_name, "on");
     for (const auto name : leaders_parameters) {
         const auto* const row = config::find_plain(name);
         always_assert(row != nullptr);
@@ -107,6 +110,11 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
                         each.backend_port));
     }
     return text;
+}
+
+bool reads_extensions(std::string_view its)
+{
+    return values_from(its).contains(extensions_name);
 }
 
 settings_difference compare_settings(std::string_view own, std::string_view its)

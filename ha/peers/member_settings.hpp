@@ -12,6 +12,9 @@ namespace pgtorii::ha {
 /// others before anything else. `election` is what wd_heartbeat_deadtime comes to.
 std::string shared_settings_of(const config::settings& settings, clock::duration election);
 
+/// Whether the node with these shared settings reads the messages that is_extension() names.
+bool reads_extensions(std::string_view its);
+
 /// How the settings of another member differ, in sentences for the log.
 struct settings_difference {
     std::string refusal{};  ///< With this the two must not be one watchdog; empty: they may.

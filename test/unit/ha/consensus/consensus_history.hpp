@@ -36,7 +36,8 @@ inline void demand(bool is_true, const char* promise)
 /// - I7: no decision that was agreed is lost.
 /// - I10: a vote, or that a state is on disk, is told only when it is so.
 /// - I11: when all is well again, there are soon one leader and one state.
-/// - I13: a gate writes to the primary only while its leader leads.
+/// - I13: a gate writes to the primary only within a lease that its leader had.
+/// - I14: a leader knows of every grant that is still valid, also of those of its predecessors.
 class history {
 public:
     /// `may_split`: half of the votes are enough, so that two halves may each go their way.
@@ -110,6 +111,16 @@ public:
         for (const auto& each : grants_) {
             demand(each.until <= now || each.epoch == epoch,
                    "I5, I13: gates may write to the primaries of two epochs at once");
+        }
+    }
+
+    /// `leader` can decide, and believes that no other member has a grant after `end`.
+    void counts_grants(int leader, instant end, instant now) const
+    {
+        for (std::size_t id = 0; id < grants_.size(); ++id) {
+            demand(static_cast<int>(id) == leader ||
+                       grants_[id].until <= std::max(end, now) + rounding,
+                   "I14: a leader does not know of a grant");
         }
     }
 

@@ -105,6 +105,11 @@ TEST_CASE("A consensus without one of its rules breaks a promise")
         rules.renews_state_first = false;
         CHECK(is_caught());
     }
+    SECTION("a successor inherits the grants")
+    {
+        rules.inherits_grants = false;
+        CHECK(is_caught());
+    }
     SECTION("a grant ends before the lease")
     {
         rules.grants_inside_lease = false;

@@ -18,6 +18,7 @@ public:
         choose_faults();
         for (int id = 0; id < count(); ++id) {
             if (!at(id).config.members.empty()) plan_alarm(between(0, 3 * second), starts, id);
+            at(id).is_old = is_true(0.15);
             plan_alarm(between(0, second), breaks, id);
             plan_alarm(between(0, second), works, id);
         }
@@ -105,7 +106,7 @@ inline void storm::choose_faults()
                .cuts = rate(0.2),
                .slow_disks = rate(0.1),
                .full_disks = rate(0.03),
-               .handovers = rate(0.05),
+               .handovers = rate(0.05) + rate(0.5),
                .decisions = 0.2 + rate(3),
                .proposals = rate(0.1),
                .damages = rate(0.3),
@@ -152,6 +153,7 @@ inline void storm::restart_later(int id)
 {
     if (!at(id).machine) return;
     crash(id);
+    at(id).is_old = is_true(0.15);
     if (is_true(faults_.damages)) damage(at(id).is);
     const auto pause = is_true(0.5) ? between(0, second) : between(0, 15 * second);
     plan_alarm(now() + pause, starts, id);
@@ -243,7 +245,7 @@ inline void storm::work(int id)
     }
     if (self.machine && machine(id).can_decide(present)) lead(id);
     if (self.machine && is_true(faults_.handovers)) {
-        machine(id).leave(present);
+        machine(id).leave(present, "it stops", is_true(0.5));
         obey(id);
     }
 }

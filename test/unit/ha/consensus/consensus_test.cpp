@@ -222,6 +222,86 @@ TEST_CASE("A leader that stops hands over")
     CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
 }
 
+TEST_CASE("The other nodes write without a pause while the leader hands over")
+{
+    cluster three{configs_of(3), GENERATE(range<std::uint64_t>(1, 10))};
+    const int leader = three.leader();
+    const int one = (leader + 1) % 3;
+    const int other = (leader + 2) % 3;
+    const bool keeps_serving = GENERATE(false, true);
+    SECTION("all is well") {}
+    SECTION("they have just been restarted")
+    {
+        three.restart(one);
+        three.restart(other);
+    }
+    SECTION("one of them must not lead")
+    {
+        three.machine(one).on_flaw("no network", three.local(three.at(one)));
+    }
+    three.run_for(3 * second / 2);
+    three.machine(leader).leave(three.local(three.at(leader)), "", keeps_serving);
+    three.obey(leader);
+    bool has_paused = false;
+    for (int i = 0; i < 6000; ++i) {
+        three.run_for(millisecond);
+        if (!keeps_serving && three.at(leader).machine && !three.machine(leader).leaves())
+            three.crash(leader);
+        has_paused |= !three.may_write(one) || !three.may_write(other) ||
+                      (keeps_serving && !three.may_write(leader));
+    }
+    CHECK_FALSE(has_paused);
+    CHECK(three.leader() >= 0);
+    CHECK(three.leader() != leader);
+}
+
+TEST_CASE("A successor that closes writes waits only for inherited grants that may be in use")
+{
+    cluster five{5};
+    const int leader = five.leader();
+    const bool is_cut = GENERATE(false, true);
+    five.at((leader + 1) % 5).is_cut = is_cut;
+    five.machine(leader).leave(five.local(five.at(leader)));
+    five.obey(leader);
+    while (five.machine(leader).leaves()) five.run_for(millisecond);
+    five.crash(leader);
+    five.run_for(second / 2);
+    const int next = five.leader();
+    REQUIRE(next >= 0);
+    auto closed = five.machine(next).newest();
+    closed.is_closed = true;
+    five.decide(next, closed);
+    five.run_for(second / 2);
+    CHECK((five.machine(next).grants_end() > five.local(five.at(next))) == is_cut);
+}
+
+TEST_CASE("If no node can set the virtual IP, each tries once and the last one goes on leading")
+{
+    auto configs = configs_of(3);
+    for (auto& each : configs) each.priority = 3 - each.self;
+    cluster three{configs};
+    const auto fail_for = [&three](int seconds) {
+        for (int i = 0; i < seconds; ++i) {
+            const int id = three.leader();
+            REQUIRE(id >= 0);
+            const auto now = three.local(three.at(id));
+            three.machine(id).on_vip(true, now);
+            if (three.machine(id).should_leave_for_vip(now)) three.machine(id).leave(now, "", true);
+            three.obey(id);
+            three.run_for(second);
+        }
+    };
+    fail_for(1000);
+    CHECK(three.leader() == 2);
+    CHECK(three.machine(2).term() == 3);
+    three.restart(1);  // as after a repair
+    fail_for(60);
+    CHECK(three.machine(2).term() > 3);
+    const auto term = three.machine(2).term();
+    fail_for(1000);
+    CHECK(three.machine(2).term() == term);
+}
+
 TEST_CASE("A member that has said goodbye says nothing more")
 {
     cluster three{3};

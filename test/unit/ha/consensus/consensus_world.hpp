@@ -38,6 +38,7 @@ public:
         disk is{}, will_be{};
         bool is_writing = false, is_slow = false, is_full = false, is_cut = false;
         bool is_deaf = false;  // its messages get out, and none comes in
+        bool is_old = false;   // of the first release: no extension comes in or gets out
         instant stopped_until = 0;
         instant wakes_at = 0;                   // 0: it isn't planned
         std::uint64_t term = 0;                 // after its last event
@@ -220,7 +221,9 @@ inline void member_world::take_message(node& self, std::span<const std::byte> by
     const auto message = decode_member_message(bytes);
     demand(message.has_value(), "a message can't be read");
     self.heard[static_cast<std::size_t>(message->from)] = now_;
-    if (std::holds_alternative<member_message::handover>(message->content)) self.chosen_at = now_;
+    if (std::holds_alternative<member_message::handover>(message->content) ||
+        std::holds_alternative<member_message::succession>(message->content))
+        self.chosen_at = now_;
     self.machine->on_message(*message, local(self));
 }
 
@@ -253,6 +256,7 @@ inline void member_world::obey(int id)
 {
     auto& self = at(id);
     const auto life = self.life;
+    if (self.machine->leaves()) check(id);  // a reaction to an event may end the lease
     obey_events(id);
     bool is_turn = false;
     for (const auto& each : self.machine->take_messages()) {
@@ -294,6 +298,7 @@ inline void member_world::send(int id, const member_message& message)
     const auto& self = at(id);
     const auto& other = at(message.to);
     check_sent(self.is, message);
+    if (is_extension(message) && (self.is_old || other.is_old)) return;
     if (self.is_cut || other.is_cut || other.is_deaf || is_true(weather_.losses)) return;
     const int copies = is_true(weather_.doubles) ? 2 : 1;
     for (int i = 0; i < copies; ++i) {
@@ -344,6 +349,8 @@ inline void member_world::check(int id)
     if (machine.memory().members.size() > 2 && !self.config.takes_half_votes) {
         history_.holds_grant(id, machine.term(), machine.agreed().memory.epoch,
                              real(self, machine.grant_until()), now_);
+        if (machine.can_decide(local(self)))
+            history_.counts_grants(id, real(self, machine.grants_end()), now_);
     }
     if (machine.term() == std::exchange(self.term, machine.term())) return;
     const bool stands = machine.present_role() == consensus::role::candidate;

@@ -69,7 +69,10 @@ std::vector<member_message::body> all_bodies()
         member_message::farewell{},
         member_message::order{8, member_order::stop_fast},
         member_message::order_answer{8, "logging_collector is disabled"},
-        member_message::rest{}};
+        member_message::rest{},
+        member_message::status{},
+        member_message::status{true, true, some_servers, 7s},
+        member_message::succession{some_servers, 3s}};
 }
 
 member_message message_with(member_message::body body)

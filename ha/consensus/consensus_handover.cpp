@@ -1,0 +1,165 @@
+// How a leader chooses a successor, and hands over without interrupting clients.
+
+#include "ha/consensus/consensus.hpp"
+
+#include <algorithm>
+#include <tuple>
+
+namespace pgtorii::ha {
+namespace {
+
+/// A leader tries to set the virtual IP for so long before it lets another node try.
+constexpr clock::duration vip_patience = std::chrono::seconds{3};
+/// Failures of two nodes that are less far apart belong to one series.
+constexpr clock::duration vip_series_length = std::chrono::minutes{10};
+
+/// When the node last failed to set the virtual IP, on this node's clock.
+clock::time_point vip_failure_of(const peer_sight& peer)
+{
+    if (!peer.status || !peer.status->vip_failure_age) return clock::time_point::min();
+    return peer.status_at - *peer.status->vip_failure_age;
+}
+
+}  // namespace
+
+void consensus::send_status()
+{
+    member_message::status own{.can_vote = is_certain() && has_disk_};
+    own.can_lead = own.can_vote && !config_.is_witness && flaw_.empty();
+    for (const auto& each : reports_) {
+        if (each.found == server_report::finding::unreachable)
+            own.unreachable.set(static_cast<std::size_t>(each.node));
+    }
+    if (std::exchange(sent_status_, own) == own) return;
+    if (vip_failed_at_) own.vip_failure_age = std::max(now_ - *vip_failed_at_, clock::duration{});
+    for (const auto& each : peers_) send(each.sight.id, own);
+}
+
+void consensus::on(const member_message& from, const member_message::status& what)
+{
+    auto& sight = find(from.from)->sight;
+    if (!sight.status) sent_status_.reset();  // a node that has just started lacks ours
+    sight.status = what;
+    sight.status_at = now_;
+}
+
+void consensus::on_vip(bool has_failed, clock::time_point now)
+{
+    vip_failed_at_ = has_failed ? std::optional{now} : std::nullopt;
+    if (!has_failed || !vip_failing_since_) vip_failing_since_ = vip_failed_at_;
+}
+
+bool consensus::should_leave_for_vip(clock::time_point now) const
+{
+    if (!can_decide(now) || !vip_failing_since_ || now < *vip_failing_since_ + vip_patience)
+        return false;
+    const auto series_begun = *vip_failing_since_ - vip_series_length;
+    return std::ranges::any_of(peers_, [&](const peer& each) {
+        const bool answers = now < each.answered + 2 * config_.times.heartbeat;
+        return answers && each.sight.status && can_succeed(each) &&
+               vip_failure_of(each.sight) < series_begun;
+    });
+}
+
+void consensus::leave(clock::time_point now, std::string why, bool keeps_serving)
+{
+    begin(now);
+    if (role_ != role::leader || leaves()) return;
+    departure_ = {.reason = std::move(why), .keeps_serving = keeps_serving, .begun = now_};
+    enter(departure::step::polling);
+    finish();
+}
+
+void consensus::enter(departure::step next)
+{
+    departure_->at = next;
+    if (is_revoking()) grant_until_ = clock::time_point::min();
+    if (next == departure::step::renewing && departure_->keeps_serving) {
+        grant_until_ = lease_until_;
+        grant_epoch_ = agreed_.memory.epoch;
+    }
+    send_heartbeats();
+    departure_->polled_at = sent_at_;
+}
+
+bool consensus::can_succeed(const peer& other) const
+{
+    const auto& sight = other.sight;
+    return !sight.is_witness && !sight.has_left && other.confirmed == memory_.state.id &&
+           (!sight.status || sight.status->can_lead);
+}
+
+/// Prefers a node that can inherit grants, then the oldest failure to set the virtual IP, then the
+/// highest wd_priority. Returns null if no suitable node has answered in this step.
+const consensus::peer* consensus::best_successor() const
+{
+    const auto rank = [](const peer_sight& sight) {
+        return std::tuple{!sight.status, vip_failure_of(sight), -std::int64_t{sight.priority}};
+    };
+    const peer* best = nullptr;
+    for (const auto& each : peers_) {
+        if (!can_succeed(each) || each.answered < departure_->polled_at) continue;
+        if (!best || rank(each.sight) < rank(best->sight)) best = &each;
+    }
+    return best;
+}
+
+void consensus::hand_over()
+{
+    using step = departure::step;
+    const auto plan = *departure_;
+    const auto is_awaited = [&](const peer& each) {
+        const bool runs = plan.at == step::polling || each.replied >= plan.begun;
+        return runs && is_there(each.sight, now_) && each.replied < plan.polled_at;
+    };
+    if (now_ < plan.polled_at + config_.times.heartbeat && std::ranges::any_of(peers_, is_awaited))
+        return;
+    const auto* const best = best_successor();
+    if (!best) {
+        const bool may_come = std::ranges::any_of(peers_, [this](const peer& each) {
+            return !each.sight.is_witness && is_there(each.sight, now_);
+        });
+        if (may_come && now_ < plan.begun + config_.times.election) return;
+    } else if (plan.at == step::revoking) {
+        if (grants_end() > now_) return;
+        send(best->sight.id, member_message::handover{});
+        lease_until_ = clock::time_point::min();
+    } else if (!best->sight.status || !gives_grants()) {
+        // A successor that finds writes closed takes it that no grant is left.
+        return enter(step::revoking);
+    } else if (plan.at == step::polling) {
+        return enter(step::renewing);
+    } else {
+        send_succession(best->sight.id);
+    }
+    step_down(plan.reason);
+}
+
+void consensus::send_succession(int to)
+{
+    member_message::succession what;
+    const auto add = [&](int holder, clock::time_point until) {
+        if (until <= now_) return;
+        what.holders.set(static_cast<std::size_t>(holder));
+        what.grant_length = std::max(what.grant_length, until - now_);
+    };
+    for (const auto& each : peers_) add(each.sight.id, each.grant_until);
+    add(config_.self, grant_until_);
+    send(to, what);
+}
+
+void consensus::on(const member_message& from, const member_message::handover&)
+{
+    on(from, member_message::succession{});
+}
+
+void consensus::on(const member_message& from, const member_message::succession& what)
+{
+    if (from.term != memory_.term || from.from != leader_ || !may_stand(from.term)) return;
+    const auto& times = config_.times;
+    inherited_holders_ = what.holders;
+    inherited_until_ = now_ + times.outlasting(std::min(what.grant_length, times.election));
+    stand(from.term);
+}
+
+}  // namespace pgtorii::ha
