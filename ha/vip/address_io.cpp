@@ -68,7 +68,10 @@ awaitable<void> virtual_address::release(clock::time_point until)
 
 address_report virtual_address::report() const
 {
-    return {.step = plan_.at(), .is_escalated = plan_.is_escalated(), .failure = plan_.failure()};
+    return {.step = plan_.at(),
+            .is_escalated = plan_.is_escalated(),
+            .failure = plan_.failure(),
+            .has_failed_to_set = plan_.has_failed_to_set()};
 }
 
 /// Wakes the plan when it wants to be woken.

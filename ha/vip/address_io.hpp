@@ -17,6 +17,7 @@ struct address_report {
     address_step step = address_step::resting;
     bool is_escalated = false;  ///< This host leads, and the commands of the escalation were run.
     std::string failure{};      ///< Why the address is not there; empty: all is well.
+    bool has_failed_to_set = false;  ///< See address_plan::has_failed_to_set().
 };
 
 /// Carries out what address_plan orders: the virtual IP address (delegate_ip) and the commands

@@ -107,6 +107,7 @@ bool address_plan::advance()
 bool address_plan::begin_escalation()
 {
     if (!leads()) return false;
+    has_failed_to_set_ = false;
     say(message_level::log, "watchdog: escalation started");
     if (config_.clears_cache) {
         say(message_level::log, "clearing all the query cache on shared memory");
@@ -321,6 +322,7 @@ void address_plan::on_raised(const address_result& how)
         lower_at_ = now_;
         was_raised_late_ = is_running(errand::lower);
     } else if (how.is_done) {
+        if (std::exchange(has_failed_to_set_, false)) failure_.clear();
         const bool was_gone = step_ == address_step::holding && !is_by_command_ && !how.is_there;
         if (was_gone) say(message_level::warning, "the delegate IP was gone, and is added again");
         if (was_gone || step_ == address_step::raising) on_up();
@@ -334,6 +336,7 @@ void address_plan::on_raised(const address_result& how)
         enter(address_step::raising);
     } else {
         failure_ = how.cause;
+        has_failed_to_set_ = true;
         up_until_ = clock::time_point::min();
         raise_at_ = now_ + retry_pause;
         say_once("watchdog escalation failed to acquire delegate IP", how.cause);
@@ -382,6 +385,7 @@ void address_plan::on_tested(bool answers, const std::string& cause)
 void address_plan::on_looked(const address_result& how)
 {
     if (!how.is_done) return;
+    if (how.is_there) has_failed_to_set_ = false;
     if (step_ == address_step::raising && how.is_there) on_up();
     if (step_ != address_step::holding) return;
     const bool was_seen = std::exchange(was_seen_, how.is_there);
@@ -406,6 +410,8 @@ void address_plan::on_lowered(const address_result& how)
     } else if (how.is_forbidden && !is_by_command_ && !config_.down_command.empty()) {
         is_by_command_ = true;
         lower_at_ = now_;
+    } else if (has_failed_to_set_ && is_by_command_ && config_.place) {
+        may_be_up_ = false;  // no interface had it: retries would only delay the next leader
     } else if (++lower_count_ < lowerings) {
         lower_at_ = now_ + retry_pause;
         say_once("watchdog de-escalation failed to bring down delegate IP", how.cause);

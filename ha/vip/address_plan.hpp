@@ -89,6 +89,9 @@ public:
     bool is_at_rest() const { return step_ == address_step::resting && !may_be_up_; }
     /// Why the address is not there, or doesn't answer; empty: all is well.
     const std::string& failure() const { return failure_; }
+    /// The last attempt to add or renew the address in this escalation has failed. An address that
+    /// only ignores ping doesn't count: a firewall may be the cause.
+    bool has_failed_to_set() const { return is_escalated() && has_failed_to_set_; }
 
 private:
     enum class errand : std::uint8_t {
@@ -174,6 +177,7 @@ private:
     clock::time_point test_at_{};
     clock::time_point look_at_{};
     bool was_seen_ = false;  // on an interface of this host, added by the command
+    bool has_failed_to_set_ = false;
     std::string failure_;
     std::string said_;  // by say_once
 

@@ -8,7 +8,25 @@ namespace pgtorii::ha {
 
 using config::message_level;
 
-std::vector<log_text> vote_log::on_own(int node, bool missed, bool is_down, clock::time_point now)
+server_opinion opinion_on(int node, const consensus& self, clock::time_point now)
+{
+    using enum server_opinion;
+    if (self.leader() < 0) return lacks_voters(self, now) ? no_quorum : undecided;
+    const auto id = static_cast<std::size_t>(node);
+    if (self.missed()[id]) return down;
+    // The leader's list never has the primary.
+    std::size_t checking = 1;
+    std::size_t missing = 1;
+    for (const auto& each : self.peers()) {
+        if (each.is_witness || !self.is_there(each, now)) continue;
+        ++checking;
+        if (each.status && each.status->unreachable[id]) ++missing;
+    }
+    return missing > checking / 2 ? down : unconfirmed;
+}
+
+std::vector<log_text> vote_log::on_own(int node, bool missed, server_opinion opinion,
+                                       clock::time_point now)
 {
     const auto found = own_.find(node);
     if (!missed) {
@@ -24,13 +42,21 @@ std::vector<log_text> vote_log::on_own(int node, bool missed, bool is_down, cloc
                  "A failover needs the votes of other members."}};
     }
     auto& own = found->second;
-    if (is_down || own.is_in_quarantine || now < own.since + patience_) return {};
-    own.is_in_quarantine = true;
+    using enum server_opinion;
+    if (opinion == down || opinion == undecided || now < own.since + patience_) return {};
+    if (std::exchange(own.logged, opinion) == opinion) return {};
+    if (opinion == no_quorum) {
+        return {{message_level::warning,
+                 "failover requires the quorum to hold, which is not present at the moment",
+                 fmt::format("Node {} is unreachable. There is no failover until a majority of the "
+                             "watchdog nodes can vote.",
+                             node)}};
+    }
     return {{message_level::log,
              fmt::format("degenerate backend request for 1 node(s) from pid [{}], is changed to "
                          "quarantine node request by watchdog",
                          ::getpid()),
-             fmt::format("Other members reach node {}.", node)}};
+             fmt::format("Too few other watchdog nodes have reported node {} as down.", node)}};
 }
 
 std::vector<log_text> vote_log::on_vote(int member, int node, bool missed, bool is_down)

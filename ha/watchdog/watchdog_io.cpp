@@ -189,7 +189,7 @@ awaitable<void> watchdog::let_go()
 awaitable<void> watchdog::hand_over(std::string why)
 {
     co_await let_go();
-    consensus_.leave(boot_now(), std::move(why));
+    consensus_.leave(boot_now(), std::move(why), !is_stopping_);
     react();
     runtime::timer pause{home_};
     // The consensus itself bounds that.
@@ -201,15 +201,49 @@ awaitable<void> watchdog::hand_over(std::string why)
 }
 
 /// As hand_over(), and doesn't lead again while it has sight_flaw_.
-awaitable<void> watchdog::give_way()
+awaitable<void> watchdog::give_way(std::string why)
 {
-    co_await hand_over(sight_flaw_);
+    co_await hand_over(std::move(why));
     set_flaw();
-    gives_way_ = lets_go_ = false;  // it may lead again later
+    gives_way_ = false;
+    lets_go_ = is_stopping_;  // it may lead again later
+}
+
+/// A leader that can't set the virtual IP lets another node try. That is no flaw: if no node can
+/// set it, one must lead all the same.
+void watchdog::watch_address()
+{
+    if (lets_go_ || !can_decide()) return;
+    const auto now = boot_now();
+    const auto address = address_.report();
+    if (address.has_failed_to_set || address.step == address_step::holding)
+        consensus_.on_vip(address.has_failed_to_set, now);
+    const bool is_busy = newest().is_closed || newest().plan.what != agreed_plan::kind::none;
+    if (is_busy || !consensus_.should_leave_for_vip(now) || std::exchange(gives_way_, true)) return;
+    const auto why =
+        fmt::format("it could not set the virtual IP {}: {}", delegate_ip_, address.failure);
+    tasks_.spawn([this, why] { return give_way(why); });
+}
+
+/// Logs once why the running nodes can't elect a leader, if that outlasts a normal start.
+void watchdog::log_missing_quorum()
+{
+    const auto now = boot_now();
+    const auto trouble = why_too_few_vote(consensus_, now);
+    if (trouble.empty()) {
+        trouble_since_.reset();
+        told_trouble_.clear();
+        return;
+    }
+    if (!trouble_since_) trouble_since_ = now;
+    if (now < *trouble_since_ + 3 * config_.consensus.times.election) return;
+    if (std::exchange(told_trouble_, trouble) != trouble)
+        log_of_watchdog(message_level::warning, "the watchdog cannot elect a leader", trouble);
 }
 
 awaitable<void> watchdog::leave()
 {
+    is_stopping_ = true;
     // Where all stop, nobody is to take over.
     if (orders_.is_common_stop())
         co_await let_go();
@@ -227,6 +261,8 @@ awaitable<void> watchdog::work()
 {
     for (;;) {
         look_around();
+        watch_address();
+        log_missing_quorum();
         orders_.repeat();
         consensus_.tick(boot_now());
         obey();
@@ -265,7 +301,7 @@ void watchdog::look_around()
     if (now < *alone_since_ + 2 * config_.consensus.times.election) return;
     sight_flaw_ = fmt::format("it can't reach node {}, the primary, and others can", primary);
     sight_flaw_until_ = now + flaw_length;
-    if (!std::exchange(gives_way_, true)) tasks_.spawn([this] { return give_way(); });
+    if (!std::exchange(gives_way_, true)) tasks_.spawn([this] { return give_way(sight_flaw_); });
 }
 
 /// After each event but those of work(): the consensus may want to be woken at another time.
@@ -286,8 +322,10 @@ void watchdog::tell_votes(clock::time_point now)
         return consensus_.missed()[static_cast<std::size_t>(node)];
     };
     using finding = server_report::finding;
-    for (const auto& each : consensus_.reports())
-        add(talk_.on_own(each.node, each.found == finding::unreachable, is_down(each.node), now));
+    for (const auto& each : consensus_.reports()) {
+        const bool is_missed = each.found == finding::unreachable;
+        add(talk_.on_own(each.node, is_missed, opinion_on(each.node, consensus_, now), now));
+    }
     if (leading_term() > 0) {
         for (const auto& peer : consensus_.peers()) {
             for (const auto& each : peer.reports) {

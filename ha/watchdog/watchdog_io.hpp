@@ -120,7 +120,9 @@ private:
     void tell_votes(clock::time_point now);
     runtime::awaitable<void> let_go();
     runtime::awaitable<void> hand_over(std::string why);
-    runtime::awaitable<void> give_way();
+    runtime::awaitable<void> give_way(std::string why);
+    void watch_address();
+    void log_missing_quorum();
     void follow_lease();
     void tell_state();
     void report();
@@ -149,11 +151,13 @@ private:
     clock::time_point sight_flaw_until_{};
     std::optional<clock::time_point> alone_since_;  // the others have reached it since
     bool lets_go_ = false;                          // of the address, whatever the lease says
-    bool gives_way_ = false;                        // to another leader, for sight_flaw_
-    bool has_had_leader_ = false;                   // since the start
-    bool has_led_ = false;                          // with a lease, since the last election
+    bool gives_way_ = false;                        // to another leader
+    bool is_stopping_ = false;
+    bool has_had_leader_ = false;  // since the start
+    bool has_led_ = false;         // with a lease, since the last election
     std::optional<watchdog_state> told_state_;
-    std::string told_trouble_;
+    std::string told_trouble_;  // why too few nodes vote
+    std::optional<clock::time_point> trouble_since_;
     std::optional<std::string> text_;  // to be written
     bool write_has_failed_ = false;    // and the log has been told
     runtime::timer wake_;

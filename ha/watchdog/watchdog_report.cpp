@@ -1,6 +1,7 @@
 #include "ha/watchdog/watchdog_report.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <sys/utsname.h>
@@ -32,6 +33,9 @@ std::string trouble_of(const peer_sight& peer, watchdog_state state,
     if (state == watchdog_state::dead || state == watchdog_state::lost)
         return "nothing is heard of it";
     if (peer.memory == recall::lost) return "its file was damaged or another member's";
+    if (peer.memory == recall::fresh)
+        return "it has no pgtorii_ha in its work_dir, and must first hear from all other nodes";
+    if (peer.status && !peer.status->can_vote) return "it can't vote; its log has the reason";
     return {};
 }
 
@@ -49,6 +53,7 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
         }
         return text;
     }
+    if (auto reason = why_too_few_vote(self, now); !reason.empty()) return reason;
     if (const auto reason = self.mute_reason(now); !reason.empty())
         return "this member does not vote: " + reason;
     if (!self.flaw().empty()) return "this member does not stand for leader: " + self.flaw();
@@ -56,6 +61,26 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
 }
 
 }  // namespace
+
+std::string why_too_few_vote(const consensus& self, clock::time_point now)
+{
+    if (!lacks_voters(self, now) || quorum_of(self, now) == watchdog_quorum::absent) return {};
+    auto text = self.is_certain()
+                    ? fmt::format("fewer than {} watchdog nodes can vote", self.votes_needed())
+                    : "this member does not vote: " + self.mute_reason(now);
+    std::vector<int> absent;
+    for (const auto& each : self.peers()) {
+        if (can_vote(each, self, now)) continue;
+        if (!self.is_there(each, now)) absent.push_back(each.id);
+        const auto trouble =
+            trouble_of(each, state_of(each, self, now), [](int) { return std::string{}; });
+        text += fmt::format("; node {}: {}", each.id, trouble);
+    }
+    if (absent.empty()) return text;
+    return fmt::format("{}. Start watchdog node {}. If a node is gone for good, remove its "
+                       "hostnameN, wd_portN and pgpool_portN on the other nodes and restart them",
+                       text, fmt::join(absent, " and "));
+}
 
 const watchdog_member* watchdog_report::find(int id) const
 {
@@ -104,8 +129,7 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
         if (shown.state != watchdog_state::dead) shown.name = name_of_member(place, false);
         const bool is_there = self.is_there(peer, now);
         if (is_there) ++report.there_count;
-        if (!is_there || !peer.has_same_list || peer.memory == recall::lost)
-            shown.trouble = trouble_of(peer, shown.state, trouble_with);
+        if (!can_vote(peer, self, now)) shown.trouble = trouble_of(peer, shown.state, trouble_with);
     }
     report.why_leaderless = why_no_leader(self, report, now);
     return report;

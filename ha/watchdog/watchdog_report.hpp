@@ -62,6 +62,10 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
                           const std::function<std::string(int)>& trouble_with,
                           clock::time_point now);
 
+/// Explains why there is no leader although enough nodes are running, and what to do. Returns an
+/// empty text if too few are running, or enough of them can vote.
+std::string why_too_few_vote(const consensus& self, clock::time_point now);
+
 /// The log lines of an event, in Pgpool-II's words where scripts read them.
 std::vector<log_text> text_of(const consensus_event& event, const watchdog_config& config);
 

@@ -71,4 +71,18 @@ watchdog_quorum quorum_of(const consensus& self, clock::time_point now)
     return self.votes_needed() > all / 2 ? watchdog_quorum::exists : watchdog_quorum::on_edge;
 }
 
+bool can_vote(const peer_sight& peer, const consensus& self, clock::time_point now)
+{
+    return self.is_there(peer, now) && peer.has_same_list && peer.memory == recall::whole &&
+           (!peer.status || peer.status->can_vote);
+}
+
+bool lacks_voters(const consensus& self, clock::time_point now)
+{
+    if (self.leader() >= 0) return false;
+    const auto others = std::ranges::count_if(
+        self.peers(), [&](const peer_sight& each) { return can_vote(each, self, now); });
+    return static_cast<std::size_t>(others) + (self.is_certain() ? 1 : 0) < self.votes_needed();
+}
+
 }  // namespace pgtorii::ha

@@ -34,4 +34,10 @@ watchdog_state own_state(const consensus& self, clock::time_point now);
 watchdog_state state_of(const peer_sight& peer, const consensus& self, clock::time_point now);
 watchdog_quorum quorum_of(const consensus& self, clock::time_point now);
 
+/// Whether another node is running and its vote would count, as far as this node knows.
+bool can_vote(const peer_sight& peer, const consensus& self, clock::time_point now);
+
+/// Whether there is no leader, and too few nodes can vote to elect one.
+bool lacks_voters(const consensus& self, clock::time_point now);
+
 }  // namespace pgtorii::ha

@@ -5,6 +5,7 @@ import json
 import re
 import signal
 import subprocess
+import time
 
 import psycopg2
 
@@ -191,6 +192,71 @@ def writes(gate: Gate, value: int) -> None:
             return False
         return True
     harness.wait_until(has_written, "it writes", alive=gate.process)
+
+
+def test_a_rolling_restart_costs_clients_of_the_other_nodes_nothing(cluster):
+    cluster.run("CREATE TABLE rolling (i int)")
+    cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
+    with Trio(cluster, wd_heartbeat_deadtime=4) as trio:
+        for restarts_others in (False, True):
+            leader = trio.wait_for_leader()
+            others = trio.others(leader)
+            for gate in others:
+                if restarts_others:
+                    gate.stop()
+                    gate.start(waits=False)
+                writes(gate, 1)
+            with contextlib.ExitStack() as sessions:
+                busy = [sessions.enter_context(gate.session()) for gate in others]
+                listening = [sessions.enter_context(gate.session()) for gate in others]
+                for writer, listener in zip(busy, listening, strict=True):
+                    listener.run("LISTEN news")
+                    writer.run("BEGIN")
+                    writer.run("INSERT INTO rolling VALUES (1)")
+                leader.stop()
+                trio.wait_for_leader()
+                for writer, listener in zip(busy, listening, strict=True):
+                    assert writer.run("COMMIT") == "COMMIT"
+                    listener.run("NOTIFY news")
+                    assert listener.connection.notifies
+            leader.start(waits=False)
+        assert cluster.primary.one("SELECT count(*) FROM rolling") == 4
+
+
+def test_a_node_with_an_empty_work_dir_is_named_and_the_way_out_works(cluster):
+    cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
+    with Trio(cluster) as trio:
+        trio.wait_for_leader()
+        gone, emptied, intact = trio.gates
+        gone.stop()
+        emptied.stop()
+        (emptied.directory / "pgtorii_ha").unlink()
+        emptied.start(waits=False)
+        for gate, cause in ((intact, "node 1: it has no pgtorii_ha"), (emptied, "it has no file")):
+            gate.log.wait_for("the watchdog cannot elect a leader")
+            reason = Web(gate).get("/api/watchdog").json["why_no_leader"]
+            assert cause in reason and "Start watchdog node 0" in reason and "remove its hostnameN" in reason, reason
+        for gate in (emptied, intact):
+            gate.stop()
+            gate.write_conf(hostname0=None, wd_port0=None, pgpool_port0=None)
+            gate.start(waits=False)
+        writes(trio.wait_for_leader(), 1)
+
+
+def test_the_log_says_why_a_dead_primary_is_not_replaced():
+    with harness.Cluster(0) as cluster, Trio(cluster) as trio:
+        cluster.run("CREATE TABLE t (i int)")
+        writes(trio.wait_for_leader(), 1)
+        cluster.primary.stop(signal.SIGKILL)
+        for gate in trio.gates:
+            gate.log.wait_for("building consensus for request")
+        marks = [gate.log.mark() for gate in trio.gates]
+        time.sleep(ELECTION)  # twice as long as a node waits for the reports of the others
+        for gate, mark in zip(trio.gates, marks, strict=True):
+            assert "quarantine node request" not in gate.log.since(mark), "no node reaches it"
+        for gate in trio.gates[1:]:
+            gate.stop()
+        trio.gates[0].log.wait_for("failover requires the quorum to hold", marks[0])
 
 
 def test_a_lost_primary_is_replaced_once_and_all_members_follow():

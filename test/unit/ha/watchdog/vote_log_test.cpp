@@ -10,7 +10,8 @@ TEST_CASE("The log tells once of a server that this member alone can't reach")
     vote_log talk{2s};
     const pgtorii::clock::time_point start{100s};
     const auto told = [&](bool missed, bool is_down, pgtorii::clock::duration after) {
-        const auto texts = talk.on_own(1, missed, is_down, start + after);
+        const auto opinion = is_down ? server_opinion::down : server_opinion::unconfirmed;
+        const auto texts = talk.on_own(1, missed, opinion, start + after);
         return texts.empty() ? std::string{} : texts.front().message;
     };
     CHECK(told(false, false, 0s).empty());
