@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <fcntl.h>
 #include <fstream>
+#include <linux/capability.h>
 #include <pwd.h>
 #include <sstream>
 #include <sys/stat.h>
@@ -135,6 +136,41 @@ std::vector<unsigned> numbers_of(const std::string& status, std::string_view nam
     return found;
 }
 
+/// Returns /proc/PID/status, or an empty text if there is no such process.
+std::string status_of_process(pid_t pid)
+{
+    std::ifstream file{fmt::format("/proc/{}/status", pid)};
+    std::stringstream status;
+    status << file.rdbuf();
+    return status.str();
+}
+
+privileges privileges_of(const std::string& status)
+{
+    constexpr std::string_view name = "\nCapEff:";
+    const auto at = status.find(name);
+    const auto held =
+        at == std::string::npos ? 0 : std::strtoull(&status[at + name.size()], nullptr, 16);
+    unsigned first = 1;
+    unsigned last = 0;
+    std::ifstream{"/proc/sys/net/ipv4/ping_group_range"} >> first >> last;
+    const auto may_ping = [&](unsigned group) { return group >= first && group <= last; };
+    return {.has_net_admin = (held & CAP_TO_MASK(CAP_NET_ADMIN)) != 0,
+            .has_net_raw = (held & CAP_TO_MASK(CAP_NET_RAW)) != 0,
+            .can_gain = numbers_of(status, "NoNewPrivs") != std::vector{1U},
+            .can_ping = std::ranges::any_of(numbers_of(status, "Gid"), may_ping) ||
+                        std::ranges::any_of(numbers_of(status, "Groups"), may_ping)};
+}
+
+/// Whether the unit for systemd is installed under the same prefix as this program.
+bool has_service()
+{
+    std::error_code failure;
+    const auto prefix = fs::read_symlink("/proc/self/exe", failure).parent_path().parent_path();
+    return fs::exists(prefix / "lib/systemd/system/pgtorii.service", failure) &&
+           fs::exists("/run/systemd/system", failure);
+}
+
 std::string name_of_user(uid_t id)
 {
     const auto* const known = ::getpwuid(id);
@@ -175,18 +211,23 @@ runner find_runner(const fs::path& pid_file)
     const auto own = ::geteuid();
     runner who{.name = name_of_user(own), .user = own, .groups = {}, .is_self = true};
     const auto running = runtime::read_pid_file(pid_file);
-    if (!running) return who;
-    std::ifstream file{fmt::format("/proc/{}/status", *running)};
-    std::stringstream status;
-    status << file.rdbuf();
-    const auto ids = numbers_of(status.str(), "Uid");
+    const auto status = running ? status_of_process(*running) : std::string{};
+    if (status.empty()) {
+        who.rights = privileges_of(status_of_process(::getpid()));
+        if (who.rights.can_gain && has_service())
+            who.rights.has_net_admin = who.rights.has_net_raw = true;
+        return who;
+    }
+    who.rights = privileges_of(status);
+    const auto ids = numbers_of(status, "Uid");
     const bool is_other = ids.size() > 1 && ids[1] != own;
     if (!is_other) return who;
     who = {.name = name_of_user(ids[1]),
            .user = ids[1],
-           .groups = numbers_of(status.str(), "Groups"),
-           .is_self = false};
-    const auto groups = numbers_of(status.str(), "Gid");
+           .groups = numbers_of(status, "Groups"),
+           .is_self = false,
+           .rights = who.rights};
+    const auto groups = numbers_of(status, "Gid");
     if (groups.size() > 1) who.groups.push_back(groups[1]);
     return who;
 }
@@ -243,15 +284,28 @@ std::optional<config::diagnostic> judge_program(const std::string& file, std::st
     return std::nullopt;
 }
 
+std::optional<config::diagnostic> judge_command(const std::string& file, const command& what,
+                                                const runner& who)
+{
+    const auto program = program_of(what.text);
+    if (!program) return std::nullopt;
+    if (auto wrong = judge_program(file, what.parameter, look_at_program(*program, who), who))
+        return wrong;
+    if (who.user == 0 || who.rights.can_gain) return std::nullopt;
+    const auto name = fs::path{*program}.filename().string();
+    const bool can_ping = who.rights.has_net_raw || who.rights.can_ping;
+    if (name != "sudo" && (name != "ping" || can_ping)) return std::nullopt;
+    return finding(severity::error, file,
+                   fmt::format("{} can't be run: {} gains no privileges under no_new_privs",
+                               what.parameter, name),
+                   "Remove NoNewPrivileges, and the settings that imply it, from the service.");
+}
+
 std::vector<config::diagnostic> judge_commands(const configuration& of, const runner& who)
 {
     std::vector<config::diagnostic> found;
     for (const auto& each : commands_of(of.values)) {
-        const auto program = program_of(each.text);
-        if (!program) continue;
-        if (auto wrong =
-                judge_program(of.file, each.parameter, look_at_program(*program, who), who))
-            found.push_back(std::move(*wrong));
+        if (auto wrong = judge_command(of.file, each, who)) found.push_back(std::move(*wrong));
     }
     return found;
 }

@@ -44,15 +44,25 @@ struct program_facts {
     std::string where;  ///< What is at fault.
 };
 
+/// What the kernel allows a process, besides access to files.
+struct privileges {
+    bool has_net_admin = false;  ///< CAP_NET_ADMIN
+    bool has_net_raw = false;    ///< CAP_NET_RAW
+    bool can_gain = true;   ///< False under no_new_privs: sudo and file capabilities don't work.
+    bool can_ping = false;  ///< net.ipv4.ping_group_range has one of its groups.
+};
+
 /// The operating system's user that runs pgtorii.
 struct runner {
     std::string name;
     uid_t user = 0;
     std::vector<gid_t> groups;
     bool is_self = true;  ///< Then the kernel is asked, else the modes of files.
+    privileges rights{};
 };
 
-/// That of the process whose id is in `pid_file`, else this one's.
+/// That of the process whose id is in `pid_file`, else this one's. If no pgtorii is running and
+/// the service is installed, the capabilities of the service are assumed.
 runner find_runner(const std::filesystem::path& pid_file);
 
 /// Looks at a program as program_of() gives it.
@@ -61,6 +71,10 @@ program_facts look_at_program(const std::string& program, const runner& who);
 /// What to say about a command. Nothing: it can be run.
 std::optional<config::diagnostic> judge_program(const std::string& file, std::string_view parameter,
                                                 const program_facts& told, const runner& who);
+
+/// Checks the first program of one command. Returns nullopt if no fault is found.
+std::optional<config::diagnostic> judge_command(const std::string& file, const command& what,
+                                                const runner& who);
 
 /// All of it, for all commands.
 std::vector<config::diagnostic> judge_commands(const configuration& of, const runner& who);

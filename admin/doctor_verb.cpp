@@ -5,6 +5,7 @@
 #include "admin/doctor_commands.hpp"
 #include "admin/doctor_logins.hpp"
 #include "admin/doctor_visits.hpp"
+#include "admin/doctor_watchdog.hpp"
 #include "core/login_files_of.hpp"
 #include "core/runtime/pid_file.hpp"
 
@@ -51,7 +52,9 @@ int run_doctor(const core::command_line& call, std::ostream& out)
         const auto of = configuration_of(call, outcome.values);
         const auto facts = doctor::ask_servers(of, read.login, read.tls.servers);
         const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
-        add(doctor::judge_commands(of, doctor::find_runner(pid_file)));
+        const auto who = doctor::find_runner(pid_file);
+        add(doctor::judge_commands(of, who));
+        if (!call.is_witness) add(doctor::judge_watchdog(of, who));
         add(doctor::judge_secrets(of, facts));
         add(doctor::judge_cluster(of, facts));
         add(doctor::judge_logins(of, facts));
