@@ -36,6 +36,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS postgresql-common)  # it makes the user postgres and /run/postgresql
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS iputils-ping)  # for trusted_servers
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA)
 foreach(script postinst prerm postrm)
   list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/debian/${script})

@@ -5,7 +5,8 @@ if(PGTORII_SANITIZE)
   list(REMOVE_ITEM modules test_load.py test_verbs.py test_differential.py test_differences.py test_lag.py
     test_transparency.py test_route.py test_route_agrees.py test_passwd.py test_auth_rules.py test_postgres18.py
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
-    test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py)
+    test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
+    test_watchdog_service.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()

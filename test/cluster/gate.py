@@ -70,6 +70,10 @@ class Gate:
         """This thread is where the program runs: on this host."""
         return contextlib.nullcontext()
 
+    def launcher(self) -> list:
+        """The command line up to the program's arguments."""
+        return [self.program]
+
     @property
     def pcp_port(self) -> int:
         return self._settings["pcp_port"]
@@ -130,7 +134,7 @@ class Gate:
             environment |= {"LD_PRELOAD": str(self.heap_meter), "PGTORII_HEAP_METER": str(self.directory / "heap")}
         if self._preloads:
             environment["LD_PRELOAD"] = str(self._preloads)
-        command = [self.program, "-n", "-f", self.conf, *self.arguments]
+        command = [*self.launcher(), "-n", "-f", self.conf, *self.arguments]
         descriptors = ()
         if self._given:
             descriptors = (self._given.fileno(),)
