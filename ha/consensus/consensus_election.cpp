@@ -90,6 +90,7 @@ void consensus::stand_later()
     // others' promises to the last leader end.
     const auto spread = std::min(half, 2 * config_.times.heartbeat);
     stands_first_ = is_first_choice();
+    if (role_ == role::asking) role_ = role::follower;  // or late pre-votes would count
     stand_at_ =
         now_ + 2 * half + spread / 10 + some(spread) + (stands_first_ ? clock::duration{} : half);
 }
@@ -99,6 +100,7 @@ bool consensus::gives_way()
 {
     if (!stands_first_ || is_first_choice()) return false;
     stands_first_ = false;
+    if (role_ == role::asking) role_ = role::follower;  // or late pre-votes would count
     stand_at_ = now_ + config_.times.election / 2;
     return true;
 }
