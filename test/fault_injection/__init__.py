@@ -1,0 +1,1 @@
+"""The modules of test/faults; see README.md."""

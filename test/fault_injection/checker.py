@@ -1,0 +1,172 @@
+"""Decides whether a history is correct. There is no I/O here.
+
+Each acknowledged write returns the whole table. A loss can therefore be attributed to one change of the primary: the
+one between the last snapshot that has the row and the first that lacks it.
+"""
+
+import itertools
+import math
+from collections import Counter
+from collections.abc import Iterator
+
+from .history import (ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, Finding, History, Report, Row,
+                      Snapshot)
+
+# A change is logged before it takes effect. Its report covers writes sent up to this many seconds later, but none sent
+# after the new primary has acknowledged a write.
+REPORT_LEAD = 2
+LOG_PRECISION = 0.001
+
+
+def check(history: History) -> list[Finding]:
+    """The first finding of each kind, in order of time."""
+    checker = _Checker(history)
+    found = sorted((*history.incidents, *checker.lost_writes(), *checker.changes(), *checker.reports(),
+                    *checker.unexpected_rows(), *checker.foreign_reads()), key=lambda each: each.time)
+    counts = Counter(each.kind for each in found)
+    first = [next(each for each in found if each.kind == kind) for kind in counts]
+    return [each._replace(text=f"{each.text} (and {counts[each.kind] - 1} more)") if counts[each.kind] > 1 else each
+            for each in first]
+
+
+class _Checker:
+    def __init__(self, history: History):
+        self._history = history
+        self._reports = sorted(history.reports)
+        self._writes = history.acknowledged()
+        self._snapshots = [each.snapshot for each in self._writes]
+        self._changes = [(old, new) for old, new in itertools.pairwise(self._snapshots) if old.node != new.node]
+        if history.final_primary:
+            self._snapshots.append(history.final_primary)
+
+    def lost_writes(self) -> Iterator[Finding]:
+        for index, write in enumerate(self._writes):
+            holder = write.snapshot
+            for later in self._snapshots[index + 1:]:
+                if write.row in later.rows:
+                    holder = later
+                elif later.sent > write.snapshot.answered or later.node != holder.node:
+                    if kind := self._classify_loss(holder, later):
+                        yield Finding(kind, later.answered, f"write {write.id}, acknowledged by node {write.row.node}, "
+                                                            f"is missing on the primary, node {later.node}")
+                    break
+
+    def changes(self) -> Iterator[Finding]:
+        for old, new in self._changes:
+            if self._history.expects_reports and not self._report_chains(old, new):
+                yield Finding("unreported change of primary", new.answered,
+                              f"writes moved from node {old.node} to node {new.node}")
+
+    def reports(self) -> Iterator[Finding]:
+        for report in self._reports:
+            change = f"node {report.new} replaces node {report.old}"
+            if not report.claim:
+                yield Finding("incomplete report", report.time, f"{change}: the DETAIL does not state the loss")
+            if self._was_decided(report.new, report.time):
+                continue
+            if report.claim == SYNCHRONOUS_LOSS:
+                yield Finding("override without an administrator", report.time, f"{change}: {report.claim}")
+            if report.lost_bytes > self._history.max_lag:
+                yield Finding("failover_max_lag exceeded", report.time, f"{change}: {report.lost_bytes} bytes are lost")
+
+    def unexpected_rows(self) -> Iterator[Finding]:
+        tables = [each.rows for each in (*self._snapshots, *self._history.reads)]
+        tables += self._history.final_rows.values()
+        rolled_back = {each.id: each for each in self._history.writes if each.outcome == ROLLED_BACK}
+        rows = frozenset().union(*tables)
+        counts = Counter(row.id for row in rows if row.id != MARKER)
+        for row in rows:
+            if row.id in rolled_back:
+                yield Finding("rolled-back write is present", row.time,
+                              f"node {row.node} committed write {row.id}: {rolled_back[row.id].error}")
+            if counts[row.id] > 1:
+                yield Finding("write executed twice", row.time, f"write {row.id} on node {row.node}")
+
+    def foreign_reads(self) -> Iterator[Finding]:
+        on_a_primary = frozenset().union(*(each.rows for each in self._snapshots))
+        for read in self._history.reads:
+            foreign = self._abandoned_rows(read) + [row for row in read.rows - on_a_primary
+                                                    if row.id == MARKER and not self._was_adopted(row, read.answered)]
+            if foreign:
+                row = min(foreign)
+                what = "a row written directly" if row.id == MARKER else f"write {row.id}, committed"
+                yield Finding("read from another history", read.answered,
+                              f"pgtorii {read.proxy} read from node {read.node} {what} on node {row.node}")
+
+    def _abandoned_rows(self, read: Snapshot) -> list[Row]:
+        """Rows of other nodes that the primary lacked at an earlier write through the same pgtorii."""
+        before = next((each for each in reversed(self._writes)
+                       if each.snapshot.proxy == read.proxy and each.snapshot.answered < read.sent), None)
+        if before is None or any(before.snapshot.sent <= each.time <= read.answered and each.new != before.row.node
+                                 for each in self._reports):
+            return []  # A further change can bring such rows back.
+        after = next((each.rows for each in self._snapshots if each.sent > read.answered), frozenset())
+        return [row for row in read.rows - before.snapshot.rows - after
+                if row.node != before.row.node and row.time < before.row.time]
+
+    def _was_adopted(self, marker: Row, until: float) -> bool:
+        """Whether the marker may be on the primary: its server is the primary, or there has been a change since."""
+        current = [each.new for each in self._reports if each.time < marker.time][-1:]
+        return marker.node in current or any(marker.time <= each.time <= until for each in self._reports)
+
+    def _classify_loss(self, holder: Snapshot, later: Snapshot) -> str | None:
+        """The kind of fault, or None if the loss is permitted."""
+        if kind := self._forbidden_takeover(later):
+            return kind
+        chains = self._report_chains(holder, later)
+        reports = [report for chain in chains for report in chain]
+        if any(self._permits_loss(each) for each in reports):
+            return None
+        if self._history.is_synchronous and not self._was_decided(later.node, later.answered):
+            return "lost synchronous commit"
+        return "loss reported as none" if {each.claim for each in reports} == {NO_LOSS} else "unreported loss"
+
+    def _permits_loss(self, report: Report) -> bool:
+        if report.claim == ASYNCHRONOUS_LOSS:
+            return not self._history.is_synchronous
+        return report.claim == SYNCHRONOUS_LOSS and self._was_decided(report.new, report.time)
+
+    def _report_chains(self, old: Snapshot, new: Snapshot) -> list[list[Report]]:
+        """Sequences of reports that lead from one primary to the other; those in between acknowledged nothing."""
+        chains: dict[tuple, list[Report]] = {(old.node, False): []}
+        for report in self._reports:
+            if report.time <= new.answered and old.sent <= self._effective_at(report):
+                for (node, permits_loss), chain in list(chains.items()):
+                    if node == report.old:
+                        chains[report.new, permits_loss or self._permits_loss(report)] = [*chain, report]
+        return [chain for (node, _), chain in chains.items() if node == new.node and chain]
+
+    def _effective_at(self, report: Report) -> float:
+        return min([report.time + REPORT_LEAD, *(each.answered for each in self._snapshots
+                                                 if each.node == report.new and each.answered >= report.time)])
+
+    def _forbidden_takeover(self, snapshot: Snapshot) -> str | None:
+        """Whether pgtorii knew that this node had left the primary's history, and was not asked to use it."""
+        node, time = snapshot.node, snapshot.answered
+        if self._was_decided(node, time, by_request=True):
+            return None
+        since = max([self._last_standby_start(node, time), *(at for at in self._history.records_erased if at < time)])
+        last_elsewhere = max((each.sent for each in self._snapshots if each.node != node and each.answered < time),
+                             default=-math.inf)
+        if any(each.node == node and since < each.sent and each.answered < last_elsewhere for each in self._snapshots):
+            return "former primary took over"
+        if any(shown == node and since < at < last_elsewhere for at, shown in self._history.second_primaries):
+            return "second primary took over"
+        return None
+
+    def _last_standby_start(self, node: int, before: float) -> float:
+        return max((at for at, each in self._history.standby_starts if each == node and at < before), default=-math.inf)
+
+    def _was_decided(self, node: int, time: float, by_request: bool = False) -> bool:
+        """Whether an administrator chose this node. With `by_request`, promoting the server directly is not enough."""
+        for command in self._history.commands:
+            if not command.time - LOG_PRECISION <= time <= command.refused:
+                continue
+            if any(command.time < old.sent and old.node == node and new.answered < time for old, new in self._changes):
+                continue  # The node has been the primary since, and was replaced.
+            if command.is_hinted and (command.node == node or command.name in ("attach", "detach")):
+                return True
+            if command.node == node and (command.name == "promote" or command.name == "pg_ctl promote"
+                                         and not by_request and command.time > self._last_standby_start(node, time)):
+                return True
+        return False
