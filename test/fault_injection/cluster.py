@@ -1,0 +1,212 @@
+"""The PostgreSQL servers of a layout. Their methods may be called concurrently, and in any state of the server."""
+
+import contextlib
+import ctypes
+import shutil
+import signal
+import threading
+import time
+
+import harness
+from sample_scripts import RECOVERY_FILE, SampleScripts, give_to_owner
+
+from .connection import NODE, Connection, Failed
+from .history import History
+from .schedule import Layout
+
+SETTINGS = harness.SERVER_SETTINGS | {
+    "log_statement": "none", "log_line_prefix": "%m %p ", "log_timezone": "UTC", "max_connections": 40,
+    "shared_buffers": "4MB", "dynamic_shared_memory_type": "mmap", "wal_log_hints": "on", "wal_init_zero": "off",
+    "wal_retrieve_retry_interval": "500ms", "max_standby_streaming_delay": -1, "include_if_exists": RECOVERY_FILE}
+SCHEMA = f"""
+    CREATE TABLE writes (id int, node int DEFAULT {NODE}, time numeric DEFAULT extract(epoch FROM clock_timestamp()));
+    CREATE TABLE report ();
+    CREATE USER application; GRANT ALL ON writes TO application;
+    CREATE USER monitor IN ROLE pg_monitor; CREATE USER unprivileged"""
+LOCAL_COMMIT = "SET synchronous_commit = local"
+_IPC_RMID = 0
+
+
+class Server(harness.Server):
+    def __init__(self, cluster: "Cluster", node: int):
+        super().__init__(cluster, f"server{node}")
+        self.node = node
+        self.is_frozen = False
+        self.is_destroyed = False  # It does not start again until it is rebuilt.
+        self._lock = threading.RLock()
+
+    @property
+    def is_running(self) -> bool:
+        return self.process is not None and self.process.poll() is None
+
+    @property
+    def is_standby(self) -> bool:
+        return (self.directory / "standby.signal").exists()
+
+    def launch(self) -> None:
+        """Settings of this server alone are on the command line, because pg_rewind copies the files of another."""
+        with self._lock:
+            if self.is_running or self.is_destroyed:
+                return
+            if self.is_standby:
+                self.cluster.history.standby_starts.append((time.time(), self.node))
+            self.is_frozen = False
+            self.process = harness.start_process(
+                [self.cluster.programs / "postgres", "-D", self.directory, "-p", self.port,
+                 "-k", self.cluster.directory, "-c", f"cluster_name={self.node}",
+                 "-c", f"synchronous_standby_names={self.cluster.layout.synchronous_standby_names(self.node)}"],
+                self.log.path, as_owner=True)
+
+    def boot(self) -> None:
+        """Starts the server, unless a script is rewriting its data directory or has left a partial copy."""
+        is_partial = (self.directory / "backup_label").exists() and not self.is_standby
+        if not self.cluster.has_script_for(self) and not is_partial and (self.directory / "global/pg_control").exists():
+            self.launch()
+
+    def kill(self) -> None:
+        """Also removes the server's System V shared memory segment, which would otherwise be left behind."""
+        with self._lock:
+            if not self.is_running:
+                return
+            harness.kill_tree(self.process)
+            with contextlib.suppress(OSError, IndexError):
+                lines = (self.directory / "postmaster.pid").read_text().splitlines()
+                if lines[0] == str(self.process.pid):
+                    ctypes.CDLL(None).shmctl(int(lines[6].split()[1]), _IPC_RMID, None)
+
+    def freeze(self) -> None:
+        with self._lock:
+            if self.is_running:
+                self.is_frozen = True
+                super().freeze()
+
+    def thaw(self) -> None:
+        with self._lock:
+            self.is_frozen = False
+            if self.is_running:
+                super().thaw()
+
+    def signal_child(self, pid: int, which: signal.Signals) -> None:
+        with self._lock:
+            if self.is_running and not self.is_frozen and pid in harness.descendants_of(self.process.pid):
+                harness.signal_each([pid], which)
+
+    def connect(self, timeout: float = 3) -> Connection:
+        if self.is_frozen:
+            raise Failed("the server is frozen")
+        return Connection(self.port, "postgres", timeout)
+
+    def query(self, *statements: str, timeout: float = 3) -> list[tuple]:
+        """The rows of the last statement, as text."""
+        with self.connect(timeout) as connection:
+            return [connection.run(each) for each in statements][-1].rows
+
+    def value(self, sql: str) -> str | None:
+        """None if there is no row, or if the query fails."""
+        try:
+            return next((row[0] for row in self.query(sql)), None)
+        except Failed:
+            return None
+
+    def upstream(self) -> "Server | None":
+        port = self.value("SELECT sender_port FROM pg_stat_wal_receiver WHERE status = 'streaming'")
+        return next((each for each in self.cluster.servers if str(each.port) == port), None)
+
+    def configure(self, upstream: "Server | None") -> None:
+        """Replaces the configuration files in a new data directory."""
+        (self.directory / "postgresql.conf").write_text("".join(f"{k} = '{v}'\n" for k, v in SETTINGS.items()))
+        (self.directory / "postgresql.auto.conf").write_text("")
+        if upstream:
+            self._write_recovery_file(upstream)
+            (self.directory / "standby.signal").touch()
+            give_to_owner(self.directory / "standby.signal")
+
+    def create_slot_for(self, standby: "Server") -> None:
+        if self.cluster.layout.slots:
+            self.query(f"SELECT pg_create_physical_replication_slot('{standby.name}', true) WHERE NOT EXISTS "
+                       f"(SELECT FROM pg_replication_slots WHERE slot_name = '{standby.name}')", timeout=10)
+
+    def follow(self, upstream: "Server | None") -> None:
+        """Changes primary_conninfo; None makes it empty. A server that is down uses the value at its next start."""
+        if self.cluster.has_script_for(self) or not self.is_standby:
+            raise Failed("the server is no standby, or a script is working on it")
+        self._write_recovery_file(upstream)
+        if upstream:
+            with contextlib.suppress(Failed):
+                upstream.create_slot_for(self)
+        self.query("ALTER SYSTEM RESET primary_conninfo", "ALTER SYSTEM RESET primary_slot_name",
+                   "SELECT pg_reload_conf()")
+
+    @property
+    def is_disconnected(self) -> bool:
+        """Whether follow(None) is still in effect."""
+        with contextlib.suppress(OSError):
+            return ("primary_conninfo = ''\n" in (self.directory / RECOVERY_FILE).read_text()
+                    and "primary_conninfo" not in (self.directory / "postgresql.auto.conf").read_text())
+        return False
+
+    def rebuild(self, primary: "Server", is_still_wanted) -> None:
+        """Makes it a standby from a new base backup. The old data is kept until the backup is complete."""
+        self.kill()
+        backup = self.directory.with_suffix(".new")
+        shutil.rmtree(backup, ignore_errors=True)
+        process = harness.start_process(
+            [self.cluster.programs / "pg_basebackup", "-D", backup, "--checkpoint=fast", "--no-sync", "--no-manifest",
+             "-h", primary.address, "-p", primary.port, "-U", "postgres"], self.log.path, as_owner=True)
+        if harness.wait_for_end(process) == 0 and is_still_wanted():
+            with self._lock:
+                self.kill()
+                shutil.rmtree(self.directory, ignore_errors=True)
+                backup.rename(self.directory)
+                self.configure(primary)
+                self.is_destroyed = False
+        self.boot()
+
+    def _write_recovery_file(self, upstream: "Server | None") -> None:
+        conninfo = ""
+        if upstream:
+            conninfo = f"host={upstream.address} port={upstream.port} user=postgres application_name={self.name}"
+        slot = self.name if self.cluster.layout.slots else ""
+        (self.directory / RECOVERY_FILE).write_text(f"primary_conninfo = '{conninfo}'\nprimary_slot_name = '{slot}'\n")
+        give_to_owner(self.directory / RECOVERY_FILE)
+
+
+class Cluster(harness.Cluster):
+    def __init__(self, layout: Layout, history: History):
+        self.layout = layout
+        self.history = history
+        self.scripts: SampleScripts | None = None
+        self.programs = harness.find_server_programs()
+        self.directory = harness.make_directory()
+        self.servers = [Server(self, node) for node in range(layout.servers)]
+        self.backends = self.servers[:layout.backends]
+
+    def start(self) -> None:
+        harness.copy_tree(harness.data_template(self.programs), self.primary.directory)
+        self.primary.configure(None)
+        self.primary.start()
+        # Copying data directories is the largest cost of a run, and template0 is a third of the files.
+        self.primary.query(LOCAL_COMMIT, SCHEMA, "ALTER DATABASE template0 IS_TEMPLATE false",
+                           "DROP DATABASE template0", timeout=harness.WAIT_LIMIT)
+        self.primary.stop()
+        for server in self.standbys:
+            harness.copy_tree(self.primary.directory, server.directory)
+        self.primary.start()
+        for server in self.standbys:
+            upstream = self.servers[1 if self.layout.cascade and server is self.servers[-1] else 0]
+            server.configure(upstream)
+            upstream.create_slot_for(server)
+            server.start()
+            harness.wait_until(server.upstream, f"{server.name} streams")
+        if "script" in self.layout.promotion:
+            self.scripts = SampleScripts(self, slots=False)
+
+    def has_script_for(self, server: Server) -> bool:
+        return self.scripts is not None and any(name == "follow_primary" and arguments["d"] == str(server.node)
+                                                for name, arguments in self.scripts.running())
+
+    def close(self) -> None:
+        if self.scripts:
+            self.scripts.close()
+        for server in self.servers:
+            server.kill()

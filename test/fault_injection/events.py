@@ -1,0 +1,204 @@
+"""The faults. Each method causes one, waits for its duration, and ends it; it raises Failed if it does not apply."""
+
+import contextlib
+import signal
+import time
+
+from .administrator import Administrator, wait_for
+from .clients import Clients
+from .cluster import LOCAL_COMMIT, Cluster, Server
+from .connection import Failed
+from .observer import Observer, write_marker
+from .proxies import Proxies
+from .schedule import Event
+
+
+class Events:
+    def __init__(self, cluster: Cluster, proxies: Proxies, observer: Observer, administrator: Administrator,
+                 clients: Clients):
+        self._clients = clients
+        self._cluster = cluster
+        self._proxies = proxies
+        self._observer = observer
+        self._administrator = administrator
+
+    def idle(self, event: Event, _) -> None:
+        """Clients send no statements, so neither their errors nor their WAL help pgtorii."""
+        self._clients.idle_until = time.monotonic() + event.seconds
+        time.sleep(event.seconds)
+
+    # Servers ---------------------------------------------------------------------------------------------------------
+
+    def kill(self, event: Event, server: Server) -> None:
+        server.kill()
+        time.sleep(event.seconds)
+        if event.option != "stays down":
+            server.boot()
+
+    def destroy(self, _: Event, server: Server) -> None:
+        server.is_destroyed = True
+        server.kill()
+
+    def freeze(self, event: Event, server: Server) -> None:
+        server.freeze()
+        time.sleep(event.seconds)
+        server.thaw()
+
+    def restart(self, event: Event, server: Server) -> None:
+        self._shut_down(server)
+        time.sleep(event.seconds)
+        server.boot()
+
+    def slow_shutdown(self, event: Event, server: Server) -> None:
+        """A smart shutdown waits for a session, a fast one for the checkpointer."""
+        is_smart = event.option == "smart"
+        with server.connect() if is_smart else self._stalled(server, "backend_type = 'checkpointer'"):
+            server.process.send_signal(signal.SIGTERM if is_smart else signal.SIGINT)
+            time.sleep(event.seconds)
+        self._shut_down(server)
+        server.boot()
+
+    def fill(self, event: Event, server: Server) -> None:
+        """Takes all free connection slots, including those reserved for superusers."""
+        deadline = time.monotonic() + event.seconds
+        with contextlib.ExitStack() as connections:
+            while time.monotonic() < deadline:
+                try:
+                    connections.enter_context(server.connect())
+                except Failed:
+                    time.sleep(0.2)
+
+    @staticmethod
+    def _shut_down(server: Server) -> None:
+        process = server.process
+        process.send_signal(signal.SIGINT)
+        if not wait_for(lambda: process.poll() is not None, 3):
+            server.kill()
+
+    @staticmethod
+    @contextlib.contextmanager
+    def _stalled(server: Server, condition: str):
+        pid = server.value(f"SELECT pid FROM pg_stat_activity WHERE {condition}")
+        if pid is None:
+            raise Failed(f"found no process with {condition}")
+        server.signal_child(int(pid), signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            server.signal_child(int(pid), signal.SIGCONT)
+
+    # Replication -----------------------------------------------------------------------------------------------------
+
+    def stall_sender(self, event: Event, server: Server) -> None:
+        """The standby remains connected, but receives nothing."""
+        with self._stalled(self._upstream_of(server), f"application_name = '{server.name}'"):
+            self._lag(event)
+
+    def disconnect(self, event: Event, server: Server) -> None:
+        upstream = self._upstream_of(server)
+        server.follow(None)
+        self._lag(event)
+        if server.is_disconnected:
+            with contextlib.suppress(Failed):
+                server.follow(upstream)
+
+    def block_replay(self, event: Event, server: Server) -> None:
+        if event.option == "pause":
+            server.query("SELECT pg_wal_replay_pause()")
+            time.sleep(event.seconds)
+            wait_for(lambda: not (server.is_running and server.is_standby)
+                     or server.value("SELECT pg_wal_replay_resume()") is not None, 20)
+            return
+        self._upstream_of(server)
+        with server.connect() as report:
+            report.run("BEGIN; TABLE report")
+            self._observer.primary.query(LOCAL_COMMIT, "TRUNCATE report")
+            time.sleep(event.seconds)
+
+    def _lag(self, event: Event) -> None:
+        if event.option == "2 MB":
+            with contextlib.suppress(Failed):
+                self._observer.primary.query(LOCAL_COMMIT,
+                                             "SELECT pg_logical_emit_message(true, '', repeat('x', 2 << 20))")
+        time.sleep(event.seconds)
+
+    @staticmethod
+    def _upstream_of(server: Server) -> Server:
+        if upstream := server.upstream():
+            return upstream
+        raise Failed("the server does not stream")
+
+    # Commands --------------------------------------------------------------------------------------------------------
+
+    def promote(self, _: Event, server: Server) -> None:
+        """A stray promotion."""
+        if error := self._administrator.promote(server):
+            raise Failed(error)
+        if not self._proxies.running() and not self._cluster.layout.cascade:
+            with contextlib.suppress(Failed):
+                write_marker(server)
+
+    def switchover(self, event: Event, server: Server) -> None:
+        """While a failover is blocked, the same command overrides the refusal."""
+        if server not in self._cluster.backends:
+            raise Failed("the server is not a backend")
+        if self._cluster.layout.promotion != "by hand":
+            self._administrator.command("promote", server, switchover=True)
+        elif not self._administrator.promote(server) and not self._administrator.command("promote", server):
+            self._administrator.repoint_standbys(server)
+        time.sleep(event.seconds)
+
+    def detach(self, event: Event, server: Server) -> None:
+        self._administrator.command("detach", server)
+        time.sleep(event.seconds)
+        self.attach(event, server)
+
+    def attach(self, _: Event, server: Server) -> None:
+        self._administrator.command("attach", server)
+
+    def repair(self, *_) -> None:
+        if self._proxies.primary() is None:
+            self._administrator.start_everything()
+            wait_for(lambda: self._proxies.primary() is not None, 3)
+        self._administrator.repair()
+
+    # pgtorii ---------------------------------------------------------------------------------------------------------
+
+    def kill_proxy(self, event: Event, _) -> None:
+        self._restart_proxies(event, signal.SIGKILL)
+
+    def stop_proxy(self, event: Event, _) -> None:
+        self._restart_proxies(event, signal.SIGINT)
+
+    def empty_work_dir(self, event: Event, _) -> None:
+        """Runs alone, and only if the servers themselves show which one is the primary."""
+        if not self._administrator.wait_for_writes(2) or not self._primary_is_evident():
+            raise Failed("the primary could not be identified without the record")
+        chosen = self._proxies.select(event.target)
+        for proxy in chosen:
+            proxy.stop(signal.SIGKILL)
+        for proxy in chosen:
+            proxy.empty_work_dir()
+        if len(chosen) == len(self._proxies):
+            self._cluster.history.records_erased.append(time.time())
+        for proxy in chosen:
+            proxy.start()
+        self._administrator.wait_for_writes(20)
+        time.sleep(1)
+
+    def _primary_is_evident(self) -> bool:
+        primary = self._observer.primary
+        others = [each for each in self._cluster.backends if each.is_running and each is not primary]
+        standbys = [each for each in others if each.is_standby]
+        has_rival = len(standbys) < len(others)
+        return (self._proxies.primary() == primary.node and self._administrator.scripts_are_idle()
+                and all(each.upstream() in (primary, *standbys) for each in standbys)
+                and (not has_rival or bool(standbys) and self._cluster.layout.monitor != "unprivileged"))
+
+    def _restart_proxies(self, event: Event, how: signal.Signals) -> None:
+        chosen = self._proxies.select(event.target)
+        for proxy in chosen:
+            proxy.stop(how)
+        time.sleep(event.seconds)
+        for proxy in chosen:
+            proxy.start(event.option)

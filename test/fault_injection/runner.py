@@ -1,0 +1,84 @@
+"""Runs seeds, each in a process of its own, and prints the summary."""
+
+import multiprocessing
+import multiprocessing.connection
+import signal
+import time
+from collections import Counter
+from pathlib import Path
+from typing import NamedTuple
+
+import harness
+from gate import Gate
+
+from .trial import TEST_ERROR, Trial
+
+TIME_LIMIT = 600  # seconds for one seed
+COUNTS = ("events", "events skipped", "changes of primary", "reported changes", "promotions by hand", "switchovers",
+          "overrides", "refused promotion requests", "hints followed", "script calls", "rebuilt standbys",
+          "acknowledged writes", "lost writes", "rolled back writes", "unknown writes", "reads", "reads from standbys",
+          "marker rows")
+
+
+class Result(NamedTuple):
+    kinds: list[str]
+    counts: Counter
+    description: str
+
+
+def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, pipe) -> None:
+    harness.install_clean_up()
+    signal.signal(signal.SIGALRM, _time_out)
+    signal.alarm(TIME_LIMIT)
+    harness.template_home, Gate.program = templates, program
+    try:
+        trial = Trial(seed)
+        trial.run()
+        if keep and trial.findings:
+            trial.keep_logs(keep / str(seed))
+        pipe.send(Result([each.kind for each in trial.findings], trial.counts(), trial.describe()))
+    finally:
+        harness.clean_up()
+
+
+def _time_out(*_) -> None:
+    signal.signal(signal.SIGALRM, signal.SIG_DFL)  # in case the cleanup hangs, too
+    signal.alarm(2 * harness.WAIT_LIMIT)
+    raise RuntimeError(f"the schedule did not finish within {TIME_LIMIT} s")
+
+
+def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: bool) -> bool:
+    harness.install_clean_up()
+    templates = harness.make_directory()
+    context = multiprocessing.get_context("spawn")
+    waiting, running, results = seeds[::-1], {}, []
+    while waiting or running:
+        while waiting and len(running) < jobs:
+            seed, (reader, writer) = waiting.pop(), context.Pipe(duplex=False)
+            process = context.Process(target=_run_seed, args=(seed, program, templates, keep, writer), daemon=True)
+            process.start()
+            writer.close()
+            running[reader] = seed, process, time.monotonic()
+        for reader in multiprocessing.connection.wait(running):
+            seed, process, started = running.pop(reader)
+            try:
+                result = reader.recv()
+            except EOFError:
+                result = Result([TEST_ERROR], Counter(), "The process exited without a result.")
+            process.join()
+            results.append((seed, result))
+            print(f"{'FAILED' if result.kinds else 'passed'} seed {seed} ({time.monotonic() - started:.0f} s)",
+                  "; ".join(result.kinds), flush=True)
+            if result.kinds or verbose:
+                print(result.description, end="\n\n", flush=True)
+    return _summarize(results)
+
+
+def _summarize(results: list[tuple[int, Result]]) -> bool:
+    counts = sum((result.counts for _, result in results), Counter())
+    print("", *(f"{counts[name]:7} {name}" for name in COUNTS), "", sep="\n")
+    for kind, count in Counter(kind for _, result in results for kind in result.kinds).most_common():
+        print(f"{count:7} {kind}: --seed", *(seed for seed, result in results if kind in result.kinds))
+    failed = sum(bool(result.kinds) for _, result in results)
+    print(f"{len(results) - failed} passed, {failed} failed")
+    return not failed

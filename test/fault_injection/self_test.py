@@ -1,0 +1,145 @@
+"""Histories with planted faults, each beside a correct one that differs as little as possible."""
+
+import unittest
+
+from . import checker, messages, schedule
+from .events import Events
+from .history import (ACKNOWLEDGED, ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNKNOWN, Command,
+                      History, Report, Row, Snapshot, Write)
+
+
+class Story:
+    """Builds a history, one step every 0.1 s. At first, node 0 has acknowledged a write that only node 1 received."""
+
+    def __init__(self, synchronous: bool = False):
+        self.history = History(synchronous, max_lag=1000)
+        self.tables = {node: frozenset() for node in range(3)}
+        self._step = 0
+        self.write(0, 1)
+
+    def now(self) -> float:
+        self._step += 1
+        return self._step / 10
+
+    def write(self, node: int, *standbys: int, outcome: str = ACKNOWLEDGED, number: int = 0):
+        now = self.now()
+        row = Row(number or self._step, node, now)
+        for each in (node, *standbys):
+            self.tables[each] |= {row}
+        told = (row, Snapshot(now, now, 0, node, self.tables[node])) if outcome == ACKNOWLEDGED else ()
+        self.history.writes.append(Write(row.id, outcome, *told))
+        return self
+
+    def mark(self, node: int):
+        return self.write(node, outcome=UNKNOWN, number=MARKER)
+
+    def read(self, node: int):
+        self.history.reads.append(Snapshot(self.now(), self.now(), 0, node, self.tables[node]))
+        return self
+
+    def report(self, old: int, new: int, claim: str = ASYNCHRONOUS_LOSS, size: int = 0):
+        self.history.reports.append(Report(self.now(), new, old, claim, size))
+        return self
+
+    def command(self, name: str, node: int, is_refused: bool = False):
+        self.history.commands.append(Command(self.now(), name, node))
+        if is_refused:
+            self.history.commands[-1].refused = self.now()
+        return self
+
+    def stray(self, node: int):
+        self.command("pg_ctl promote", node).history.second_primaries.append((self.now(), node))
+        return self
+
+    def rebuild(self, node: int, source: int):
+        self.tables[node] = self.tables[source]
+        self.history.standby_starts.append((self.now(), node))
+        return self
+
+
+class CheckerTest(unittest.TestCase):
+    def finds(self, story: Story, *kinds: str):
+        story.history.final_rows = story.tables
+        self.assertCountEqual([each.kind for each in checker.check(story.history)], kinds)
+
+    def test_every_change_is_reported_in_advance(self):
+        self.finds(Story().report(0, 1, NO_LOSS).write(1))
+        self.finds(Story().write(1).report(0, 1), "unreported change of primary")
+        self.finds(Story().report(0, 1, "").write(1), "incomplete report")
+
+    def test_asynchronous_loss(self):
+        self.finds(Story().report(0, 2).write(2))
+        self.finds(Story().report(0, 1).report(1, 2, NO_LOSS).write(2))
+        self.finds(Story().report(0, 1).write(2), "unreported loss", "unreported change of primary")
+        self.finds(Story().report(0, 2, NO_LOSS).write(2), "loss reported as none")
+        self.finds(Story().report(0, 2, size=1001).write(2), "failover_max_lag exceeded")
+        self.finds(Story().command("promote", 2).report(0, 2, size=1001).write(2))
+
+    def test_a_report_covers_only_its_own_change(self):
+        self.finds(Story().report(0, 1).write(1, 2).report(1, 2, NO_LOSS).write(2), "loss reported as none")
+        self.finds(Story().report(0, 1, NO_LOSS).write(1, 2).report(1, 2).write(2))
+        story = Story().report(0, 1)
+        for _ in range(30):
+            story.write(0)
+        self.finds(story.write(1), "unreported loss", "unreported change of primary")
+
+    def test_loss_after_the_last_write(self):
+        story = Story(True)
+        story.history.final_primary = Snapshot(9, 9, None, 0, frozenset())
+        self.finds(story, "lost synchronous commit")
+
+    def test_synchronous_loss_requires_an_override(self):
+        self.finds(Story(True).report(0, 2).write(2), "lost synchronous commit")
+        self.finds(Story(True).command("promote", 2).report(0, 2, SYNCHRONOUS_LOSS).write(2))
+        self.finds(Story(True).command("promote", 2).report(0, 2, NO_LOSS).write(2), "loss reported as none")
+        for story in (Story(True), Story(True).command("promote", 1), Story(True).command("promote", 2, True)):
+            self.finds(story.report(0, 2, SYNCHRONOUS_LOSS).write(2),
+                       "lost synchronous commit", "override without an administrator")
+
+    def test_second_primary(self):
+        self.finds(Story().stray(2).write(0).report(0, 2).write(2), "second primary took over")
+        self.finds(Story().stray(2).report(0, 2).write(2))
+        self.finds(Story().stray(2).write(0).command("promote", 2).report(0, 2).write(2))
+        self.finds(Story().stray(2).rebuild(2, 0).write(0).report(0, 2).write(2))
+
+    def test_former_primary(self):
+        self.finds(Story().report(0, 1).write(1).report(1, 0).write(0), "former primary took over")
+        self.finds(Story().report(0, 1).rebuild(0, 1).write(1).report(1, 0).write(0))
+
+    def test_failed_writes(self):
+        self.finds(Story().write(0, outcome=UNKNOWN))
+        self.finds(Story().write(0, outcome=ROLLED_BACK), "rolled-back write is present")
+        self.finds(Story().write(0, outcome=UNKNOWN, number=7).write(0, number=7), "write executed twice")
+
+    def test_reads_of_lost_writes(self):
+        self.finds(Story().read(1).read(2).report(0, 2).write(2))
+        self.finds(Story().write(0, 2, outcome=UNKNOWN).read(2).report(0, 1).write(1))
+        self.finds(Story().report(0, 2).write(2).read(1), "read from another history")
+
+    def test_reads_of_markers(self):
+        self.finds(Story().mark(2).read(2), "read from another history")
+        self.finds(Story().mark(2).report(0, 2).read(2))
+
+
+class MessagesTest(unittest.TestCase):
+    def test_reports(self):
+        size = "At least 12 bytes of WAL are known to be lost."
+        for detail, *expected in ((f"{size} {SYNCHRONOUS_LOSS}", SYNCHRONOUS_LOSS, 12), (NO_LOSS, NO_LOSS, 0),
+                                  (ASYNCHRONOUS_LOSS, "", 0)):
+            log = ("1970-01-01 00:00:01.500 LOG:  node 2 replaces node 0 as the primary\n"
+                   f"1970-01-01 00:00:01.500 DETAIL:  {detail}\n")
+            self.assertEqual(messages.reports_in(messages.parse(log)), [Report(1.5, 2, 0, *expected)])
+
+    def test_the_first_command_is_preferred(self):
+        self.assertEqual(messages.command_in("Run pg_ctl promote on node 2 or pcp_attach_node -n 0."),
+                         ("pg_ctl promote", 2))
+        self.assertEqual(messages.command_in('Run "pcp_detach_node -n 0".'), ("detach", 0))
+
+
+class ScheduleTest(unittest.TestCase):
+    def test_a_seed_determines_the_schedule(self):
+        self.assertEqual(schedule.draw(1), schedule.draw(1))
+
+    def test_every_kind_of_event_occurs(self):
+        kinds = {event.kind for seed in range(100) for events in schedule.draw(seed)[1] for event in events}
+        self.assertEqual(kinds, {name for name in vars(Events) if not name.startswith("_")})

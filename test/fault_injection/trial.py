@@ -1,0 +1,178 @@
+"""Runs the schedule of one seed, and describes its failure."""
+
+import contextlib
+import itertools
+import math
+import shutil
+import signal
+import threading
+import time
+import traceback
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import harness
+
+from . import checker, messages, schedule
+from .administrator import Administrator
+from .clients import Clients
+from .cluster import Cluster, Server
+from .connection import ALL_ROWS, Failed, parse_rows
+from .events import Events
+from .history import Finding, History, Snapshot
+from .observer import Observer
+from .proxies import Proxies, has_parameter
+
+POLL_INTERVAL = 0.3
+DEFAULT_MAX_LAG = 1 << 20
+LOG_MESSAGES = 25  # shown for a failure
+TEST_ERROR = "error in the test"
+
+
+class Trial:
+    def __init__(self, seed: int):
+        self.seed = seed
+        self.findings: list[Finding] = []
+        self._layout, self._rounds = schedule.draw(seed)
+        self._started = time.time()
+        self._notes: list[tuple[float, str]] = []
+        self._skipped: list[schedule.Event] = []
+        self._history = History(self._layout.replication != "asynchronous", has_parameter("failover_max_lag"),
+                                DEFAULT_MAX_LAG if self._layout.promotion == "auto_promote" else math.inf)
+        self._cluster = Cluster(self._layout, self._history)
+        self._proxies = Proxies()
+        self._observer = Observer(self._cluster, self._proxies, self._history, self._note)
+        self._administrator = Administrator(self._cluster, self._proxies, self._observer, self._history, self._note)
+        self._faults_over, self._stopping = threading.Event(), threading.Event()
+        self._clients = Clients(self._history, self._stopping)
+        self._events = Events(self._cluster, self._proxies, self._observer, self._administrator, self._clients)
+        # A process is killed when the thread that started it exits. The threads of a pool last until its shutdown.
+        self._threads = ThreadPoolExecutor(64)
+
+    def run(self) -> None:
+        try:
+            self._guarded(self._run)
+        finally:
+            self._faults_over.set()
+            self._stopping.set()
+            for proxy in self._proxies:
+                proxy.stop(signal.SIGKILL)
+            self._cluster.close()
+            self._threads.shutdown()
+        self._history.reports = messages.reports_in(self._proxies.log())
+        self.findings = checker.check(self._history)
+
+    def counts(self) -> Counter:
+        """How much happened, so that a run that proves nothing can be recognized."""
+        history, writes = self._history, self._history.acknowledged()
+        final = history.final_primary
+        return Counter(f"{each.outcome} writes" for each in history.writes) + self._administrator.counts + Counter({
+            "events": sum(map(len, self._rounds)), "events skipped": len(self._skipped),
+            "changes of primary": sum(old.row.node != new.row.node for old, new in itertools.pairwise(writes)),
+            "reported changes": len(history.reports), "reads": len(history.reads),
+            "reads from standbys": sum(max(each.rows, key=lambda row: row.time).node != each.node
+                                       for each in history.reads if each.rows),
+            "lost writes": sum(each.row not in final.rows for each in writes) if final else 0,
+            "marker rows": self._observer.markers,
+            "script calls": len(self._cluster.scripts.calls()) if self._cluster.scripts else 0})
+
+    def describe(self) -> str:
+        def timed(at: float, text: str) -> str:
+            return f"  {at - self._started:6.2f}  {text}"
+        notes = self._notes + [(each.time, f"FAILURE, {each.kind}: {each.text}") for each in self.findings]
+        for node, writes in itertools.groupby(self._history.acknowledged(), lambda each: each.row.node):
+            rows = [each.row for each in writes]
+            notes.append((rows[0].time, f"node {node} acknowledges {len(rows)} writes ({rows[0].id} to {rows[-1].id})"
+                                        f" until {rows[-1].time - self._started:.2f}"))
+        start = time.strftime("%H:%M:%S", time.gmtime(self._started)) + f"{self._started % 1:.3f}"[1:]
+        lines = [f"seed {self.seed}: {self._layout}", f"schedule, in seconds after {start} UTC:",
+                 *(timed(*each) for each in sorted(notes)), "log before the first failure, without repetitions:"]
+        until = self.findings[0].time + 0.1 if self.findings else math.inf
+        log = {f"pgtorii {proxy.number}: {each.level}: {' | '.join(filter(None, (each.text, each.detail, each.hint)))}":
+               each.time for proxy in self._proxies for each in messages.parse(proxy.gate.log.since())
+               if each.time <= until}
+        lines += [timed(log[text], text) for text in sorted(log, key=log.get)[-LOG_MESSAGES:]]
+        return "\n".join(lines)
+
+    def keep_logs(self, directory: Path) -> None:
+        directory.mkdir(parents=True, exist_ok=True)
+        (directory / "schedule.txt").write_text(self.describe() + "\n")
+        for proxy in self._proxies:
+            shutil.copy(proxy.gate.output, directory / f"pgtorii{proxy.number}.log")
+            shutil.copy(proxy.gate.conf, directory / f"pgpool{proxy.number}.conf")
+        for owner in filter(None, (*self._cluster.servers, self._cluster.scripts)):
+            (directory / owner.log.path.name).write_text(owner.log.since())
+
+    def _run(self) -> None:
+        self._cluster.start()
+        self._proxies.start(self._cluster, self._history)
+        tasks = self._clients.tasks([each.gate.port for each in self._proxies])
+        tasks.append((self._repeat, self._observer.poll, self._stopping))
+        if self._layout.promotion == "by hand":
+            tasks.append((self._repeat, self._administrator.fail_over_by_hand, self._faults_over))
+        for task in tasks:
+            self._threads.submit(self._guarded, *task)
+        if not self._administrator.wait_for_writes(harness.WAIT_LIMIT):
+            self._history.incidents.append(Finding("does not start", time.time(), "no write succeeds before any fault"))
+            return
+        for events in self._rounds:
+            self._play_round(events)
+        self._faults_over.set()
+        self._note("the faults are over")
+        has_resumed = self._administrator.restore_service()
+        time.sleep(1.5)  # Clients read from the servers that have just returned.
+        self._stopping.set()
+        self._read_servers(has_resumed)
+        if self._cluster.scripts:
+            self._cluster.scripts.close()
+        for proxy in self._proxies:
+            proxy.stop(signal.SIGINT)
+
+    def _play_round(self, events: list[schedule.Event]) -> None:
+        for proxy in self._proxies:
+            proxy.start()
+        if events[0].kind != "repair":  # Faults prove more when there are writes to lose.
+            self._administrator.wait_for_writes(1 + len(self._proxies))
+        primary = self._observer.primary
+        others = [each for each in self._cluster.servers if each is not primary]
+        roles = {"primary": primary, **{f"standby {number}": each for number, each in enumerate(others, start=1)}}
+        for future in [self._threads.submit(self._guarded, self._play, each, roles) for each in events]:
+            future.result()
+
+    def _play(self, event: schedule.Event, roles: dict[str, Server]) -> None:
+        time.sleep(event.at)
+        server = self._observer.primary if event.target == "current primary" else roles.get(event.target)
+        where = f"node {server.node}: " if server else ""
+        self._note(f"{where}{event}")
+        try:
+            getattr(self._events, event.kind)(event, server)
+        except Failed as reason:
+            self._skipped.append(event)
+            self._note(f"{where}{event.kind} is skipped: {reason}")
+        else:
+            if event.seconds and event.option != "stays down":
+                self._note(f"{where}end of {event.kind}")
+
+    def _read_servers(self, has_resumed: bool) -> None:
+        primary, sent = self._history.acknowledged()[-1].row.node, time.time()
+        for server in self._cluster.servers:
+            with contextlib.suppress(Failed):
+                rows = parse_rows(server.query(f"SELECT {ALL_ROWS}", timeout=harness.WAIT_LIMIT)[0][0])
+                self._history.final_rows[server.node] = rows
+                if has_resumed and server.node == primary and not server.is_standby:
+                    self._history.final_primary = Snapshot(sent, time.time(), None, primary, rows)
+
+    @staticmethod
+    def _repeat(function, until: threading.Event) -> None:
+        while not until.wait(POLL_INTERVAL):
+            function()
+
+    def _guarded(self, function, *arguments) -> None:
+        try:
+            function(*arguments)
+        except Exception:
+            self._history.incidents.append(Finding(TEST_ERROR, time.time(), traceback.format_exc()))
+
+    def _note(self, text: str) -> None:
+        self._notes.append((time.time(), text))
