@@ -1,0 +1,18 @@
+# Schedules of faults against real servers: fixed seeds for every change, fresh ones in the long run.
+set(faults /usr/bin/python3 -B ${PROJECT_SOURCE_DIR}/test/faults)
+set(options --program $<TARGET_FILE:pgtorii> --keep ${CMAKE_CURRENT_BINARY_DIR}/failures)
+
+# Chosen to cover the kinds of cluster. A change to schedule.py gives them other schedules: choose again.
+foreach(seed 2 3 4 14 21 133)
+  add_test(NAME ${PGTORII_VARIANT}_cluster_faults_${seed} COMMAND ${faults} ${options} --seed ${seed})
+  set_tests_properties(${PGTORII_VARIANT}_cluster_faults_${seed} PROPERTIES LABELS cluster TIMEOUT 900
+    ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
+endforeach()
+
+if(NOT PGTORII_SANITIZE)
+  add_test(NAME ${PGTORII_VARIANT}_unit_faults_checker COMMAND ${faults} --self-test)
+  set_tests_properties(${PGTORII_VARIANT}_unit_faults_checker PROPERTIES LABELS unit TIMEOUT 60)
+  add_test(NAME ${PGTORII_VARIANT}_long_faults COMMAND ${faults} ${options} --count 200 --jobs 4)
+  set_tests_properties(${PGTORII_VARIANT}_long_faults PROPERTIES LABELS long TIMEOUT 7200 PROCESSORS 2
+    ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
+endif()
