@@ -189,6 +189,14 @@ private:
     {
         const auto& facts = told_by(&standby);
         if (!facts.in_recovery) return;
+        if (facts.lsn == 0 && standby.look.seen.unsupported != 0) {
+            return say(severity::warning, &standby,
+                       "it reports no WAL position: its lag is unknown, and it serves neither "
+                       "causal reads nor the query cache",
+                       "That is normal on Amazon Aurora. Elsewhere, let sr_check_user call the WAL "
+                       "functions.");
+        }
+        if (standby.look.seen.unsupported != 0) return;
         // Else it doesn't tell whether it streams.
         const bool is_open = standby.rights && standby.rights->sees_statistics;
         if (is_open && !facts.is_receiving) {

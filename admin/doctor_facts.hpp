@@ -40,6 +40,7 @@ struct attempt {
 struct user_rights {
     bool is_superuser = false;
     bool sees_statistics = false;  ///< All columns of pg_stat_replication and its like.
+    bool is_alter_system_off = false;
 };
 
 /// One configured server.
@@ -75,6 +76,7 @@ struct cluster_facts {
     std::string directory_refusal;  ///< The server's words about auth_query; empty: it has run.
     std::vector<secret_facts> secrets;
     std::size_t untried_secret_count = 0;
+    std::vector<std::string> patroni_failures;
 };
 
 /// The configuration as it is judged.

@@ -3,6 +3,7 @@
 #include "admin/check_verb.hpp"
 #include "admin/doctor_cluster.hpp"
 #include "admin/doctor_commands.hpp"
+#include "admin/doctor_failover.hpp"
 #include "admin/doctor_logins.hpp"
 #include "admin/doctor_visits.hpp"
 #include "admin/doctor_watchdog.hpp"
@@ -50,13 +51,14 @@ int run_doctor(const core::command_line& call, std::ostream& out)
               {}}});
     } else {
         const auto of = configuration_of(call, outcome.values);
-        const auto facts = doctor::ask_servers(of, read.login, read.tls.servers);
+        const auto facts = doctor::ask_servers(of, read.login, read.tls);
         const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
         const auto who = doctor::find_runner(pid_file);
         add(doctor::judge_commands(of, who));
         if (!call.is_witness) add(doctor::judge_watchdog(of, who));
         add(doctor::judge_secrets(of, facts));
         add(doctor::judge_cluster(of, facts));
+        add(doctor::judge_failover(of, facts));
         add(doctor::judge_logins(of, facts));
         add(doctor::judge_recovery(of, facts));
         config::sort_by_place(outcome.diagnostics, call.config_file);

@@ -7,6 +7,7 @@
 #include "ha/client/conninfo.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/client/sql_connection_io.hpp"
+#include "ha/patroni/patroni_io.hpp"
 #include "ha/recovery/recovery_plan.hpp"
 #include "protocol/authentication.hpp"
 
@@ -55,10 +56,11 @@ std::string directory_question(std::string_view query, std::string_view user)
 
 class round {
 public:
-    round(const configuration& of, const core::login_rules_ptr& users, runtime::tls_context_ptr tls)
+    round(const configuration& of, const core::login_rules_ptr& users, runtime::tls_contexts tls)
         : of_(of),
           users_(users),
-          tls_(std::move(tls)),
+          tls_(tls.servers),
+          patroni_tls_(tls.patroni),
           home_(loop_.get_executor()),
           visits_(home_),
           whole_(home_)
@@ -82,6 +84,10 @@ private:
         }
         for (auto& server : facts_.servers) visits_.spawn([this, &server] { return ask(server); });
         co_await visits_.join();
+        for (const auto& url : of_.values.patroni_urls) {
+            const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
+            if (!answer.failure.empty()) facts_.patroni_failures.push_back(answer.failure);
+        }
         choose_server();
         if (facts_.asked_node < 0) co_return;
         co_await ask_about_recovery();
@@ -139,7 +145,8 @@ private:
         const auto is_superuser = truth_in(visit, 0);
         const auto sees_statistics = truth_in(visit, 1);
         if (is_superuser && sees_statistics)
-            server.rights = user_rights{*is_superuser, *sees_statistics};
+            server.rights = user_rights{*is_superuser, *sees_statistics,
+                                        *is_superuser && !server.look.seen.facts.may_alter_system};
     }
 
     void choose_server()
@@ -271,6 +278,7 @@ private:
     const configuration& of_;
     const core::login_rules_ptr& users_;
     runtime::tls_context_ptr tls_;
+    runtime::tls_context_ptr patroni_tls_;
     boost::asio::io_context loop_{1};
     runtime::executor home_;
     runtime::task_group visits_;
@@ -281,7 +289,7 @@ private:
 }  // namespace
 
 cluster_facts ask_servers(const configuration& of, const core::login_rules_ptr& users,
-                          runtime::tls_context_ptr tls)
+                          runtime::tls_contexts tls)
 {
     return round{of, users, std::move(tls)}.run();
 }

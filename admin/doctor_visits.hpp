@@ -10,6 +10,6 @@ namespace pgtorii::admin::doctor {
 /// pool_passwd. Changes nothing there; a server that stops answering is asked nothing more.
 /// `users`: null if there are none.
 cluster_facts ask_servers(const configuration& of, const core::login_rules_ptr& users,
-                          runtime::tls_context_ptr tls);
+                          runtime::tls_contexts tls);
 
 }  // namespace pgtorii::admin::doctor

@@ -108,7 +108,7 @@ void add_states(metrics_page& page, const core::operations& gate,
     }
     page.begin("pgtorii_server_up", "gauge", "Whether sessions may use the server.");
     for (const auto& [node, id] : nodes)
-        page.add({{"server", id}}, std::uint64_t{node->is_valid()});
+        page.add({{"server", id}}, std::uint64_t{node->is_valid() && !node->is_failing});
     page.begin("pgtorii_server_primary", "gauge", "Whether the server is the primary.");
     for (const auto& [node, id] : nodes)
         page.add({{"server", id}}, std::uint64_t{node->id == gate.view()->primary});
@@ -195,7 +195,21 @@ void add_checks(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}, {"result", "failure"}}, checks.fail_count);
         page.add({{"server", id}, {"result", "skipped"}}, checks.skip_count);
     }
+    const auto events = gate.failovers();
+    const auto count_of = [&events](std::string_view outcome) {
+        return static_cast<std::uint64_t>(
+            std::ranges::count(events, outcome, &ha::failover_record::outcome));
+    };
+    page.begin("pgtorii_failover_in_progress", "gauge",
+               "Failovers, switchovers and their scripts under way.");
+    page.add({}, count_of(ha::failover_record::in_progress));
+    page.begin("pgtorii_failover_blocked", "gauge",
+               "Events that wait for a server or an administrator: see SHOW POOL_FAILOVERS.");
+    page.add({}, count_of(ha::failover_record::blocked));
     const auto totals = gate.failover_totals();
+    page.begin("pgtorii_failover_lost_bytes_total", "counter",
+               "WAL known to be lost by changes of the primary.");
+    page.add({}, totals.lost_bytes);
     page.begin("pgtorii_failovers_total", "counter",
                "Failovers, switchovers and losses of standbys.");
     for (const auto& [key, count] : totals.counts)

@@ -156,8 +156,9 @@ const std::string& only(const answer_rows& rows)
 
 }  // namespace
 
-void print_done(const answer_rows&, const call& asked, std::ostream& out)
+void print_done(const answer_rows& rows, const call& asked, std::ostream& out)
 {
+    for (const auto& each : rows) out << "WARNING: " << row_reader{each}[0] << '\n';
     out << asked.program_name << " -- Command Successful\n";
 }
 
@@ -186,8 +187,9 @@ void print_health_check(const answer_rows& rows, const call& asked, std::ostream
 
 void print_failovers(const answer_rows& rows, const call& asked, std::ostream& out)
 {
-    constexpr std::array<std::string_view, 8> titles{
-        "Epoch", "Kind", "Node", "New Primary", "Started", "Duration ms", "Phases", "Outcome"};
+    constexpr std::array<std::string_view, 12> titles{
+        "Epoch",  "Kind",    "Node",  "New Primary", "Started", "Duration ms",
+        "Phases", "Outcome", "Cause", "Lost Bytes",  "Detail",  "Hint"};
     for (const auto& each : rows) {
         const row_reader fields{each};
         std::vector<std::string> values;

@@ -126,7 +126,7 @@ talk::state talk::take_login(std::string_view body)
 
 talk::state talk::take_answer(std::string_view body)
 {
-    constexpr std::array row_tags{"NodeInfo", "ProcessInfo", "ProcessConfig"};
+    constexpr std::array row_tags{"NodeInfo", "ProcessInfo", "ProcessConfig", "Failover"};
     const auto tag = body.substr(0, body.find('\0'));
     const auto rest = body.substr(std::min(tag.size() + 1, body.size()));
     const bool is_last = tag == "CommandComplete";

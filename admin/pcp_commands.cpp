@@ -4,6 +4,7 @@
 #include "admin/promotion.hpp"
 #include "admin/watchdog_views.hpp"
 #include "config/text.hpp"
+#include "protocol/pcp_packet.hpp"
 
 #include <fmt/format.h>
 
@@ -161,8 +162,13 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
     case 'D':
     case 'd': co_return succeed(out, 'd', co_await gate.detach(asked.number, asked.letter == 'd'));
     case 'J':
-    case 'j':
-        co_return succeed(out, 'd', co_await promote_node(gate, asked.number, asked.letter == 'j'));
+    case 'j': {
+        const auto done = co_await promote_node(gate, asked.number, asked.letter == 'j');
+        if (done.warning.empty()) co_return succeed(out, 'd', done.refused);
+        // Pgpool-II's programs read only the first text.
+        protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});
+        co_return std::nullopt;
+    }
     case 'O': {
         auto how = co_await gate.recover(asked.number);
         co_return succeed(out, 'c', std::move(how));

@@ -216,8 +216,8 @@ result_table pool_recovery_table(const admin_source& source)
 result_table pool_failovers_table(const admin_source& source)
 {
     result_table table;
-    table.columns = {"epoch",   "kind",        "node_id", "new_primary",
-                     "started", "duration_ms", "phases",  "outcome"};
+    table.columns = {"epoch",  "kind",    "node_id", "new_primary", "started", "duration_ms",
+                     "phases", "outcome", "cause",   "lost_bytes",  "detail",  "hint"};
     for (const auto& each : source.failovers) {
         std::chrono::milliseconds length{};
         std::string phases;
@@ -226,9 +226,13 @@ result_table pool_failovers_table(const admin_source& source)
             phases += fmt::format("{}{} {} ms", phases.empty() ? "" : ", ", phase.name,
                                   phase.length.count());
         }
+        if (each.is_open())
+            length = std::chrono::duration_cast<std::chrono::milliseconds>(
+                std::chrono::system_clock::now() - each.started);
         table.rows.push_back({std::to_string(each.epoch), each.kind, std::to_string(each.node),
                               std::to_string(each.new_primary), local_time(each.started),
-                              std::to_string(length.count()), phases, each.outcome});
+                              std::to_string(length.count()), phases, each.outcome, each.cause,
+                              std::to_string(each.lost_bytes), each.detail, each.hint});
     }
     return table;
 }

@@ -36,12 +36,19 @@ outcome refuse_promotion(const core::operations& gate, int node)
 
 }  // namespace
 
-runtime::awaitable<outcome> promote_node(core::operations& gate, int node, bool is_patient)
+runtime::awaitable<promotion_result> promote_node(core::operations& gate, int node, bool is_patient)
 {
     constexpr std::chrono::milliseconds until_left{10'000};
-    if (auto refused = refuse_promotion(gate, node)) co_return refused;
-    co_return co_await gate.promote(node,
-                                    is_patient ? gate.settings()->recovery_timeout : until_left);
+    if (auto refused = refuse_promotion(gate, node)) co_return promotion_result{refused};
+    const std::chrono::milliseconds limit =
+        is_patient ? gate.settings()->recovery_timeout : until_left;
+    promotion_result result;
+    result.refused = co_await gate.promote(node, limit);
+    for (const auto& each : gate.failovers()) {
+        if (!result.refused && each.new_primary == node)
+            result.warning = each.was_forced ? each.detail : "";
+    }
+    co_return result;
 }
 
 }  // namespace pgtorii::admin

@@ -22,6 +22,9 @@ std::string_view unreadiness_of(const web_house& house)
     if (house.is_draining) return "draining";
     const auto& view = *house.gate.view();
     if (view.main_node() < 0) return "no server is up";
+    if (view.is_valid(view.primary) &&
+        view.nodes[static_cast<std::size_t>(view.primary)].is_failing)
+        return "the primary fails its checks";
     const bool has_primaries =
         house.gate.settings()->backend_clustering_mode != config::clustering_mode::raw;
     return has_primaries && view.primary < 0 && view.leaving < 0 ? "no primary is known" : "";

@@ -90,6 +90,10 @@ json::object failover_of(const ha::failover_record& each)
             {"new_primary", id_or_null(each.new_primary)},
             {"started", json_time(each.started)},
             {"outcome", json_text(each.outcome)},
+            {"cause", json_text(each.cause)},
+            {"lost_bytes", each.lost_bytes},
+            {"detail", json_text(each.detail)},
+            {"hint", json_text(each.hint)},
             {"steps", std::move(steps)}};
 }
 
@@ -138,7 +142,9 @@ awaitable<web_answer> detach_server(web_call& call)
 awaitable<web_answer> promote_server(web_call& call)
 {
     const bool gracefully = wants(call, "gracefully");
-    co_return answer_of(co_await promote_node(call.house.gate, call.node, gracefully));
+    const auto done = co_await promote_node(call.house.gate, call.node, gracefully);
+    if (done.warning.empty()) co_return answer_of(done.refused);
+    co_return json_answer(json::object{{"done", true}, {"warning", json_text(done.warning)}});
 }
 
 awaitable<web_answer> recover_server(web_call& call)

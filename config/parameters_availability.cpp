@@ -79,7 +79,8 @@ constexpr parameter failover_rows[] = {
         .at_reload(),
     row<&settings::detach_false_primary>(
         "detach_false_primary", "off",
-        "In streaming mode, detaches extra primaries that the standbys do not replicate from.")
+        "In streaming mode, treats a false primary as a failed node: failover_command runs for it, "
+        "and it has to be attached again. A false primary gets no sessions in either case.")
         .at_reload(),
     row<&settings::failover_on_backend_error>(
         "fail_over_on_backend_error", "on",
@@ -102,7 +103,9 @@ constexpr parameter failover_rows[] = {
     row<&settings::failover_on_backend_shutdown>(
         "failover_on_backend_shutdown", "off",
         "Starts a failover when a backend reports an administrative or crash shutdown error code "
-        "(57P01, 57P02) to a session.")
+        "(57P01, 57P02) to a session, and counts a health check that finds the server shutting "
+        "down "
+        "or starting up as failed.")
         .at_reload(),
     row<&settings::follow_primary_command>(
         "follow_primary_command", "",

@@ -141,7 +141,42 @@ constexpr parameter pgtorii_rows[] = {
     row<&settings::cluster_manager>(
         "cluster_manager", "builtin",
         "Who promotes servers: builtin is pgtorii, with failover_command or auto_promote; patroni "
-        "or none leave it to others, and sessions follow what the servers say.")
+        "is Patroni, which is asked at patroni_urls; none is any other manager, and pgtorii adopts "
+        "the server that it promotes.")
+        .at_reload()
+        .ours(),
+    row<&settings::patroni_urls>(
+        "patroni_urls", "",
+        "Addresses of Patroni's REST API, separated by commas, such as http://db1:8008. If empty, "
+        "cluster_manager = patroni means none.")
+        .at_reload()
+        .ours(),
+    row<&settings::patroni_user>(
+        "patroni_user", "", "User of Patroni's REST API (restapi.authentication), for switchovers.")
+        .at_reload()
+        .ours(),
+    row<&settings::patroni_password>("patroni_password", "", "Password of patroni_user.")
+        .password()
+        .at_reload()
+        .ours(),
+    row<&settings::patroni_ssl_ca_cert>(
+        "patroni_ssl_ca_cert", "",
+        "File of root certificates for https in patroni_urls. If empty, the system's are used.")
+        .at_reload()
+        .ours(),
+    row<&settings::failover_max_lag>("failover_max_lag", "-1",
+                                     "Most WAL that a standby may be known to lack and still be "
+                                     "promoted automatically. -1 means "
+                                     "1MB with auto_promote, and no limit with a failover_command.")
+        .in(unit::bytes)
+        .range(-1, int64_max)
+        .at_reload()
+        .ours(),
+    row<&settings::failover_startup_grace>(
+        "failover_startup_grace", "30s",
+        "Time after the start of pgtorii during which auto_promote does not replace a primary that "
+        "has not answered yet.")
+        .range(0, 86400)
         .at_reload()
         .ours(),
     row<&settings::fence_command>(

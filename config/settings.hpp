@@ -394,6 +394,12 @@ struct settings {
     candidate_rule failover_candidate{};
     failover_manager cluster_manager{};
     std::string fence_command;
+    std::int64_t failover_max_lag{};
+    std::chrono::seconds failover_startup_grace{};
+    string_list patroni_urls;
+    std::string patroni_user;
+    std::string patroni_password;
+    std::string patroni_ssl_ca_cert;
     std::chrono::seconds failover_hold_timeout{};  ///< Of a client, for a primary.
     int worker_threads{};                          ///< Zero: one for each core.
     std::chrono::seconds

@@ -10,6 +10,7 @@
 #include "core/session/client_session.hpp"
 #include "core/session/session_census.hpp"
 #include "core/session/unfinished_writes.hpp"
+#include "ha/consensus/agreed_record.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -100,6 +101,7 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
           .commands = commands,
           .cache = cache_.get(),
           .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
+          .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
           .report_connected = [this](int node) { monitor_->session_connected(node); },
           .run_on =
               [this](int worker, std::function<void(session_home&)> function) {
@@ -150,19 +152,23 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
       look_ups_(look_up_thread_count, look_up_count_max),
       names_(look_up_thread_count, look_up_count_max)
 {
+    if (first.watchdog) join_watchdog(*first.watchdog);
     monitor_ = std::make_unique<ha::monitor>(
         control_, settings_, checks,
+        watchdog_ ? ha::record_of(watchdog_->newest()) : ha::load_record(*settings_),
         [this](const ha::cluster_view_ptr&) { publish(allowed_view()); });
     monitor_->use_tls(tls_.servers);
-    if (first.watchdog) join_watchdog(*first.watchdog);
     view_ = allowed_view();
-    failover_ = std::make_unique<ha::failover>(
-        control_, *settings_, *monitor_, failovers,
-        [this](int node, std::chrono::milliseconds limit) { return wait_until_left(node, limit); },
-        watchdog_.get());
-    failover_->use_tls(tls_.servers);
+    const ha::failover::sessions clients{
+        .leave = [this](int node,
+                        std::chrono::milliseconds limit) { return wait_until_left(node, limit); },
+        .synchronize = [this] { return synchronize_workers(); }};
+    failover_ =
+        std::make_unique<ha::failover>(control_.get_executor(), *settings_, *monitor_, failovers,
+                                       clients, watchdog_.get(), first.discards_status);
+    failover_->use_tls(tls_);
     recovery_ = std::make_unique<ha::recovery>(control_, recovery,
-                                               [this](int node) { return attach_recovered(node); });
+                                               [this](int node) { return attach(node); });
     recovery_->use_tls(tls_.servers);
     causal_watch_ = std::make_unique<ha::causal_watch>(control_, settings_, causal_, [this] {
         on_each_home([](session_home& home) { home.on_causal_sample(); });
@@ -236,14 +242,10 @@ void gate::join_watchdog(const ha::watchdog_config& config)
     });
     watchdog_->use_tls(tls_);
     watchdog_->serve(
-        {.look = [this] { return monitor_->sight(); },
+        {.look = [this] { return monitor_->state().evidence(); },
          .on_permission = [this] { publish(allowed_view()); },
          .on_agreed = [this](const ha::agreed_state& agreed) { failover_->adopt(agreed); },
-         .promote =
-             [this](int node, bool is_patient) {
-                 return failover_->promote(node,
-                                           is_patient ? settings_->recovery_timeout : hasty_limit);
-             },
+         .decide = [this](ha::proposal wanted) { return decide_here(wanted); },
          .obey = [this](ha::member_order what) { return obey(*this, what); }});
     members_ = std::make_unique<member_door>(control_.get_executor(), config, *watchdog_);
 }
@@ -252,19 +254,25 @@ void gate::join_watchdog(const ha::watchdog_config& config)
 ha::cluster_view_ptr gate::allowed_view()
 {
     const auto& seen = monitor_->view();
-    if (!watchdog_ || !monitor_->failover().is_managed) return seen;
+    if (!watchdog_ || !monitor_->state().config().failover.is_managed) return seen;
     return ha::restricted_view(seen, watchdog_->permission(), ++view_count_);
 }
 
 void gate::publish(ha::cluster_view_ptr view)
 {
+    bool is_other_server = false;  // at the primary's address
     for (const auto& node : view->nodes) {
+        const auto id = static_cast<std::size_t>(node.id);
+        const auto& before = id < view_->nodes.size() ? view_->nodes[id] : node;
+        if (node.id == view->primary)
+            is_other_server = node.generation_min != before.generation_min;
         // One that is ending waits for those who are still there.
-        if (!node.is_valid() || node.is_closed) pool_.drop_node(node.id);
+        if (!node.is_valid() || node.is_closed || node.generation != before.generation)
+            pool_.drop_node(node.id);
         check_budget(node);
     }
     // What the last primary alone had is lost. Its sessions may have read it until they are told.
-    const bool is_another = cache_ && view_ && view_->primary != view->primary;
+    const bool is_another = cache_ && (view_->primary != view->primary || is_other_server);
     if (is_another) cache_->forget_all();
     view_ = view;
     pool_.set_primary(view->primary);
@@ -357,16 +365,20 @@ void gate::stop(stop_mode mode)
 /// Returns when no worker accepts clients any more, and all that came stand in the counts.
 awaitable<> gate::close_doors()
 {
-    const auto open_count = std::make_shared<std::atomic<std::size_t>>(lanes_.size());
-    const auto closed =
+    for (auto& each : lanes_) each->loop.post([door = each->door.get()] { door->close(); });
+    co_await synchronize_workers();
+}
+
+/// Returns when every worker has done what was posted to it before.
+awaitable<> gate::synchronize_workers()
+{
+    const auto left = std::make_shared<std::atomic<std::size_t>>(lanes_.size());
+    const auto done =
         std::make_shared<runtime::timer>(control_.get_executor(), clock::time_point::max());
-    for (auto& each : lanes_) {
-        each->loop.post([this, open_count, closed, door = each->door.get()] {
-            door->close();
-            if (--*open_count == 0) asio::post(control_, [closed] { closed->cancel(); });
-        });
-    }
-    while (*open_count > 0) (void)co_await closed->async_wait(tuple_token);
+    on_each_home([this, left, done](session_home&) {
+        if (--*left == 0) asio::post(control_, [done] { done->cancel(); });
+    });
+    while (*left > 0) (void)co_await done->async_wait(tuple_token);
 }
 
 /// Ends everything, in order: no new clients, the clients there are, the control plane.

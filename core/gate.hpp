@@ -41,6 +41,7 @@ struct configuration {
     login_rules_ptr login;
     /// Null: no watchdog. A reload changes nothing of it.
     std::shared_ptr<const ha::watchdog_config> watchdog{};
+    bool discards_status = false;  ///< The option -D.
 };
 
 /// The whole process: the control context (monitor, signals), the workers with their doors and
@@ -133,10 +134,11 @@ private:
     void publish(ha::cluster_view_ptr view);
     ha::cluster_view_ptr allowed_view();
     void join_watchdog(const ha::watchdog_config& config);
-    void stop_draining(int node);
-    runtime::awaitable<> attach_for_all(int node);
-    runtime::awaitable<ha::outcome> decide_together(ha::proposal wanted);
-    ha::outcome attach_recovered(int node);
+    runtime::awaitable<> synchronize_workers();
+    runtime::awaitable<ha::outcome> drain(int node);
+    runtime::awaitable<> detach_for_all(int node);
+    runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
+    runtime::awaitable<ha::outcome> decide_here(ha::proposal wanted);
     void check_budget(const ha::node_view& node);
     void open_missing_links();
     runtime::awaitable<> answer_console(console_question asked,

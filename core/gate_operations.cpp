@@ -26,75 +26,98 @@ constexpr std::chrono::minutes promotion_limit{10};
 
 }  // namespace
 
+/// Returns when no session has a connection to the node any more.
+awaitable<ha::outcome> gate::drain(int node)
+{
+    monitor_->restrict(node, ha::local_restriction::draining);
+    const auto until = clock::now() + settings_->recovery_timeout;
+    runtime::timer pause{control_.get_executor()};
+    for (;;) {
+        pool_.drop_node(node);  // what sessions have given back since
+        if (pool_.link_count(node) == 0) co_return std::nullopt;
+        if (clock::now() >= until) {
+            co_return ha::refusal{
+                .message = fmt::format("node {} was not detached", node),
+                .detail = "sessions still have connections to it after recovery_timeout"};
+        }
+        pause.expires_after(smart_look_period);
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
+}
+
 awaitable<ha::outcome> gate::detach(int node, bool gracefully)
 {
-    if (gracefully) {
-        if (auto refused = monitor_->drain(node)) co_return refused;
-        const auto until = clock::now() + settings_->recovery_timeout;
-        runtime::timer pause{control_.get_executor()};
-        for (;;) {
-            pool_.drop_node(node);  // what sessions have given back since
-            if (pool_.link_count(node) == 0) break;
-            if (clock::now() >= until) {
-                stop_draining(node);
-                co_return ha::refusal{
-                    .message = fmt::format("node {} was not detached", node),
-                    .detail = "sessions still have connections to it after recovery_timeout"};
-            }
-            pause.expires_after(smart_look_period);
-            const auto passed = co_await pause.async_wait(tuple_token);
-            static_cast<void>(passed);
-        }
-    }
-    if (!watchdog_) co_return monitor_->detach(node);
-    auto refused = monitor_->refuses_detach(node);
-    if (!refused) {
-        const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
-        refused = co_await decide_together(wanted);
-    }
-    if (refused) {
-        if (gracefully) stop_draining(node);
+    using enum ha::local_restriction;
+    auto refused = monitor_->state().refuses_detach(node);
+    if (refused) co_return refused;
+    const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
+    if (gracefully || !watchdog_) {
+        if (gracefully) refused = co_await drain(node);
+        if (!refused) refused = co_await decide(wanted);
+        if (refused && monitor_->state().restriction_of(node) == draining)
+            monitor_->restrict(node, none);
         co_return refused;
     }
-    static_cast<void>(monitor_->detach(node));  // if that hasn't come yet
+    // It holds here at once, and on the other nodes of the watchdog when there is a quorum.
+    monitor_->restrict(node, detached);
+    tasks_.spawn([this, node] { return detach_for_all(node); });
+    const auto until = clock::now() + settling_limit;
+    runtime::timer pause{control_.get_executor()};
+    while (monitor_->state().restriction_of(node) == detached) {
+        if (!watchdog_->has_leader() || clock::now() >= until) {
+            log(config::message_level::warning,
+                fmt::format("node {} is detached on this pgtorii only", node),
+                "The other nodes of the watchdog follow when there is a quorum.");
+            break;
+        }
+        pause.expires_after(leave_look_period);
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
     co_return std::nullopt;
 }
 
-/// The node serves as before, at this member: nothing was agreed on.
-void gate::stop_draining(int node)
+/// Ends when the record has the node as detached, or when it is attached again.
+awaitable<> gate::detach_for_all(int node)
 {
-    if (monitor_->refuses_detach(node)) return;  // it was detached meanwhile
-    const auto refused = monitor_->attach(node);
-    static_cast<void>(refused);  // it is gone by itself
+    const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
+    runtime::timer pause{control_.get_executor()};
+    while (monitor_->state().restriction_of(node) == ha::local_restriction::detached) {
+        if (watchdog_->has_leader() && !co_await decide(wanted)) co_return;
+        pause.expires_after(10 * smart_look_period);
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
 }
 
 awaitable<ha::outcome> gate::attach(int node)
 {
-    const bool is_known = node >= 0 && static_cast<std::size_t>(node) < view_->nodes.size();
-    if (watchdog_ && is_known) {
-        const ha::proposal wanted{.what = ha::proposal::kind::attach, .node = node};
-        if (auto refused = co_await decide_together(wanted)) co_return refused;
-    }
-    co_return monitor_->attach(node);
+    if (auto refused = monitor_->state().refuses_attach(node)) co_return refused;
+    const bool was_local = monitor_->state().restriction_of(node) != ha::local_restriction::none;
+    monitor_->restrict(node, ha::local_restriction::none);
+    if (was_local && watchdog_ && !watchdog_->has_leader()) co_return std::nullopt;
+    const ha::proposal wanted{.what = ha::proposal::kind::attach, .node = node};
+    auto refused = co_await decide(wanted);
+    if (refused && watchdog_ && watchdog_->has_leader())
+        refused = ha::not_attachable(node, ha::node_status::down, refused->detail);
+    co_return refused;
 }
 
-/// The members of the watchdog may have agreed that it was detached.
-ha::outcome gate::attach_recovered(int node)
+awaitable<ha::outcome> gate::decide(ha::proposal wanted)
 {
-    if (watchdog_) tasks_.spawn([this, node] { return attach_for_all(node); });
-    return monitor_->attach(node);
-}
-
-awaitable<> gate::attach_for_all(int node)
-{
-    static_cast<void>(co_await attach(node));
-}
-
-awaitable<ha::outcome> gate::decide_together(ha::proposal wanted)
-{
+    if (!watchdog_) co_return co_await decide_here(wanted);
     const bool is_promotion = wanted.what == ha::proposal::kind::promote;
     const auto limit = is_promotion ? promotion_limit : decision_limit;
     co_return co_await watchdog_->propose(wanted, limit);
+}
+
+awaitable<ha::outcome> gate::decide_here(ha::proposal wanted)
+{
+    using kind = ha::admin_request::kind;
+    return failover_->request(
+        {.what = wanted.what == ha::proposal::kind::promote  ? kind::promote
+                 : wanted.what == ha::proposal::kind::detach ? kind::detach
+                                                             : kind::attach,
+         .node = wanted.node,
+         .until_left = wanted.is_forced ? hasty_limit : settings_->recovery_timeout});
 }
 
 awaitable<> gate::answer_console(console_question asked, std::function<void(std::string)> deliver)
@@ -185,13 +208,9 @@ awaitable<ha::outcome> gate::recover(int node)
 awaitable<ha::outcome> gate::promote(int node, std::chrono::milliseconds until_left)
 {
     co_await settle();
-    if (watchdog_) {
-        const ha::proposal wanted{.what = ha::proposal::kind::promote,
-                                  .node = node,
-                                  .is_forced = until_left <= hasty_limit};
-        co_return co_await decide_together(wanted);
-    }
-    co_return co_await failover_->promote(node, until_left);
+    const ha::proposal wanted{
+        .what = ha::proposal::kind::promote, .node = node, .is_forced = until_left == hasty_limit};
+    co_return co_await decide(wanted);
 }
 
 /// For a switchover, after a view that lets no transaction begin there. Each worker has that view

@@ -43,6 +43,7 @@ void gate::reload()
     derive_ahead(login_, calculations_);
     runtime::log::configure(*settings_);
     monitor_->reconfigure(settings_);
+    failover_->reconfigure(*settings_);
     if (watchdog_) watchdog_->reconfigure(settings_);
     causal_watch_->reconfigure(settings_);
     tables_.set_limits(table_limits_of(*settings_));
@@ -72,7 +73,7 @@ awaitable<> gate::reload_tls()
     }
     monitor_->use_tls(tls_.servers);
     recovery_->use_tls(tls_.servers);
-    failover_->use_tls(tls_.servers);
+    failover_->use_tls(tls_);
     causal_watch_->use_tls(tls_.servers);
     users_.use_tls(tls_.servers);
     if (watchdog_) watchdog_->use_tls(tls_);

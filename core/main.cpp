@@ -213,8 +213,8 @@ int serve(const core::command_line& call)
     if (call.discards_status)
         ha::discard_status_file(ha::work_file(*values, ha::status_file::name));
     auto gate = std::make_unique<core::gate>(
-        core::configuration{values, login, watchdog}, counters, pins, checks, recovery, failovers,
-        watchdogs, commands,
+        core::configuration{values, login, watchdog, call.discards_status}, counters, pins, checks,
+        recovery, failovers, watchdogs, commands,
         [&call](const core::configuration& running) { return load_all_again(call, running); });
     pgtorii::admin::pcp_server pcp{*gate, call.pcp_file.string()};
     pgtorii::admin::web_server web{*gate, call.config_file.string(), call.pcp_file.string()};

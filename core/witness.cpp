@@ -60,7 +60,7 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
         {.look = [] { return ha::cluster_evidence{}; },
          .on_permission = [] {},
          .on_agreed = [](const ha::agreed_state&) {},
-         .promote = [](int, bool) -> awaitable<ha::outcome> { co_return without_servers(); },
+         .decide = [](ha::proposal) -> awaitable<ha::outcome> { co_return without_servers(); },
          .obey = [this](ha::member_order what) { return obey(*this, what); }});
 }
 

@@ -16,6 +16,8 @@ link_opener::link_opener(link_home& home, server_link& link, const server_dial::
       relays_(relays),
       dial_(link.transport, told, home.place_of(link.node()))
 {
+    const auto id = static_cast<std::size_t>(link.node());
+    if (id < home.view->nodes.size()) link.node_generation = home.view->nodes[id].generation;
 }
 
 link_opener::step link_opener::go_on()

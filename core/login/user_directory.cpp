@@ -73,9 +73,11 @@ void user_directory::reconfigure(const settings_ptr& settings, bool names_roles)
 
 void user_directory::on_view(const ha::cluster_view_ptr& view)
 {
-    view_ = view;
+    const auto before = std::exchange(view_, view);
+    if (!channel_) return;
+    const auto generation = before->nodes[static_cast<std::size_t>(channel_->node)].generation;
     // A server that hangs says nothing: whoever waits for it asks another one.
-    if (channel_ && !view->is_valid(channel_->node)) close_channel();
+    if (!view->is_current(channel_->node, generation)) close_channel();
 }
 
 void user_directory::ask(std::string user, listener told, std::function<bool()> is_wanted)

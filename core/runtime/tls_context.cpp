@@ -290,6 +290,20 @@ tls_context_ptr make_for_members(const config::settings& values, const std::stri
     return std::make_shared<const tls_context>(context);
 }
 
+tls_context_ptr make_for_patroni(const config::settings& values)
+{
+    if (values.patroni_urls.text.find("https://") == std::string::npos) return nullptr;
+    const auto made = make_context(TLS_client_method(), values);
+    auto* const context = made.get();
+    if (values.patroni_ssl_ca_cert.empty())
+        must(SSL_CTX_set_default_verify_paths(context) == 1,
+             "could not load the system's root certificates");
+    else
+        load_authorities(context, path_of(values, values.patroni_ssl_ca_cert), {});
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
+    return std::make_shared<const tls_context>(context, server_tls::verify_full);
+}
+
 bool is_encrypted(const std::string& path)
 {
     std::ifstream file{path};
@@ -323,7 +337,7 @@ result<encryption> tls_context::judge_answer(std::span<const std::byte> answer) 
 tls_contexts make_tls_contexts(const config::settings& values, const std::string& passphrase)
 {
     return {make_for_clients(values, passphrase), make_for_servers(values, passphrase),
-            make_for_members(values, passphrase)};
+            make_for_members(values, passphrase), make_for_patroni(values)};
 }
 
 std::string find_encrypted_key(const config::settings& values)

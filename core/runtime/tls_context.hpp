@@ -62,6 +62,7 @@ struct tls_contexts {
     tls_context_ptr servers;
     /// Of the watchdog: for both ends, and both show ssl_cert.
     tls_context_ptr members{};
+    tls_context_ptr patroni{};  ///< For https in patroni_urls.
 };
 
 /// What the settings ask for. `passphrase`: of encrypted keys. Throws tls_failure.

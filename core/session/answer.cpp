@@ -148,6 +148,7 @@ bool on_parameter(session_state& session, server_link& link, std::span<const std
     const auto told = protocol::read_parameter_status(body);
     if (!told) return false;
     if (told->name == "application_name") return on_application_name(session, link, told->value);
+    session.lease.note_role(link.node(), told->name, told->value);
     if (session.work->own.is_at_work) return false;
     session.client.note_parameter(told->name, told->value);
     const bool is_main = &link == session.lease.main_link();

@@ -44,7 +44,8 @@ bool shows_last_writes(session_state& session, int node, const std::vector<seen_
 {
     const auto& view = *session.home.view;
     if (node == view.primary) return true;
-    if (!view.is_valid(node) || view.nodes[static_cast<std::size_t>(node)].is_several) return false;
+    if (!view.is_valid(node) || view.nodes[static_cast<std::size_t>(node)].may_be_several)
+        return false;
     std::uint64_t last = 0;
     for (const auto& each : seen) last = std::max(last, each.version->ticket());
     auto& board = session.home.services.causal;

@@ -36,7 +36,8 @@ bool causal_reads::has_replayed(int node)
     if (ticket_ == 0) return true;
     // The server that has told of itself may be another one than this session reads from.
     const auto& view = *client_.home.view;
-    if (view.is_valid(node) && view.nodes[static_cast<std::size_t>(node)].is_several) return false;
+    if (view.is_valid(node) && view.nodes[static_cast<std::size_t>(node)].may_be_several)
+        return false;
     if (!floor_ || !board.is_current(*floor_)) {
         const auto found = board.floor_for(ticket_);
         floor_ = found ? std::make_unique<const ha::causal_board::floor>(*found) : nullptr;
@@ -59,7 +60,8 @@ bool causal_reads::has_replayed(int node)
 bool causal_reads::can_wait() const
 {
     return std::ranges::any_of(client_.home.view->nodes, [this](const ha::node_view& node) {
-        return node.is_valid() && node.id != client_.home.view->primary && !node.is_several;
+        return node.is_valid() && node.id != client_.home.view->primary && !node.may_be_several &&
+               node.replay_lsn != 0;
     });
 }
 

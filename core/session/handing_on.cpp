@@ -132,7 +132,9 @@ bool is_exchangeable(const session_state& session, const server_link& link)
 
 bool must_leave(const session_state& session, const server_link& link)
 {
-    return session.lease.lets_nobody_in(link.node()) && link.node() != session.lease.main_node() &&
+    const bool is_closed =
+        session.lease.lets_nobody_in(link.node()) && link.node() != session.lease.main_node();
+    return (is_closed || !session.home.view->is_current(link.node(), link.node_generation)) &&
            is_exchangeable(session, link);
 }
 

@@ -56,10 +56,17 @@ bool lease::is_main_in_recovery(const server_link& link) const
     const auto& nodes = home_.view->nodes;
     const bool is_expected = client_.settings->backend_clustering_mode !=
                                  config::clustering_mode::streaming_replication ||
-                             node >= nodes.size() || nodes[node].always_primary;
+                             node >= nodes.size() || nodes[node].may_be_in_recovery;
     return !is_expected && std::ranges::any_of(link.parameters, [](const auto& each) {
         return each.first == "in_hot_standby" && each.second == "on";
     });
+}
+
+void lease::note_role(int node, std::string_view parameter, std::string_view value) const
+{
+    if (parameter != "in_hot_standby" || value != "off") return;
+    const auto* const known = node_of(*home_.view, node);
+    if (known && known->pg_role == ha::node_role::standby) home_.services.report_trouble(node);
 }
 
 task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
@@ -73,6 +80,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     }
     // The pool mode has changed since the last session that had it.
     if (parked && !shares_links() && !parked->is_fresh()) parked.reset();
+    if (parked && !home_.view->is_current(node, parked->node_generation)) parked.reset();
     if (parked) {
         auto& link = *parked;
         links.push_back(std::move(parked));
@@ -106,6 +114,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
         outcome.error = {.sqlstate = "57P03", .message = "the database system is starting up"};
     }
     if (outcome.what == opening::outcome::ready) {
+        for (const auto& [name, value] : link.parameters) note_role(node, name, value);
         const bool is_known = outcome.is_proven || !client_.pool->credential;
         if (is_known && node == home_.view->primary) keep_welcome(welcome_by(link));
         co_return outcome;

@@ -109,8 +109,13 @@ public:
     /// Those that are through go.
     void forget_cancels();
     /// Its server is down, as the control plane sees it (a reload may also have taken it away).
-    bool is_dead(const server_link& link) const { return !home_.view->is_valid(link.node()); }
+    bool is_dead(const server_link& link) const
+    {
+        return !home_.view->is_valid(link.node(), link.node_generation);
+    }
     bool has_dead_link() const;
+    /// Takes a ParameterStatus. A standby that reports its promotion is probed at once.
+    void note_role(int node, std::string_view parameter, std::string_view value) const;
     /// A server has said something, takes more again, or is not what it was: to be looked into.
     bool has_news() const
     {

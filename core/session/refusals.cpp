@@ -52,6 +52,7 @@ bool on_end(session_state& session, server_link& link, const protocol::error_fie
     const bool is_main = &link == session.lease.main_link();
     // The server may end, or only this connection: see lose_link.
     const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
+    if (is_unclear) session.home.services.report_shutdown(link.node());
     if (is_main && !session.work->own.is_at_work && session.transaction.is_in_unit() &&
         !is_unclear) {
         session.client.has_said_goodbye = true;

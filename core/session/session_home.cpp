@@ -138,7 +138,7 @@ void session_home::publish(ha::cluster_view_ptr new_view)
     view = std::move(new_view);
     idle.drop_if([this](const server_link& link) {
         const auto node = static_cast<std::size_t>(link.node());
-        return !view->is_valid(link.node()) || view->nodes[node].is_closed;
+        return !view->is_current(link.node(), link.node_generation) || view->nodes[node].is_closed;
     });
     catalog_->on_view_changed();
     for (auto& [id, session] : sessions_) session->on_view_changed();

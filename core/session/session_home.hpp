@@ -95,6 +95,8 @@ struct gate_services {
     /// A session saw trouble with a node (a failed connect, a lost link): look at it now. Any
     /// thread.
     std::function<void(int node)> report_trouble;
+    /// The server has ended a connection with 57P01 or 57P02.
+    std::function<void(int node)> report_shutdown = [](int) {};
     /// A first session has a link to a node that was `waiting`. Any thread.
     std::function<void(int node)> report_connected;
     /// Runs a function on the home of that worker. Any thread.

@@ -33,8 +33,12 @@ void causal_sampler::on_view(const cluster_view& view)
         auto& node = nodes_[static_cast<std::size_t>(seen.id)];
         const bool is_primary = seen.id == view.primary;
         const bool is_same = node.is_valid == seen.is_valid() && node.is_primary == is_primary &&
-                             node.addresses == seen.addresses;
+                             node.addresses == seen.addresses &&
+                             node.server_generation == seen.generation_min;
         if (is_same) continue;
+        const bool is_other_server =
+            std::exchange(node.server_generation, seen.generation_min) != seen.generation_min;
+        if (is_other_server && is_primary) forget_floors();
         node.is_valid = seen.is_valid();
         node.is_primary = is_primary;
         node.addresses = seen.addresses;
@@ -120,11 +124,12 @@ void causal_sampler::on_answer(const position_question& asked, const causal_boar
     has_news_ = true;
 }
 
-void causal_sampler::on_failure(const position_question& asked, clock::time_point now)
+void causal_sampler::on_failure(const position_question& asked, clock::time_point now,
+                                clock::duration pause)
 {
     const auto id = static_cast<std::size_t>(asked.node);
     if (id >= nodes_.size() || nodes_[id].generation != asked.generation) return;
-    nodes_[id].next = now + pause_after_failure;
+    nodes_[id].next = now + pause;
     if (!asked.of_primary) place(asked.node, {});
 }
 

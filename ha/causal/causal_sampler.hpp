@@ -63,7 +63,8 @@ public:
     /// What it has answered.
     void on_answer(const position_question& asked, const causal_board::floor& position);
     /// It has not answered, or there was no connection.
-    void on_failure(const position_question& asked, clock::time_point now);
+    void on_failure(const position_question& asked, clock::time_point now,
+                    clock::duration pause = pause_after_failure);
     /// The connection to the node has ended, or is about to.
     void on_disconnected(int node);
 
@@ -74,6 +75,7 @@ private:
     struct record {
         bool is_valid = false;
         bool is_primary = false;
+        std::uint32_t server_generation = 0;  // node_view::generation_min
         std::vector<socket_address> addresses;
         std::uint64_t generation = 0;
         causal_board::floor position;  // of a standby; zeros: not known

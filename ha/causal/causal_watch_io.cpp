@@ -39,8 +39,10 @@ struct causal_watch::server {
     std::vector<socket_address> addresses;
     std::chrono::milliseconds connect_timeout{};
     std::shared_ptr<causal_watch::channel> channel;
-    bool is_readable = false;  // while nothing was asked: news, or the end
-    bool has_failed = false;   // and the log has been told
+    bool is_readable = false;      // while nothing was asked: news, or the end
+    int refusal_count = 0;         // in a row
+    std::uint32_t generation = 0;  // node_view::generation_min
+    bool has_failed = false;       // and the log has been told
 };
 
 causal_watch::causal_watch(boost::asio::io_context& control, const settings_ptr& settings,
@@ -94,7 +96,10 @@ void causal_watch::take_in(server& at)
     const bool is_there = id < nodes_.size() && id < configs_.size() && nodes_[id].is_valid();
     const auto login = is_there ? configs_[id].login : check_login{};
     const auto addresses = is_there ? nodes_[id].addresses : std::vector<socket_address>{};
-    if (at.login != login || at.addresses != addresses) disconnect(at);
+    const auto generation = is_there ? nodes_[id].generation_min : 0;
+    if (at.login != login || at.addresses != addresses || at.generation != generation)
+        disconnect(at);
+    at.generation = generation;
     at.login = login;
     at.addresses = addresses;
     if (!is_there) return;
@@ -128,7 +133,11 @@ runtime::awaitable<void> causal_watch::sample(server_ptr at)
         if (!question) continue;
         const auto answer = co_await ask(at, question->of_primary);
         if (tasks_.is_stopped()) co_return;
-        if (answer)
+        const auto refusal = answer && at->channel ? at->channel->talk.refusal() : std::string{};
+        at->refusal_count = refusal.empty() ? 0 : at->refusal_count + 1;
+        if (!refusal.empty())
+            back_off(*at, *question, refusal);
+        else if (answer)
             sampler_.on_answer(*question, *answer);
         else {
             disconnect(*at);
@@ -137,6 +146,22 @@ runtime::awaitable<void> causal_watch::sample(server_ptr at)
         tell(*at, answer ? error_code() : answer.error());
         if (sampler_.take_news()) on_sample_();
     }
+}
+
+/// Each refused query is an error in the server's log, and Aurora refuses all of them.
+void causal_watch::back_off(const server& at, const position_question& asked,
+                            const std::string& refusal)
+{
+    constexpr int warning_count = 2;
+    const auto pause =
+        causal_sampler::pause_after_failure * (1 << std::min(at.refusal_count - 1, 7));
+    sampler_.on_failure(asked, clock::now(), pause);
+    if (at.refusal_count != warning_count) return;
+    runtime::log::write(
+        config::message_level::warning, {},
+        {.message = fmt::format("node {} does not report its WAL position", at.node),
+         .detail = refusal,
+         .hint = "Causal reads go to the primary, and results from standbys are not cached."});
 }
 
 /// Waits for the server's turn. What comes on its connection meanwhile is taken, and a connection

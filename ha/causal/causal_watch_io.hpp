@@ -68,6 +68,7 @@ private:
     void take_unasked(server& at);
     void add_servers();
     void configure(const settings_ptr& settings);
+    void back_off(const server& at, const position_question& asked, const std::string& refusal);
     void disconnect(server& at);
     void take_in(server& at);
     void tell(server& at, error_code failure);

@@ -20,30 +20,48 @@ using question_texts = std::array<std::string_view, 5>;
 
 // Names are qualified: the search_path of the database is not ours. pg_walfile_name tells the
 // timeline that is written now, and a walreceiver the one that a standby follows; the control file
-// lags behind until the first checkpoint after a promotion.
+// lags behind until the first checkpoint after a promotion. A user without pg_monitor sees only the
+// pid of the walreceiver. to_jsonb reads columns that older versions lack.
 constexpr question_texts questions_since_10 = {
     "SELECT pg_catalog.pg_is_in_recovery()",
     "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn()"
     " ELSE pg_catalog.pg_current_wal_lsn() END, pg_catalog.pg_last_wal_receive_lsn(),"
-    " EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())",
-    "SELECT s.system_identifier, c.timeline_id, CASE WHEN pg_catalog.pg_is_in_recovery() THEN NULL"
+    " pg_catalog.pg_last_wal_replay_lsn(),"
+    " EXTRACT(epoch FROM pg_catalog.pg_last_xact_replay_timestamp()),"
+    " CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,"
+    " pg_catalog.current_setting('recovery_min_apply_delay', true)",
+    "SELECT s.system_identifier, GREATEST(c.timeline_id, m.min_recovery_end_timeline),"
+    " CASE WHEN pg_catalog.pg_is_in_recovery() THEN NULL"
     " ELSE pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END,"
-    " (SELECT received_tli FROM pg_catalog.pg_stat_wal_receiver)"
-    " FROM pg_catalog.pg_control_system() s, pg_catalog.pg_control_checkpoint() c",
+    " r.received_tli, r.status, r.pid, r.conninfo,"
+    " pg_catalog.jsonb_extract_path_text(pg_catalog.to_jsonb(r), 'sender_host'),"
+    " pg_catalog.jsonb_extract_path_text(pg_catalog.to_jsonb(r), 'sender_port')"
+    " FROM pg_catalog.pg_control_system() s, pg_catalog.pg_control_checkpoint() c,"
+    " pg_catalog.pg_control_recovery() m LEFT JOIN pg_catalog.pg_stat_wal_receiver r ON true",
     "SELECT application_name, state, sync_state, EXTRACT(epoch FROM replay_lag)"
     " FROM pg_catalog.pg_stat_replication",
-    // (the last one is new in 16)
+    // The row of the first statement arrives even if the second statement fails.
     "SELECT pg_catalog.current_setting('max_connections'),"
     " pg_catalog.current_setting('superuser_reserved_connections'),"
     " pg_catalog.current_setting('reserved_connections', true),"
-    " pg_catalog.current_setting('synchronous_standby_names')",
+    " pg_catalog.current_setting('synchronous_standby_names'),"
+    " EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()),"
+    " pg_catalog.current_setting('is_superuser'),"
+    " pg_catalog.current_setting('allow_alter_system', true),"
+    " pg_catalog.current_setting('default_transaction_read_only'),"
+    " pg_catalog.current_setting('pgtorii.fenced', true), pg_catalog.pg_is_in_recovery();"
+    "SELECT (SELECT COALESCE(a.wait_event, '') FROM pg_catalog.pg_stat_get_activity(NULL) a"
+    " WHERE pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) '{\"backend_type\": \"startup\"}'"
+    " AND a.datid IS NULL),"
+    " (SELECT pg_catalog.count(*) FROM pg_catalog.pg_get_replication_slots() s WHERE"
+    " pg_catalog.to_jsonb(s) OPERATOR(pg_catalog.@>)"
+    " '{\"failover\": true, \"temporary\": false, \"invalidation_reason\": null}')",
 };
 constexpr question_texts questions_before_10 = {
     questions_since_10[0],
     "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_xlog_replay_location()"
     " ELSE pg_catalog.pg_current_xlog_location() END,"
-    " pg_catalog.pg_last_xlog_receive_location(),"
-    " EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())",
+    " pg_catalog.pg_last_xlog_receive_location(), pg_catalog.pg_last_xlog_replay_location()",
     "SELECT s.system_identifier, c.timeline_id, CASE WHEN pg_catalog.pg_is_in_recovery() THEN NULL"
     " ELSE pg_catalog.pg_xlogfile_name(pg_catalog.pg_current_xlog_location()) END,"
     " (SELECT received_tli FROM pg_catalog.pg_stat_wal_receiver)"
@@ -51,6 +69,8 @@ constexpr question_texts questions_before_10 = {
     "SELECT application_name, state, sync_state FROM pg_catalog.pg_stat_replication",
     questions_since_10[4],
 };
+
+constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 10};
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -62,23 +82,28 @@ std::chrono::microseconds lag_from(const reply_column& seconds)
     return std::chrono::duration_cast<std::chrono::microseconds>(bounded);
 }
 
-/// How many standbys confirm a commit, by synchronous_standby_names: "ANY 2 (a, b, c)", "1 (a, b)",
-/// "a, b".
-int confirmation_count_of(std::string_view names)
+/// The name under which a WAL receiver appears at its sender. pg_stat_wal_receiver.conninfo lists
+/// the options without quotes.
+std::string standby_name_in(std::string_view conninfo)
 {
-    constexpr std::string_view blanks = " \t\n";
-    const auto begin = names.find_first_not_of(blanks);
-    if (begin == std::string_view::npos) return 0;
-    const auto count = names.substr(0, names.find('('));
-    const auto first = count.find_first_of("0123456789");
-    if (count.size() == names.size() || first == std::string_view::npos) return 1;
-    const auto last = count.find_first_not_of("0123456789", first);
-    return std::max(1, number_from<int>(count.substr(first, last - first), 10).value_or(1));
+    for (const std::string_view key : {" application_name=", " fallback_application_name="}) {
+        const auto at = conninfo.find(key);
+        if (at == std::string_view::npos) continue;
+        const auto rest = conninfo.substr(at + key.size());
+        const auto next = rest.find('=');
+        return std::string{rest.substr(0, next == rest.npos ? next : rest.rfind(' ', next))};
+    }
+    return {};
 }
 
 }  // namespace
 
-probe::probe(check_login login, look_for what) : what_(what), login_(std::move(login), output_) {}
+probe::probe(check_login login, look_for what, unsigned skipped)
+    : what_(what),
+      skipped_(skipped),
+      login_(std::move(login), output_)
+{
+}
 
 void probe::on_bytes(std::span<const std::byte> bytes)
 {
@@ -156,7 +181,12 @@ void probe::on_answer_message(char type, std::span<const std::byte> body)
 void probe::on_error(std::span<const std::byte> body)
 {
     const auto fields = protocol::read_error(body);
-    if (question_ != q_recovery && !fields.is_fatal()) return;  // it has no answer to this one
+    if (question_ != q_recovery && !fields.is_fatal()) {  // it has no answer to this one
+        const bool is_lasting =
+            fields.sqlstate == "0A000" || fields.sqlstate == "42501" || fields.sqlstate == "42883";
+        if (is_lasting && question_ != q_limits) result_.unsupported |= 1U << question_;
+        return;
+    }
     result_.sqlstate = fields.sqlstate.value_or(std::string_view{});
     result_.message = fields.message.value_or(std::string_view{});
     refuse(errc::server_refused);
@@ -165,7 +195,11 @@ void probe::on_error(std::span<const std::byte> body)
 void probe::on_ready()
 {
     if (question_ == q_recovery && !role_is_known_) return fail(errc::reply_unexpected);
-    if (++question_ < question_count) return;
+    do ++question_;
+    while (is_skipped(question_));
+    if (question_ < question_count) return;
+    // A promotion has come between the queries, so that their answers don't fit together.
+    if (std::exchange(role_has_changed_, false)) return ask();
     result_.verdict = verdict::answered;
     result_.facts.is_read_only = login_.is_read_only();
     is_done_ = true;
@@ -181,13 +215,20 @@ void probe::ask()
         return;
     }
     const auto& texts = login_.is_older_than_10() ? questions_before_10 : questions_since_10;
-    for (const auto text : texts) output_.query(text);
+    result_.facts = {};
+    result_.facts.synchronous_names.reset();
+    question_ = q_recovery;
+    has_limits_ = false;
+    for (std::size_t i = 0; i < texts.size(); ++i) {
+        if (!is_skipped(i)) output_.query(texts[i]);
+    }
 }
 
 void probe::on_row(std::span<const std::byte> body)
 {
-    std::array<reply_column, 4> row;
-    if (const auto failure = read_columns(body, row)) return fail(failure);
+    std::array<reply_column, 10> row;
+    if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
+        return fail(failure);
     take_columns(row);
 }
 
@@ -200,17 +241,38 @@ void probe::take_columns(std::span<const reply_column> row)
         facts.in_recovery = row[0].text == "t";
         role_is_known_ = true;
         break;
-    case q_position:
-        facts.lsn = lsn_from(row[0].text).value_or(0);
-        // What came from an archive was never received.
-        facts.received_lsn = std::max(facts.lsn, lsn_from(row[1].text).value_or(0));
-        facts.start_time = row[2].text;
-        break;
+    case q_position: take_position(row); break;
     case q_history: take_history(row); break;
     case q_receivers: take_receiver(row); break;
-    case q_limits: take_limits(row); break;
+    case q_limits: return std::exchange(has_limits_, true) ? take_activity(row) : take_limits(row);
     default: fail(errc::reply_unexpected);
     }
+}
+
+void probe::take_position(std::span<const reply_column> row)
+{
+    auto& facts = result_.facts;
+    facts.lsn = lsn_from(row[0].text).value_or(0);
+    // What came from an archive was never received.
+    facts.received_lsn = std::max(facts.lsn, lsn_from(row[1].text).value_or(0));
+    facts.may_have_more_wal = facts.in_recovery && row[1].is_null;
+    // If the server never asked for WAL, its replay position may be the end of a crash recovery.
+    if (!facts.in_recovery && !row[1].is_null) facts.fork_lsn = lsn_from(row[2].text).value_or(0);
+    facts.last_commit = row[3].text;
+    const bool is_delayed = !row[5].is_null && row[5].text != "0";
+    if (row[4].text == "t" || is_delayed) facts.replay = replay_activity::paused;
+}
+
+void probe::take_activity(std::span<const reply_column> row)
+{
+    auto& facts = result_.facts;
+    const auto event = row[0].text;
+    if (event.starts_with("RecoveryWal") || event == "RecoveryRetrieveRetryInterval" ||
+        event == "RestoreCommand")
+        facts.replay = replay_activity::waits_for_wal;
+    else if (!row[0].is_null && facts.replay == replay_activity::unknown)
+        facts.replay = replay_activity::busy;
+    facts.failover_slot_count = number_from<int>(row[1].text, 10).value_or(0);
 }
 
 void probe::take_history(std::span<const reply_column> row)
@@ -221,10 +283,16 @@ void probe::take_history(std::span<const reply_column> row)
         static_cast<std::uint64_t>(number_from<std::int64_t>(row[0].text, 10).value_or(0));
     facts.timeline = number_from<std::uint32_t>(row[1].text, 10).value_or(0);
     if (!row[2].is_null) facts.timeline = timeline_from(row[2].text).value_or(facts.timeline);
-    if (facts.in_recovery && !row[3].is_null) {
-        facts.is_receiving = true;
-        facts.timeline = number_from<std::uint32_t>(row[3].text, 10).value_or(facts.timeline);
-    }
+    if (!facts.in_recovery) return;
+    const auto received = number_from<std::uint32_t>(row[3].text, 10).value_or(0);
+    facts.receiver_pid = number_from<int>(row[5].text, 10).value_or(0);
+    facts.is_receiving =
+        row[4].is_null ? received != 0 || facts.receiver_pid != 0 : row[4].text == "streaming";
+    facts.is_timeline_minimum = received == 0;
+    if (received != 0) facts.timeline = received;
+    facts.standby_name = standby_name_in(row[6].text);
+    facts.sender_host = row[7].text;
+    facts.sender_port = number_from<int>(row[8].text, 10).value_or(0);
 }
 
 void probe::take_receiver(std::span<const reply_column> row)
@@ -243,8 +311,14 @@ void probe::take_limits(std::span<const reply_column> row)
     for (const auto& reserved : {row[1], row[2]}) {
         count -= std::clamp(number_from<int>(reserved.text, 10).value_or(0), 0, std::max(count, 0));
     }
-    result_.facts.connection_count_max = std::max(count, 0);
-    result_.facts.confirmation_count = confirmation_count_of(row[3].text);
+    auto& facts = result_.facts;
+    facts.connection_count_max = std::max(count, 0);
+    facts.synchronous_names = row[3].text;
+    facts.start_time = row[4].text;
+    facts.may_alter_system = row[5].text == "on" && row[6].text != "off";
+    if (row[7].text == "on")
+        facts.fenced_timeline = number_from<std::uint32_t>(row[8].text, 10).value_or(0);
+    role_has_changed_ = facts.in_recovery && row[9].text == "f";
 }
 
 }  // namespace pgtorii::ha

@@ -27,7 +27,8 @@ enum class look_for : std::uint8_t {
 /// server is not trusted: everything is bounded.
 class probe {
 public:
-    explicit probe(check_login login, look_for what = look_for::role);
+    /// `skipped`: observation::unsupported of an earlier probe.
+    explicit probe(check_login login, look_for what = look_for::role, unsigned skipped = 0);
     probe(const probe&) = delete;
     probe& operator=(const probe&) = delete;
 
@@ -75,11 +76,15 @@ private:
     void fail(error_code why);
     void refuse(error_code why);
     void take_columns(std::span<const reply_column> row);
+    bool is_skipped(std::size_t which) const { return (skipped_ >> which & 1U) != 0; }
+    void take_position(std::span<const reply_column> row);
+    void take_activity(std::span<const reply_column> row);
     void take_history(std::span<const reply_column> row);
     void take_receiver(std::span<const reply_column> row);
     void take_limits(std::span<const reply_column> row);
 
     look_for what_;
+    unsigned skipped_;
     protocol::message_buffer output_;
     server_login login_;
     reply_frames frames_;
@@ -87,6 +92,8 @@ private:
     bool is_logged_in_ = false;
     std::size_t question_ = q_recovery;
     bool role_is_known_ = false;
+    bool role_has_changed_ = false;
+    bool has_limits_ = false;
     bool is_done_ = false;
     observation result_;
 };

@@ -103,6 +103,12 @@ runtime::awaitable<error_code> probe_connection::encrypt(const runtime::tls_cont
     const auto next = context.judge_answer(std::span(answer).first(*got));
     if (next.has_error()) co_return next.error();
     if (*next == runtime::encryption::none) co_return error_code();
+    co_return co_await shake_hands(context, host);
+}
+
+runtime::awaitable<error_code> probe_connection::shake_hands(const runtime::tls_context& context,
+                                                             const std::string& host)
+{
     tls_ = std::make_unique<runtime::tls_stream>(stream.native_handle());
     auto failure = tls_->connect(context, host);
     while (!failure) {
@@ -162,7 +168,7 @@ runtime::awaitable<result<protocol::scram_client_keys>> probe_connection::make_k
 
 runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_config& node,
                                           look_for what, address_source& addresses,
-                                          runtime::tls_context_ptr tls)
+                                          runtime::tls_context_ptr tls, unsigned skipped)
 {
     probe_outcome outcome;
     outcome.seen.node = node.id;
@@ -176,7 +182,7 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
     const auto connection = std::make_shared<probe_connection>(home);
     auto failure = co_await connect(*connection, *resolved, node.hostname, std::move(tls),
                                     node.connect_timeout, deadline);
-    probe talk(what == look_for::role ? node.login : node.health_login, what);
+    probe talk(what == look_for::role ? node.login : node.health_login, what, skipped);
     if (!failure) {
         failure = co_await converse(*connection, talk);
         if (connection->is_late()) failure = errc::check_late;

@@ -37,6 +37,9 @@ public:
     /// Asks for TLS, and takes it if the server has it. `host`: its name as configured.
     runtime::awaitable<error_code> encrypt(const runtime::tls_context& context,
                                            const std::string& host);
+    /// Starts TLS at once, without PostgreSQL's SSLRequest.
+    runtime::awaitable<error_code> shake_hands(const runtime::tls_context& context,
+                                               const std::string& host);
     runtime::awaitable<error_code> send(std::span<const std::byte> bytes);
     /// At least one byte. Errors: error::eof at the end of the stream, else the system's or TLS's.
     runtime::awaitable<result<std::size_t>> receive(std::span<std::byte> into);
@@ -116,6 +119,6 @@ struct probe_outcome {
 /// `node` and `addresses` must outlive it.
 runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_config& node,
                                           look_for what, address_source& addresses,
-                                          runtime::tls_context_ptr tls);
+                                          runtime::tls_context_ptr tls, unsigned skipped = 0);
 
 }  // namespace pgtorii::ha

@@ -44,16 +44,15 @@ runtime::awaitable<error_code> sql_connection::arrive()
 
 runtime::awaitable<std::string> sql_connection::ask(std::string sql)
 {
-    error_code failure;
-    if (!std::exchange(has_arrived_, true)) failure = co_await arrive();
-    if (!failure) failure = talk_.failure();
-    if (!failure) {
+    if (!std::exchange(has_arrived_, true)) failure_ = co_await arrive();
+    if (!failure_) failure_ = talk_.failure();
+    if (!failure_) {
         talk_.ask(sql);
-        failure = co_await converse(*connection_, talk_);
-        if (!failure) failure = talk_.failure();
+        failure_ = co_await converse(*connection_, talk_);
+        if (!failure_) failure_ = talk_.failure();
     }
-    if (connection_->is_late()) failure = errc::check_late;
-    cause_ = !talk_.refusal().empty() ? talk_.refusal() : failure ? failure.message() : "";
+    if (connection_->is_late()) failure_ = errc::check_late;
+    cause_ = !talk_.refusal().empty() ? talk_.refusal() : failure_ ? failure_.message() : "";
     const bool has_answer = cause_.empty() && !talk_.row().empty();
     co_return has_answer ? talk_.row().front() : std::string{};
 }

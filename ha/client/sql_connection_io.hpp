@@ -50,6 +50,8 @@ public:
     const std::vector<std::string>& row() const { return talk_.row(); }
     /// Why the last question has no answer; empty: it has.
     const std::string& cause() const { return cause_; }
+    /// The connection has failed: every further query fails in the same way.
+    bool is_broken() const { return failure_.failed(); }
 
 private:
     runtime::awaitable<error_code> arrive();
@@ -61,6 +63,7 @@ private:
     std::shared_ptr<probe_connection> connection_;
     question_talk talk_;
     bool has_arrived_ = false;
+    error_code failure_;
     std::string cause_;
 };
 

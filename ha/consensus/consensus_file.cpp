@@ -1,5 +1,7 @@
 #include "ha/consensus/consensus_file.hpp"
 
+#include "ha/consensus/agreed_record.hpp"
+#include "ha/record/record_text.hpp"
 #include "ha/view/checked_text.hpp"
 
 #include <fmt/format.h>
@@ -9,7 +11,7 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr int version = 2;
+constexpr int version = 3;
 
 void add_members(std::string& text, std::string_view name, const member_list& members)
 {
@@ -52,6 +54,10 @@ std::optional<consensus_memory> take_memory(std::string_view& rest)
     found.term = *term;
     found.vote = *vote;
     found.state = std::move(*state);
+    if (const auto record = take_text_line(rest, "record")) {
+        if (record->size() > record_bytes_max || !read_cluster_record(*record)) return std::nullopt;
+        put_record_text(found.state.plan, *record);
+    }
     return found;
 }
 
@@ -74,7 +80,10 @@ std::string text_of(const consensus_memory& memory)
     add_members(text, "former", memory.former);
     text += fmt::format("majority {}\nsettled {}\nterm {}\nvote {}\n", memory.former_majority,
                         memory.is_settled ? 1 : 0, memory.term, memory.vote);
-    text += text_of(memory.state);
+    auto state = memory.state;
+    const auto record = take_record_text(state.plan);
+    text += text_of(state);
+    if (!record.empty()) text += fmt::format("record {}\n", record);
     text += fmt::format("checksum {:08x}\n", checksum_of(text));
     return text;
 }
@@ -88,8 +97,8 @@ consensus_memory read_consensus_memory(std::string_view text)
     auto found = take_memory(rest);
     const auto content = text.substr(0, text.size() - rest.size());
     const auto checksum = take_line<std::uint32_t>(rest, "checksum", 16);
-    const bool is_whole =
-        found_version == version && found && checksum == checksum_of(content) && rest.empty();
+    const bool is_whole = (found_version == 2 || found_version == version) && found &&
+                          checksum == checksum_of(content) && rest.empty();
     if (!is_whole) return {.memory = recall::lost};
     return std::move(*found);
 }

@@ -28,10 +28,11 @@ struct consensus_memory {
     friend bool operator==(const consensus_memory&, const consensus_memory&) = default;
 };
 
-/// Version 2 of the file "pgtorii_ha"; version 1 is what failover_memory.hpp has.
+/// Version 3 of the file "pgtorii_ha". Version 2 lacks the line "record", and version 1 is what
+/// failover_memory.hpp has.
 std::string text_of(const consensus_memory& memory);
 
-/// Reads either version; an empty text is no file. What is damaged, or of a later version, gives a
+/// Reads any version; an empty text is no file. What is damaged, or of a later version, gives a
 /// memory that is `lost`.
 consensus_memory read_consensus_memory(std::string_view text);
 

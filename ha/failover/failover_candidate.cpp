@@ -1,65 +1,305 @@
 #include "ha/failover/failover_candidate.hpp"
 
+#include "ha/record/replication.hpp"
+#include "ha/record/synchronous.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <limits>
 #include <tuple>
+#include <vector>
 
 namespace pgtorii::ha {
 namespace {
 
-/// One that has not followed the lost primary lacks all that was written since the one before it.
-bool can_follow(const server_evidence& server, std::uint32_t timeline)
+constexpr std::uint64_t default_lag_max = 1024 * 1024;  // Patroni's
+
+using server_list = std::vector<const server_evidence*>;
+
+template <class Predicate>
+server_list servers_where(const cluster_evidence& seen, Predicate is_wanted)
 {
-    return server.timeline >= timeline && server.config.is_configured && server.is_usable &&
-           server.answers && server.in_recovery;
+    server_list found;
+    for (const auto& each : seen.servers) {
+        if (each.config.is_configured && is_wanted(each)) found.push_back(&each);
+    }
+    return found;
 }
 
-/// The one with the most WAL of those that answer has every commit that a client was told of.
-bool has_all_commits(const cluster_evidence& seen, int lost_primary)
+/// A script has no limit, as in Pgpool-II; but Pgpool-II never chooses a node that is down.
+std::uint64_t lag_limit(const failover_config& config, node_state state)
 {
-    if (seen.confirmation_count == 0) return true;
-    // Without backend_application_name it isn't known which of them do.
-    const bool are_known = std::ranges::any_of(seen.servers, &server_evidence::confirms_commits);
-    int confirming = 0;
-    int reachable = 0;
-    for (const auto& each : seen.servers) {
-        const bool may_confirm = are_known ? each.confirms_commits : each.config.is_configured;
-        if (!may_confirm || each.config.id == lost_primary) continue;
-        ++confirming;
-        if (each.answers && each.in_recovery) ++reachable;
+    if (config.lag_max >= 0) return static_cast<std::uint64_t>(config.lag_max);
+    const bool is_free = !config.failover_command.empty() && state == node_state::serving;
+    return is_free ? std::numeric_limits<std::uint64_t>::max() : default_lag_max;
+}
+
+/// Returns why the standby must not be promoted automatically; empty if it may.
+std::string objection_to_standby(const cluster_record& record, const cluster_evidence& seen,
+                                 const failover_config& config, const server_evidence& standby)
+{
+    const int id = standby.id();
+    const auto state = record.node(id).state;
+    if (state == node_state::detached) return fmt::format("Node {} is detached.", id);
+    if (standby.config.disallow_failover)
+        return fmt::format("Node {} has DISALLOW_TO_FAILOVER.", id);
+    if (standby.is_lost) return fmt::format("Node {} fails its health check.", id);
+    const auto loss = loss_with(record, seen, standby);
+    if (!loss.synchronous_risk.empty()) return loss.synchronous_risk;
+    if (loss.bytes <= lag_limit(config, state)) return {};
+    return fmt::format("Node {} lacks {} bytes of WAL, and failover_max_lag allows {}.", id,
+                       loss.bytes, lag_limit(config, state));
+}
+
+/// The standby on the newest timeline with the most WAL, whatever its history; -1 if none answers.
+int most_advanced_standby(const cluster_record& record, const cluster_evidence& seen)
+{
+    const auto standbys = servers_where(seen, [&](const server_evidence& each) {
+        return each.is_standby() && !is_foreign(record, each.facts);
+    });
+    const auto best = std::ranges::max_element(standbys, {}, [](const server_evidence* each) {
+        return std::tuple(each->facts.timeline, each->facts.received_lsn);
+    });
+    return best == standbys.end() ? -1 : (*best)->id();
+}
+
+/// Whether the standby has replayed all known WAL and found no commit that `promoted` lacks.
+/// Checkpoints and the like move the position of a primary on which no client writes.
+bool vouches_for(const server_evidence& standby, const server_evidence& promoted, std::uint64_t end)
+{
+    const auto& last = promoted.facts.last_commit;
+    return promoted.facts.fork_lsn != 0 && standby.facts.lsn >= end &&
+           (end <= promoted.facts.fork_lsn || (!last.empty() && standby.facts.last_commit == last));
+}
+
+/// Returns why a server that was promoted by others is not adopted; empty if it is.
+std::string objection_to_promoted(const cluster_record& record, const cluster_evidence& seen,
+                                  const failover_config& config, const server_evidence& promoted,
+                                  clock::time_point lost_at)
+{
+    const int id = promoted.id();
+    const auto& node = record.node(id);
+    const auto& facts = promoted.facts;
+    const auto& old = *seen.find(record.primary);
+    if (is_foreign(record, facts)) return fmt::format("Node {} belongs to another cluster.", id);
+    if (node.state == node_state::detached)
+        return fmt::format("Node {} is not in recovery, but it is detached.", id);
+    if (streams_from(record, seen, old, promoted)) return {};
+    const bool is_old_writable = old.is_detached && !old.facts.in_recovery && record.timeline > 0;
+    if (facts.timeline < record.timeline ||
+        (is_old_writable && facts.timeline <= std::max(record.timeline, old.facts.timeline)))
+        return fmt::format("Node {} is a former primary on timeline {}.", id, facts.timeline);
+
+    const auto loss = loss_with(record, seen, promoted);
+    const bool is_lossless = loss.is_known && loss.bytes == 0 && loss.synchronous_risk.empty();
+    if (!is_lossless && config.promotes() && record.plan.step != plan_step::promoting &&
+        record.plan.commands_run.empty() && choose_candidate(record, seen, config, true).node >= 0)
+        return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
+    // A promotion after the loss of the primary is a decision of whoever made it.
+    if (promoted.progress.standby_at > lost_at) return {};
+    if (node.state == node_state::former_primary && facts.timeline == record.timeline)
+        return fmt::format("Node {} is a former primary.", id);
+
+    const auto standbys =
+        servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
+    if (node.history == node_history::diverged) {
+        // The primary's last answer may be seconds old, so that a later witness is needed.
+        const bool has_witness = old.is_writable() || std::ranges::any_of(standbys, [](auto* each) {
+                                     return each->progress.streamed_to_end;
+                                 });
+        const bool may_return =
+            !config.detaches_false_primary && (!config.promotes() || old.is_detached);
+        if (is_lossless && has_witness && may_return && facts.timeline > record.timeline) return {};
+        return fmt::format(
+            "Node {} is a false primary: it was promoted while the primary was taking writes.", id);
     }
-    return reachable > confirming - seen.confirmation_count && reachable > 0;
+    if (is_lossless || (old.is_writable() && old.facts.fenced_timeline != 0 && !record.is_fenced))
+        return {};
+    const bool is_followed = has_standbys(record, seen, promoted);
+    for (const auto* each : standbys) {
+        if (loss.is_known ? each->facts.received_lsn > facts.fork_lsn : !is_followed)
+            return fmt::format("Node {} was promoted, but node {} may have commits that it lacks.",
+                               id, each->id());
+    }
+    if (config.has_manager) return {};
+    if (!loss.synchronous_risk.empty() && (loss.is_known || !is_followed))
+        return loss.synchronous_risk;
+    if (loss.bytes == 0 || (is_followed && loss.bytes <= lag_limit(config, node.state))) return {};
+    return fmt::format("Node {} was promoted, but lacks {} bytes of the primary's WAL.", id,
+                       loss.bytes);
+}
+
+/// Returns why a writable server can't be the first primary; empty if it can.
+std::string objection_to_first(const cluster_record& record, const cluster_evidence& seen,
+                               const server_evidence& server)
+{
+    const int id = server.id();
+    const auto& facts = server.facts;
+    const auto* const recorded = seen.find(record.primary);
+    if (recorded && !recorded->answers)
+        return fmt::format("Node {} was the primary, and does not answer.", record.primary);
+    if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline)
+        return fmt::format("Node {} was made read-only for a switchover.", id);
+    const auto others = servers_where(seen, [&](const auto& each) { return each.id() != id; });
+    if (record.node(id).state == node_state::former_primary &&
+        !std::ranges::all_of(others, &server_evidence::is_standby))
+        return fmt::format("pgpool_status calls node {} down, and it may have a successor.", id);
+    const auto standbys = servers_where(seen, [&](const server_evidence& each) {
+        return each.is_standby() &&
+               (each.facts.system_identifier == facts.system_identifier ||
+                each.facts.system_identifier == 0 || facts.system_identifier == 0);
+    });
+    if (standbys.empty() && std::ranges::any_of(others, &server_evidence::is_standby))
+        return fmt::format("Node {} has another system identifier than the standbys.", id);
+    for (const auto* each : standbys) {
+        if (facts.timeline != 0 && each->facts.timeline > facts.timeline)
+            return fmt::format("Node {} is on an older timeline than the standby node {}.", id,
+                               each->id());
+        const bool is_past_fork = facts.fork_lsn != 0 && each->facts.timeline < facts.timeline &&
+                                  !vouches_for(*each, server, each->facts.received_lsn) &&
+                                  each->facts.received_lsn > facts.fork_lsn;
+        if (is_past_fork && facts.receivers.empty() && id != record.primary)
+            return fmt::format("Node {} was promoted, but node {} has WAL that it lacks.", id,
+                               each->id());
+    }
+    return {};
 }
 
 }  // namespace
 
-candidate choose_candidate(const cluster_evidence& seen, int lost_primary, bool by_id)
+wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
+                   const server_evidence& successor)
 {
-    const auto newness = [](const server_evidence& each) {
-        return std::tuple(each.timeline, each.received_lsn);
+    const auto& facts = successor.facts;
+    const auto end = known_end_of_wal(record, seen);
+    auto position = facts.in_recovery ? facts.received_lsn : facts.fork_lsn;
+    const bool is_on_timeline =
+        facts.in_recovery || record.node(successor.id()).history == node_history::current
+            ? record.node(successor.id()).history == node_history::current
+            : facts.timeline > record.timeline;
+    if (!is_on_timeline)
+        position = position == 0 ? record.fork_lsn : std::min(position, record.fork_lsn);
+    if (is_foreign(record, facts)) position = 0;
+    const bool is_vouched_for =
+        is_on_timeline && std::ranges::any_of(seen.servers, [&](const auto& each) {
+            return is_current_standby(record, each) && vouches_for(each, successor, end);
+        });
+    if (is_vouched_for) position = end;
+    // A standby's promotion replays all its WAL, and a promoted server confirmed nothing later.
+    const int checked = is_on_timeline ? successor.id() : -1;
+    auto risk = synchronous_risk(record, seen, checked, position);
+    if (!is_on_timeline && record.sync.count > 0)
+        risk = fmt::format("Node {} is not on the primary's timeline.", successor.id());
+    return {.bytes = position == 0 ? 0 : end - std::min(end, position),
+            .synchronous_risk = std::move(risk),
+            .is_known = position != 0};
+}
+
+candidate choose_candidate(const cluster_record& record, const cluster_evidence& seen,
+                           const failover_config& config, bool needs_replay)
+{
+    auto standbys =
+        servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
+    if (standbys.empty()) {
+        return {.reason = "No reachable standby is on the timeline of the failed primary.",
+                .next_best = most_advanced_standby(record, seen)};
+    }
+    const auto serves = [&](const server_evidence* each) {
+        return record.node(each->id()).state == node_state::serving;
     };
-    const server_evidence* best = nullptr;
-    const server_evidence* newest = nullptr;
-    for (const auto& each : seen.servers) {
-        if (each.config.id == lost_primary || !can_follow(each, seen.timeline)) continue;
-        if (!newest || newness(each) > newness(*newest)) newest = &each;
-        if (each.config.disallow_failover) continue;
-        if (!best || (!by_id && newness(each) > newness(*best))) best = &each;
+    std::ranges::sort(standbys, std::greater<>{}, [&](const server_evidence* each) {
+        return std::tuple(each->facts.received_lsn, serves(each), each->facts.failover_slot_count,
+                          each->facts.replay != replay_activity::paused, -each->id());
+    });
+    const auto& newest = *standbys.front();
+    if (config.is_by_id)
+        std::ranges::sort(standbys, {},
+                          [&](auto* each) { return std::tuple(!serves(each), each->id()); });
+    std::string reasons;
+    for (const auto* each : standbys) {
+        auto reason = objection_to_standby(record, seen, config, *each);
+        const bool is_held_up = !has_replayed_all(*each) &&
+                                each->facts.replay != replay_activity::paused &&
+                                each->progress.replayed_at < each->progress.answered_at;
+        if (reason.empty() && needs_replay && is_held_up)
+            reason = fmt::format("Replay on node {} is held up, probably by a query.", each->id());
+        if (reason.empty()) {
+            if (each->facts.received_lsn < newest.facts.received_lsn)
+                reason =
+                    fmt::format("Node {} has newer data: what only it has is lost.", newest.id());
+            return {.node = each->id(), .reason = reason};
+        }
+        if (reasons.find(reason) == std::string::npos)
+            reasons += (reasons.empty() ? "" : " ") + reason;
     }
-    if (!best)
-        return {.node = -1, .reservation = "No standby answers that has followed the old one."};
-    if (!has_all_commits(seen, lost_primary)) {
-        return {.node = -1,
-                .reservation = "Those that answer may lack commits that clients were told of: "
-                               "synchronous replication had sent them elsewhere."};
+    return {.reason = reasons, .next_best = newest.id()};
+}
+
+candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,
+                          const failover_config& config, clock::time_point lost_at)
+{
+    if (!seen.find(record.primary)) return {};
+    auto promoted = servers_where(seen, [&](const server_evidence& each) {
+        return each.is_writable() && each.id() != record.primary &&
+               (!each.is_lost || each.is_detached);
+    });
+    std::ranges::sort(promoted, std::greater<>{}, [&](const server_evidence* each) {
+        return std::tuple(!is_foreign(record, each->facts), each->facts.timeline > record.timeline,
+                          each->facts.fork_lsn, each->facts.timeline, each->facts.receivers.size(),
+                          -each->id());
+    });
+    candidate refused;
+    for (const auto* each : promoted) {
+        auto reason = objection_to_promoted(record, seen, config, *each, lost_at);
+        if (reason.empty()) return {.node = each->id()};
+        if (refused.reason.empty())
+            refused = {.reason = std::move(reason), .next_best = each->id()};
     }
-    candidate found{.node = best->config.id, .reservation = {}};
-    if (newness(*best) < newness(*newest)) {
-        found.reservation =
-            fmt::format("Node {} has newer data: what only it has is lost.", newest->config.id);
+    return refused;
+}
+
+candidate choose_first_primary(const cluster_record& record, const cluster_evidence& seen)
+{
+    const auto writable = servers_where(seen, [](const auto& each) { return each.is_writable(); });
+    candidate refused{.reason = "No server answers as a primary.",
+                      .next_best = most_advanced_standby(record, seen)};
+    server_list fit;
+    for (const auto* each : writable) {
+        auto reason = objection_to_first(record, seen, *each);
+        if (reason.empty() && each->id() == record.primary) return {.node = each->id()};
+        if (reason.empty())
+            fit.push_back(each);
+        else
+            refused.reason = std::move(reason);
+        const auto* const standby = seen.find(refused.next_best);
+        if (!standby || streams_from(record, seen, *standby, *each)) refused.next_best = each->id();
     }
-    return found;
+    if (fit.empty()) return refused;
+    const auto is_followed = [&](const server_evidence* each) {
+        return has_standbys(record, seen, *each) ||
+               std::ranges::any_of(each->facts.receivers, [](const auto& row) {
+                   return row.state.empty() || row.state == "streaming";
+               });
+    };
+    const auto* const best = *std::ranges::max_element(fit, {}, [&](const server_evidence* each) {
+        return std::tuple(is_followed(each), each->facts.timeline);
+    });
+    // A higher timeline decides only if the other primary wrote nothing after the fork.
+    for (const auto* each : writable) {
+        const bool is_rival =
+            is_followed(best) ? is_followed(each) : std::ranges::count(fit, each) > 0;
+        if (is_rival && each->facts.system_identifier == best->facts.system_identifier &&
+            each->facts.timeline != best->facts.timeline &&
+            each->facts.lsn > best->facts.fork_lsn && each->facts.fenced_timeline == 0 &&
+            record.node(each->id()).state != node_state::former_primary) {
+            return {.reason = fmt::format("Nodes {} and {} are both primaries, and each may have "
+                                          "commits that the other lacks.",
+                                          each->id(), best->id()),
+                    .next_best = best->id()};
+        }
+    }
+    return {.node = best->id()};
 }
 
 }  // namespace pgtorii::ha

@@ -1,20 +1,43 @@
 #pragma once
 
+#include "ha/record/cluster_record.hpp"
 #include "ha/view/evidence.hpp"
 
+#include <cstdint>
 #include <string>
 
+/// Which server may become the primary, and what that costs. Pure functions.
 namespace pgtorii::ha {
 
-/// Which standby takes the place of a lost primary.
 struct candidate {
-    int node = -1;            ///< -1: none can, now.
-    std::string reservation;  ///< Why none can; or what speaks against the one that was chosen.
+    int node = -1;         ///< -1: none is safe.
+    std::string reason{};  ///< Why none is; or what speaks against the chosen one.
+    int next_best = -1;    ///< If none is: the server that an administrator would name.
 };
 
-/// Of those that answer: the newest timeline, then the most WAL, then the lowest id. `by_id`: the
-/// lowest id, as Pgpool-II has it. With synchronous replication nobody is chosen while all those
-/// that might have the last commits are away: a client was told that they are safe.
-candidate choose_candidate(const cluster_evidence& seen, int lost_primary, bool by_id);
+/// What is lost if a server replaces the recorded primary.
+struct wal_loss {
+    std::uint64_t bytes = 0;
+    std::string synchronous_risk{};  ///< See synchronous_risk().
+    bool is_known = true;            ///< The positions can be compared.
+};
+
+/// `successor` is a standby, or has been promoted already.
+wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
+                   const server_evidence& successor);
+
+/// Chooses the standby that replaces a lost primary: of those that lose no synchronous commit and
+/// keep within failover_max_lag, the one with the most WAL. With `needs_replay`, a standby whose
+/// replay is held up is passed over.
+candidate choose_candidate(const cluster_record& record, const cluster_evidence& seen,
+                           const failover_config& config, bool needs_replay);
+
+/// Chooses among the servers that were promoted by others. The recorded primary has been lost since
+/// `lost_at`. Returns no reason if there is no such server.
+candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,
+                          const failover_config& config, clock::time_point lost_at);
+
+/// Chooses the primary of a cluster without a recorded history.
+candidate choose_first_primary(const cluster_record& record, const cluster_evidence& seen);
 
 }  // namespace pgtorii::ha

@@ -2,6 +2,8 @@
 
 #include "ha/view/shell_word.hpp"
 
+#include <utility>
+
 namespace pgtorii::ha {
 namespace {
 
@@ -13,9 +15,11 @@ std::string number_of(const node_config* server)
     return std::to_string(server ? server->id : -1);
 }
 
-std::string text_of(const node_config* server, std::string node_config::* member)
+/// Returns the value so that the shell reads it literally, within these quotes (0: none).
+std::string escaped(const std::string& value, char quote)
 {
-    return server ? shell_word(server->*member) : std::string{no_text};
+    const auto word = shell_word(value);
+    return quote == 0 || word == value ? word : quote + word + quote;
 }
 
 std::string port_of(const node_config* server)
@@ -23,8 +27,11 @@ std::string port_of(const node_config* server)
     return server ? std::to_string(server->port) : std::string{no_text};
 }
 
-std::string value_of(char placeholder, const command_servers& servers)
+std::string value_of(char placeholder, const command_servers& servers, char quote)
 {
+    const auto text_of = [quote](const node_config* server, std::string node_config::* member) {
+        return server ? escaped(server->*member, quote) : std::string{no_text};
+    };
     switch (placeholder) {
     case 'd': return number_of(servers.subject);
     case 'h': return text_of(servers.subject, &node_config::hostname);
@@ -48,11 +55,22 @@ std::string value_of(char placeholder, const command_servers& servers)
 std::string fill_in(std::string_view command, const command_servers& servers)
 {
     std::string line;
+    char quote = 0;
+    bool is_escaped = false;
     for (std::size_t i = 0; i < command.size(); ++i) {
-        if (command[i] != '%')
-            line += command[i];
-        else if (++i < command.size())
-            line += value_of(command[i], servers);
+        const char c = command[i];
+        const bool is_literal = std::exchange(is_escaped, false);
+        if (c == '%') {
+            if (++i < command.size()) line += value_of(command[i], servers, quote);
+            continue;
+        }
+        line += c;
+        if (is_literal) continue;
+        is_escaped = c == '\\' && quote != '\'';
+        if (c == quote)
+            quote = 0;
+        else if (quote == 0 && (c == '"' || c == '\''))
+            quote = c;
     }
     return line;
 }

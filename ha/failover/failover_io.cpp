@@ -1,121 +1,63 @@
 #include "ha/failover/failover_io.hpp"
 
-#include "config/secret_file.hpp"
-#include "core/runtime/errand.hpp"
 #include "core/runtime/log.hpp"
-#include "core/runtime/subprocess.hpp"
-#include "ha/client/conninfo.hpp"
-#include "ha/client/sql_connection_io.hpp"
-#include "ha/consensus/consensus_file.hpp"
-#include "ha/view/status_file_io.hpp"
+#include "ha/consensus/agreed_record.hpp"
+#include "ha/failover/script_io.hpp"
+#include "ha/failover/server_actions_io.hpp"
 
+#include <boost/asio/post.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 namespace pgtorii::ha {
 namespace {
 
 using namespace std::chrono_literals;
-using config::message_level;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-constexpr std::chrono::milliseconds promotion_limit = 65s;  // the server itself gives up after 60
-constexpr std::chrono::milliseconds visit_limit = 10s;
-constexpr clock::duration save_limit = 2s;
-constexpr clock::duration stream_pause = 50ms;
+/// What the other nodes of a watchdog report arrives without a call.
 constexpr clock::duration votes_period = 100ms;
-/// How often the log is told that a script still runs.
-constexpr clock::duration report_period = 60s;
-/// A script may be copying a server.
-constexpr std::chrono::milliseconds script_limit = 24h * 365;
-
-void log(message_level level, const std::string& message, const std::string& detail = {},
-         const std::string& hint = {})
-{
-    runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
-}
-
-void log_output(const std::string& output)
-{
-    for (std::size_t at = 0; at < output.size();) {
-        const auto end = std::min(output.find('\n', at), output.size());
-        log(message_level::log, output.substr(at, end - at));
-        at = end + 1;
-    }
-}
-
-failover_memory load(const std::string& path)
-{
-    const auto read =
-        read_consensus_memory(read_work_file(path, agreed_state::total_bytes_max * 2));
-    if (read.memory == recall::lost) {
-        log(message_level::warning, fmt::format("\"{}\" is not used", path),
-            "It is damaged, or of a later version.",
-            "If a failover was under way, look which server is the primary.");
-    }
-    return read.state.memory;
-}
-
-/// Tells the log now and then that a script runs, as long as it lives.
-class long_run {
-public:
-    long_run(runtime::executor home, std::string command)
-        : timer_(std::make_shared<runtime::timer>(home))
-    {
-        arm(timer_, std::move(command), clock::now());
-    }
-    ~long_run() { timer_->cancel(); }
-    long_run(const long_run&) = delete;
-    long_run& operator=(const long_run&) = delete;
-
-private:
-    static void arm(const std::shared_ptr<runtime::timer>& timer, std::string command,
-                    clock::time_point begun)
-    {
-        timer->expires_after(report_period);
-        timer->async_wait([timer, command = std::move(command), begun](error_code cancelled) {
-            if (cancelled) return;
-            const auto length =
-                std::chrono::duration_cast<std::chrono::seconds>(clock::now() - begun);
-            log(message_level::log, fmt::format("a script has run for {} s", length.count()),
-                command);
-            arm(timer, command, begun);
-        });
-    }
-
-    std::shared_ptr<runtime::timer> timer_;
-};
+/// In a switchover, transactions at the other nodes of a watchdog get this long to end.
+constexpr clock::duration leaving_pause = 500ms;
 
 }  // namespace
 
-failover::failover(boost::asio::io_context& control, const config::settings& settings,
-                   monitor& servers, failover_board& board, leaver leave, watchdog* members)
-    : home_(control.get_executor()),
-      path_(work_file(settings, failover_file::name)),
+failover::failover(runtime::executor home, const config::settings& settings, monitor& servers,
+                   failover_board& board, sessions clients, watchdog* members, bool discards_status)
+    : home_(home),
       servers_(servers),
       board_(board),
-      leave_(std::move(leave)),
+      clients_(std::move(clients)),
       members_(members),
-      adopted_(members ? members->newest().memory : failover_memory{}),
-      machine_(members ? adopted_ : load(path_)),
-      saved_(machine_.memory()),
+      discards_status_(discards_status),
+      file_(home, settings, servers.state().decided().epoch),
+      patroni_(home, servers),
+      version_(servers.state().decided().term, servers.state().decided().serial),
+      machine_(servers.state().decided(), clock::now()),
       wake_(home_),
-      aside_wake_(home_),
-      answered_(home_),
+      queue_wake_(home_),
       tasks_(home_)
 {
+    patroni_.configure(settings);
+    if (discards_status) machine_.allow_new_cluster();
+    show_events();
 }
 
 void failover::start()
 {
-    servers_.remember_primary(machine_.memory().primary);
     servers_.tell([this] { on_news(); });
     tasks_.spawn([this] { return work(); });
-    tasks_.spawn([this] { return work_aside(); });
+    tasks_.spawn([this] { return run_queue(); });
+    tasks_.spawn([this] { return patroni_.watch(); });
+}
+
+void failover::use_tls(const runtime::tls_contexts& tls)
+{
+    tls_ = tls.servers;
+    patroni_.use_tls(tls.patroni);
 }
 
 void failover::on_news()
@@ -128,348 +70,243 @@ awaitable<void> failover::work()
 {
     for (;;) {
         has_news_ = false;
-        if (leads()) {
-            think();
-            // Until it is on disk, nothing of it is done.
-            if (is_saved() || co_await save())
-                for (auto& each : machine_.take_orders()) give(std::move(each));
-            else
-                begin_anew();
+        auto wake_at = clock::time_point::max();
+        if (members_) update_role();
+        if (role_ != role::following && (term_ == 0 || members_->can_decide()))
+            wake_at = co_await decide();
+        if (members_) {
+            show_events();
+            wake_at = std::min(wake_at, clock::now() + votes_period);
         }
-        if (has_news_) continue;
-        wake_.expires_at(next_step());
-        const auto woken = co_await wake_.async_wait(tuple_token);
-        static_cast<void>(woken);
+        if (has_news_ || wake_at <= clock::now()) {
+            co_await boost::asio::post(home_, tuple_token);
+            continue;
+        }
+        wake_.expires_at(wake_at);
+        static_cast<void>(co_await wake_.async_wait(tuple_token));
     }
 }
 
-void failover::think()
-{
-    machine_.configure(servers_.failover());
-    machine_.step(present_sight(), clock::now(), std::chrono::system_clock::now());
-    if (!machine_.is_at_work()) has_announced_ = has_closed_ = false;
-    for (const auto& each : machine_.take_log())
-        log(each.level, each.message, each.detail, each.hint);
-    for (auto& each : machine_.take_records()) board_.add(std::move(each));
-    for (const int node : machine_.wanted_looks()) servers_.look(node);
-    if (auto told = machine_.take_answer()) {
-        answer_ = std::move(told);
-        answered_.cancel();
-    }
-}
-
-/// Whether this member may act for all.
-bool failover::leads()
-{
-    if (!members_) return true;
-    const auto term = members_->leading_term();
-    if (std::exchange(term_, term) != term) begin_anew();
-    return term != 0 && members_->can_decide();
-}
-
-void failover::begin_anew()
-{
-    adopted_ = members_->newest().memory;
-    const bool is_in_the_middle = is_promoting(members_->newest());
-    machine_ =
-        is_in_the_middle ? failover_machine::successor(adopted_) : failover_machine{adopted_};
-    if (is_in_the_middle) put_aside(adopted_.primary);
-    saved_ = adopted_;
-    ++machine_number_;
-    has_announced_ = false;
-    has_closed_ = is_in_the_middle;  // the old primary may be alive, and must not get ahead again
-    was_usable_.clear();
-    aside_.clear();
-    if (!is_asked_) return;
-    answer_.emplace(refusal{.message = "could not process promote request",
-                            .detail = "another node leads the watchdog now"});
-    answered_.cancel();
-}
-
-/// Until the members agree that it is the primary all the same.
-void failover::put_aside(int node)
-{
-    if (node < 0 || std::exchange(aside_node_, node) == node) return;
-    servers_.put_aside(node);
-}
-
-/// While it isn't certain which server is the primary, no member's clients write.
-bool failover::wants_closed() const
-{
-    return has_closed_ || (machine_.is_at_work() && machine_.memory().candidate >= 0);
-}
-
-bool failover::is_saved() const
-{
-    if (machine_.memory() != saved_) return false;
-    if (!members_) return true;
-    const auto& agreed = members_->newest();
-    const bool is_announced = agreed.plan.what == agreed_plan::kind::switchover;
-    return agreed.is_closed == wants_closed() && (!is_announced || has_announced_);
-}
-
-/// The servers as this member sees them; in a watchdog, as the members do together.
-cluster_evidence failover::present_sight()
-{
-    if (!members_) return servers_.sight();
-    auto seen = members_->judged(servers_.sight(), was_usable_);
-    was_usable_.clear();
-    for (const auto& each : seen.servers) was_usable_.push_back(each.is_usable);
-    return seen;
-}
-
-clock::time_point failover::next_step() const
-{
-    // What other members see comes without a call.
-    return members_ ? std::min(machine_.wake_at(), clock::now() + votes_period)
-                    : machine_.wake_at();
-}
-
-/// What the leader does to its own servers by orders of its machine.
 void failover::adopt(const agreed_state& agreed)
 {
-    const auto before = std::exchange(adopted_, agreed.memory);
-    const auto& now = agreed.memory;
-    const auto seen = servers_.sight();
-    for (std::size_t id = 0; id < std::min(agreed.servers.size(), seen.servers.size()); ++id) {
-        const bool is_detached = agreed.servers[id].is == agreed_server::standing::detached;
-        if (is_detached == seen.servers[id].is_detached) continue;
-        const int node = static_cast<int>(id);
-        static_cast<void>(is_detached ? servers_.detach(node) : servers_.attach(node));
-    }
-    const bool is_other = now.primary != before.primary;
-    if (members_->leading_term() == 0) {
-        if (is_promoting(agreed))
-            put_aside(now.primary);
-        else if (now.epoch != before.epoch && is_other)
-            servers_.put_aside(before.primary);
-        servers_.remember_primary(now.primary);
-        if (is_other) servers_.look(now.primary);
-    }
-    // None has taken its place.
-    if (!agreed.is_closed && std::exchange(aside_node_, -1) == now.primary)
-        servers_.restore(now.primary);
+    if (members_->leading_term() == 0) incoming_ = agreed;
     on_news();
 }
 
-/// False: the members don't agree, since another one leads.
-awaitable<bool> failover::save()
+void failover::update_role()
 {
-    if (members_) {
-        const auto agreed = machine_.memory();
-        if (!co_await members_->agree(agreed, wants_closed())) co_return false;
-        saved_ = agreed;
-        co_return true;
-    }
-    using written = std::optional<config::problem>;
-    const auto memory = machine_.memory();
-    runtime::errand<written> writing{home_, [path = path_, text = text_of(memory)] {
-                                         return config::replace_own_file(path, text);
-                                     }};
-    const auto until = clock::now() + save_limit;
-    while (!writing.is_over() && clock::now() < until) co_await writing.wait(until);
-    const auto outcome = writing.take();
-    const bool is_written = outcome && !*outcome;
-    saved_ = memory;
-    if (std::exchange(save_has_failed_, !is_written) || is_written) co_return true;
-    log(message_level::warning, fmt::format("\"{}\" could not be written", path_),
-        outcome ? (*outcome)->message : "The disk does not answer.",
-        "If pgtorii ends in the middle of a failover, look which server is the primary.");
-    co_return true;
+    const auto term = members_->leading_term();
+    auto agreed = std::exchange(incoming_, std::nullopt);
+    if (term != term_) agreed = members_->newest();
+    if (agreed) is_agreed_current_ = record_of(*agreed).term == agreed->id.term;
+    const auto next = term != 0                                       ? role::deciding
+                      : is_agreed_current_ && members_->has_leader()  ? role::following
+                      : servers_.state().config().failover.is_managed ? role::observing
+                                                                      : role::independent;
+    if (!agreed && next == role_) return;
+    term_ = term;
+    role_ = next;
+    // A node that has observed on its own goes back to what was agreed.
+    auto record = next == role::following ? record_of(members_->agreed())
+                  : agreed                ? merged_with(*agreed)
+                                          : machine_.record();
+    if (next == role::deciding && discards_status_)
+        take_statuses(record, {}, servers_.state().config());
+    if (next == role::following) version_ = {record.term, record.serial};
+    restart_machine(std::move(record));
+    if (next == role::following) publish(machine_.record());
+    if (next == role::following || next == role::deciding) discards_status_ = false;
 }
 
-/// Returns who has a transaction there, or why the others still write; empty: nobody.
-awaitable<std::string> failover::leave_primary(int node)
+/// Returns the record to go on with, when no leader keeps the agreed one current.
+cluster_record failover::merged_with(const agreed_state& agreed)
 {
-    constexpr auto deposed = "this node leads the watchdog no more";
-    has_announced_ = true;
-    if (members_ && !co_await members_->announce_leaving()) co_return deposed;
-    auto who = co_await leave_(node, machine_.until_left());
-    if (!members_ || !who.empty()) co_return who;
-    has_closed_ = true;
-    if (!co_await members_->agree(saved_, true)) co_return deposed;
-    co_return std::string{};
+    const auto& config = servers_.state().config();
+    auto own = servers_.state().decided();
+    auto record = record_of(agreed);
+    const std::pair version{record.term, record.serial};
+    const bool is_whole = record.serial != 0 && record.primary >= 0;
+    // A leader goes by what was agreed, so that it runs the scripts for what it has only observed.
+    const bool is_binding =
+        version > version_ || (role_ == role::deciding && config.failover.is_managed);
+    const bool differs = record.plan.is_active() || own.plan.is_active() ||
+                         (record.primary >= 0 && record.primary != own.primary);
+    version_ = std::max(version_, version);
+    if (is_whole ? is_binding : differs) {
+        if (!is_whole) record.nodes.resize(config.nodes.size());
+        return record;
+    }
+    own.epoch = std::max(own.epoch, record.epoch);
+    take_detached(own, agreed);
+    return own;
+}
+
+void failover::restart_machine(cluster_record record)
+{
+    machine_ = failover_machine{std::move(record), clock::now(), role_ == role::observing};
+    if (discards_status_) machine_.allow_new_cluster();
+    ++machine_number_;
+    queue_.clear();
+    while (!waiters_.empty())
+        answer(waiters_.begin()->first, not_promotable("another node leads the watchdog now"));
+}
+
+/// The servers as this node sees them; for a leader, as the nodes do together.
+cluster_evidence failover::evidence()
+{
+    auto seen = servers_.state().evidence();
+    return term_ == 0 ? seen : members_->judged(std::move(seen));
+}
+
+/// Returns when the machine wants its next step.
+awaitable<clock::time_point> failover::decide()
+{
+    auto made = machine_.step(evidence(), servers_.state().config(),
+                              {clock::now(), std::chrono::system_clock::now()});
+    const bool has_changed = machine_.record() != servers_.state().decided();
+    const bool is_unstored = members_ ? version_.first != term_ : file_.is_behind();
+    // The log comes first: a crash must not hide a loss that the stored record leads to.
+    for (const auto& each : made.log)
+        runtime::log::write(each.level, {},
+                            {.message = each.message, .detail = each.detail, .hint = each.hint});
+    if (role_ == role::deciding && (has_changed || is_unstored) &&
+        !co_await store(machine_.record())) {
+        restart_machine(record_of(members_->newest()));
+        co_return clock::time_point::max();
+    }
+    if (has_changed) publish(machine_.record());
+    for (auto& each : made.orders) give(std::move(each));
+    for (const auto& [node, from] : made.probes) servers_.probe_from(node, from);
+    for (auto& [id, how] : made.answers) answer(id, std::move(how));
+    co_return has_changed ? clock::now() : made.wake_at;
+}
+
+/// Returns false if the watchdog has another leader.
+awaitable<bool> failover::store(cluster_record record)
+{
+    record.term = term_;
+    record.serial = version_.second + 1;
+    is_storing_ = true;
+    bool is_stored = true;
+    if (members_)
+        is_stored = co_await members_->agree(record);
+    else
+        co_await file_.store(record);
+    is_storing_ = false;
+    if (is_stored) version_ = {record.term, record.serial};
+    co_return is_stored;
+}
+
+void failover::publish(const cluster_record& record)
+{
+    servers_.apply(record);
+    show_events();
+}
+
+/// Without a leader no record can say that a failover is due, so this node shows it by itself.
+void failover::show_events()
+{
+    const auto& record = servers_.state().decided();
+    const auto& view = *servers_.view();
+    if (role_ != role::observing || members_->has_leader() || record.primary < 0 ||
+        view.is_valid(record.primary)) {
+        no_quorum_.reset();
+    } else if (!no_quorum_) {
+        no_quorum_ = {.kind = "no quorum",
+                      .node = record.primary,
+                      .started = std::chrono::system_clock::now(),
+                      .outcome = std::string{failover_record::blocked},
+                      .cause = "The primary is down.",
+                      .detail = "There is no failover while the watchdog has no leader.",
+                      .hint =
+                          "Start the other nodes of the watchdog. SHOW POOL_WATCHDOG names them."};
+    }
+    auto events = record.events;
+    if (no_quorum_) events.push_back(*no_quorum_);
+    board_.update(events);
 }
 
 void failover::give(failover_order order)
 {
-    switch (order.what) {
-    case failover_order::kind::replace: servers_.put_aside(order.node); return;
-    case failover_order::kind::resume: servers_.restore(order.node); return;
-    default: break;
-    }
-    if (order.is_aside) {
-        aside_.push_back(std::move(order));
-        aside_wake_.cancel();
+    if (order.is_queued) {
+        queue_.push_back(std::move(order));
+        queue_wake_.cancel();
         return;
     }
-    tasks_.spawn([this, order = std::move(order)] { return carry_out(order); });
+    tasks_.spawn([this, order = std::move(order), machine = machine_number_] {
+        return carry_out(order, machine);
+    });
 }
 
-awaitable<void> failover::work_aside()
+awaitable<void> failover::run_queue()
 {
     for (;;) {
-        if (!aside_.empty()) {
-            auto next = std::move(aside_.front());
-            aside_.pop_front();
-            co_await carry_out(std::move(next));
-            continue;
+        while (!queue_.empty()) {
+            auto next = std::move(queue_.front());
+            queue_.pop_front();
+            co_await carry_out(std::move(next), machine_number_);
         }
-        aside_wake_.expires_at(clock::time_point::max());
-        const auto woken = co_await aside_wake_.async_wait(tuple_token);
-        static_cast<void>(woken);
+        queue_wake_.expires_at(clock::time_point::max());
+        static_cast<void>(co_await queue_wake_.async_wait(tuple_token));
     }
 }
 
-awaitable<void> failover::carry_out(failover_order order)
+awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
 {
-    const auto machine = machine_number_;
-    auto how = co_await result_of(order);
+    order_result how{.is_done = true};
+    if (role_ == role::deciding && machine == machine_number_) how = co_await result_of(order);
     if (tasks_.is_stopped() || machine != machine_number_) co_return;
-    if (order.is_aside && order.what == failover_order::kind::follow) {
-        log(how.is_done ? message_level::log : message_level::warning,
-            how.is_done
-                ? fmt::format("node {} follows node {}", order.node, order.leader)
-                : fmt::format("node {} could not be led to node {}", order.node, order.leader),
-            how.cause);
-    }
     machine_.on_result(order.id, std::move(how));
+    servers_.probe_from(order.node, clock::now());
     on_news();
 }
 
 awaitable<order_result> failover::result_of(failover_order order)
 {
-    switch (order.what) {
-    case failover_order::kind::command: co_return co_await run_command(order.text);
-    case failover_order::kind::promote: co_return co_await promote_server(order.node);
-    case failover_order::kind::follow: co_return co_await lead(order.node, order.leader);
-    case failover_order::kind::position: co_return co_await position_of(order.node);
-    case failover_order::kind::leave: {
-        servers_.leave(order.node);
-        auto who = co_await leave_primary(order.node);
-        co_return order_result{.is_done = who.empty(), .cause = std::move(who)};
+    using enum failover_order::kind;
+    if (order.what == command) co_return co_await run_script(home_, order.text);
+    std::string failure;
+    if (order.what == close) {
+        co_await clients_.synchronize();
+    } else if (order.what == delegate) {
+        failure = co_await patroni_.switch_over(order.node);
+    } else if (order.what == leave) {
+        runtime::timer pause{home_, members_ ? leaving_pause : clock::duration{}};
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+        failure = co_await clients_.leave(order.node, order.limit);
+    } else {
+        if (order.what == promote)
+            runtime::log::write(config::message_level::log, {},
+                                {.message = fmt::format("promoting node {}", order.node)});
+        const auto config_of = [&nodes = servers_.state().config().nodes](int node) {
+            const auto id = static_cast<std::size_t>(node);
+            return id < nodes.size() ? nodes[id] : node_config{};
+        };
+        const order_target target{home_, tls_, config_of(order.node), config_of(order.other)};
+        co_return co_await run_sql_order(target, order);
     }
-    case failover_order::kind::replace:
-    case failover_order::kind::resume: break;
-    }
-    co_return order_result{.is_done = true};
+    co_return order_result{.is_done = failure.empty(), .cause = failure};
 }
 
-/// What a script prints goes to the log; it is never killed, but for the end of this process.
-awaitable<order_result> failover::run_command(std::string command)
+void failover::answer(std::uint64_t request, outcome how)
 {
-    log(message_level::log, fmt::format("execute command: {}", command));
-    const long_run reports{home_, command};
-    const auto how =
-        co_await runtime::run_shell(home_, {.text = command, .time_limit = script_limit});
-    log_output(how.output);
-    if (how.succeeded()) co_return order_result{.is_done = true};
-    log(message_level::warning, "a script has failed", how.text_of_failure(),
-        "What it has written to standard error stands before this.");
-    co_return order_result{.is_done = false, .cause = how.text_of_failure()};
+    const auto found = waiters_.extract(request);
+    if (found.empty()) return;
+    found.mapped()->answer.emplace(std::move(how));
+    found.mapped()->wake.cancel();
 }
 
-node_config failover::config_of(int node) const
+awaitable<outcome> failover::request(admin_request asked)
 {
-    auto seen = servers_.sight();
-    const auto id = static_cast<std::size_t>(node);
-    return node >= 0 && id < seen.servers.size() ? seen.servers[id].config : node_config{};
-}
-
-awaitable<order_result> failover::promote_server(int node)
-{
-    log(message_level::log, fmt::format("promoting node {}", node));
-    sql_connection there{home_, config_of(node), tls_, promotion_limit};
-    const auto said = co_await there.ask("SELECT pg_catalog.pg_promote(true, 60)");
-    if (said == "t") co_return order_result{.is_done = true};
-    co_return order_result{.is_done = false,
-                           .cause =
-                               there.cause().empty() ? "pg_promote() has given up" : there.cause()};
-}
-
-/// A standby gets another sender without a restart (PostgreSQL 13 and later). Its slot is made
-/// there before.
-awaitable<order_result> failover::lead(int node, int leader)
-{
-    const auto to = config_of(leader);
-    sql_connection standby{home_, config_of(node), tls_, visit_limit};
-    sql_connection sender{home_, to, tls_, visit_limit};
-    const auto fail = [](const sql_connection& at) {
-        return order_result{.is_done = false, .cause = at.cause()};
-    };
-    const auto before =
-        co_await standby.ask("SELECT pg_catalog.current_setting('primary_conninfo'),"
-                             " pg_catalog.current_setting('primary_slot_name')");
-    if (!standby.cause().empty()) co_return fail(standby);
-    const auto slot = sql_text(standby.row()[1]);
-    if (!standby.row()[1].empty()) {
-        static_cast<void>(co_await sender.ask(fmt::format(
-            "SELECT pg_catalog.pg_create_physical_replication_slot({0}, true) WHERE NOT EXISTS"
-            " (SELECT FROM pg_catalog.pg_replication_slots WHERE slot_name"
-            " OPERATOR(pg_catalog.=) {0}::pg_catalog.name)",
-            slot)));
-        if (!sender.cause().empty()) co_return fail(sender);
-    }
-    const auto after = conninfo_to(before, to.hostname, to.port);
-    if (after != before) {
-        // It may hold a password, which is no matter of the server's log.
-        static_cast<void>(
-            co_await standby.ask("SELECT pg_catalog.set_config('log_statement', 'none', false)"));
-        static_cast<void>(
-            co_await standby.ask("ALTER SYSTEM SET primary_conninfo = " + sql_text(after)));
-        if (!standby.cause().empty()) co_return fail(standby);
-        static_cast<void>(co_await standby.ask("SELECT pg_catalog.pg_reload_conf()"));
-    }
-    runtime::timer pause{home_};
-    for (const auto until = clock::now() + visit_limit / 2; clock::now() < until;) {
-        const auto is_there = co_await standby.ask(
-            fmt::format("SELECT 1 FROM pg_catalog.pg_stat_wal_receiver WHERE status"
-                        " OPERATOR(pg_catalog.=) 'streaming' AND sender_port"
-                        " OPERATOR(pg_catalog.=) {}",
-                        to.port));
-        if (!standby.cause().empty()) co_return fail(standby);
-        if (is_there == "1") co_return order_result{.is_done = true};
-        pause.expires_after(stream_pause);
-        const auto passed = co_await pause.async_wait(tuple_token);
-        static_cast<void>(passed);
-    }
-    co_return order_result{.is_done = false, .cause = "it does not stream from there"};
-}
-
-/// The end of all that was written until now: what is committed by this is flushed, too.
-awaitable<order_result> failover::position_of(int node)
-{
-    sql_connection there{home_, config_of(node), tls_, visit_limit};
-    static_cast<void>(co_await there.ask(
-        "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', 'switchover')"));
-    const auto text = co_await there.ask("SELECT pg_catalog.pg_current_wal_flush_lsn()");
-    const auto lsn = lsn_from(text);
-    if (!lsn) co_return order_result{.is_done = false, .cause = there.cause()};
-    co_return order_result{.is_done = true, .cause = {}, .lsn = *lsn};
-}
-
-awaitable<outcome> failover::promote(int node, std::chrono::milliseconds until_left)
-{
-    if (!leads()) {
-        co_return refusal{.message = "could not process promote request",
-                          .detail = "this node does not lead the watchdog"};
-    }
-    machine_.configure(servers_.failover());
-    if (auto refused = machine_.request(node, servers_.sight(), until_left)) co_return refused;
-    answer_.reset();
-    is_asked_ = true;
+    if (members_ && !is_storing_) update_role();
+    if (role_ != role::deciding) co_return not_promotable("this node does not lead the watchdog");
+    const auto waiting = std::make_shared<waiter>(runtime::timer{home_, clock::time_point::max()});
+    asked.id = ++request_count_;
+    waiters_[asked.id] = waiting;
+    machine_.on_request(asked);
     on_news();
-    while (!answer_) {
-        answered_.expires_at(clock::time_point::max());
-        const auto woken = co_await answered_.async_wait(tuple_token);
-        static_cast<void>(woken);
-        if (tasks_.is_stopped()) {
-            co_return refusal{.message = "could not process promote request",
-                              .detail = "pgpool-II is shutting down"};
-        }
-    }
-    is_asked_ = false;
-    co_return std::exchange(answer_, std::nullopt).value();
+    static_cast<void>(co_await waiting->wake.async_wait(tuple_token));
+    co_return waiting->answer.value_or(not_promotable("pgpool-II is shutting down"));
 }
 
 }  // namespace pgtorii::ha

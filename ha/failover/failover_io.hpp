@@ -5,106 +5,113 @@
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/failover/failover_machine.hpp"
+#include "ha/failover/record_file_io.hpp"
 #include "ha/monitor/monitor_io.hpp"
+#include "ha/patroni/patroni_io.hpp"
 #include "ha/view/failover_history.hpp"
 #include "ha/view/refusal.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 
-#include <boost/asio/io_context.hpp>
-
 #include <chrono>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 namespace pgtorii::ha {
 
-/// Carries out what failover_machine orders: scripts, promotions, standbys that get another sender.
-/// Nothing here holds anybody up. Control thread only.
+/// Drives failover_machine: stores each record, then publishes it, then carries out its orders.
+/// Control thread only.
 ///
-/// In a watchdog only the leader does anything, and a majority must have agreed on what its machine
-/// remembers before an order is given. A new leader begins with what is agreed. Scripts of the last
-/// one may still run: they can only promote the server that was named, and the new one names it
-/// again.
+/// In a watchdog the leader decides and the quorum stores; the other nodes publish what was agreed.
 class failover {
 public:
-    using settings_ptr = std::shared_ptr<const config::settings>;
-    /// Returns when no transaction is open on this server any more; or, at the latest after
-    /// `limit`, who has one.
-    using leaver =
-        std::function<runtime::awaitable<std::string>(int node, std::chrono::milliseconds limit)>;
+    /// What a change of primary needs of this process's sessions.
+    struct sessions {
+        /// Returns when no transaction is open on the node; or, after `limit`, who has one.
+        std::function<runtime::awaitable<std::string>(int node, std::chrono::milliseconds limit)>
+            leave;
+        /// Returns when every worker has the present view.
+        std::function<runtime::awaitable<void>()> synchronize;
+    };
 
-    /// Reads the file of before. `board` hears of all that has happened. `members` is null where
-    /// there is no watchdog.
-    failover(boost::asio::io_context& control, const config::settings& settings, monitor& servers,
-             failover_board& board, leaver leave, watchdog* members = nullptr);
+    /// `members` is null without a watchdog. `discards_status`: the option -D.
+    failover(runtime::executor home, const config::settings& settings, monitor& servers,
+             failover_board& board, sessions clients, watchdog* members, bool discards_status);
 
     void start();
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
-    /// For connections to come; null: plain text.
-    void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+    /// Before start(), and after a reload.
+    void use_tls(const runtime::tls_contexts& tls);
+    void reconfigure(const config::settings& settings) { patroni_.configure(settings); }
 
-    /// A failover or switchover is under way, or about to begin.
-    bool is_at_work() const { return has_news_ || machine_.is_at_work(); }
+    /// A failover or switchover is making progress, or about to begin.
+    bool is_at_work() const { return has_news_ || is_storing_ || machine_.is_at_work(); }
 
-    /// Makes a standby the primary, without an error for any client if the present one is there.
-    /// Returns when that is so, or why it is not. `until_left`: how long open transactions may
-    /// take.
-    runtime::awaitable<outcome> promote(int node, std::chrono::milliseconds until_left);
+    /// Returns when the command has taken effect, or why it has not. In a watchdog, for the leader.
+    runtime::awaitable<outcome> request(admin_request asked);
 
-    /// The members of the watchdog have agreed on another state.
+    /// The nodes of the watchdog have agreed on another state.
     void adopt(const agreed_state& agreed);
 
 private:
-    bool leads();
-    void begin_anew();
-    void put_aside(int node);
-    bool wants_closed() const;
-    bool is_saved() const;
-    clock::time_point next_step() const;
-    cluster_evidence present_sight();
+    enum class role : std::uint8_t {
+        deciding,   ///< The only pgtorii, or the watchdog's leader.
+        following,  ///< A leader keeps the record current.
+        observing,  ///< No leader does: standbys are tracked in memory, and the primary stays.
+        /// The same where pgtorii promotes nothing: it follows the servers without a quorum.
+        independent,
+    };
+
     runtime::awaitable<void> work();
-    runtime::awaitable<void> work_aside();
-    void think();
-    runtime::awaitable<bool> save();
-    runtime::awaitable<std::string> leave_primary(int node);
-    void give(failover_order what);
-    runtime::awaitable<void> carry_out(failover_order what);
-    runtime::awaitable<order_result> result_of(failover_order what);
-    runtime::awaitable<order_result> run_command(std::string command);
-    runtime::awaitable<order_result> promote_server(int node);
-    runtime::awaitable<order_result> lead(int node, int leader);
-    runtime::awaitable<order_result> position_of(int node);
-    node_config config_of(int node) const;
+    void update_role();
+    cluster_record merged_with(const agreed_state& agreed);
+    void restart_machine(cluster_record record);
+    runtime::awaitable<clock::time_point> decide();
+    runtime::awaitable<bool> store(cluster_record record);
+    void publish(const cluster_record& record);
+    void show_events();
+    void answer(std::uint64_t request, outcome how);
+    cluster_evidence evidence();
+    void give(failover_order order);
+    runtime::awaitable<void> run_queue();
+    runtime::awaitable<void> carry_out(failover_order order, std::uint64_t machine);
+    runtime::awaitable<order_result> result_of(failover_order order);
     void on_news();
 
     runtime::executor home_;
-    std::string path_;
     monitor& servers_;
     failover_board& board_;
-    leaver leave_;
-    runtime::tls_context_ptr tls_;
+    sessions clients_;
     watchdog* members_;
-    std::uint64_t term_ = 0;            // in which this member leads, and machine_ was made
-    std::uint64_t machine_number_ = 0;  // results for an earlier one don't count
-    bool has_announced_ = false;        // a switchover: members begin no transactions ...
-    bool has_closed_ = false;           // ... and then write nothing
-    int aside_node_ = -1;               // the old primary, while another one is promoted
-    bool is_asked_ = false;             // promote() waits
-    std::vector<bool> was_usable_;      // by node id, as the members saw it
-    failover_memory adopted_;
+    bool discards_status_;  // until a leader's record has been taken or written
+    runtime::tls_context_ptr tls_;
+    record_file file_;
+    patroni patroni_;
+
+    role role_ = role::deciding;
+    std::uint64_t term_ = 0;  // in which this node leads
+    std::optional<agreed_state> incoming_;
+    bool is_agreed_current_ = false;  // the present leader has written the agreed record
+    std::pair<std::uint64_t, std::uint64_t> version_;  // term and serial of the last stored record
     failover_machine machine_;
-    failover_memory saved_;
-    bool save_has_failed_ = false;  // and the log has been told
+    std::uint64_t machine_number_ = 0;  // results for an earlier one don't count
+    std::optional<failover_record> no_quorum_;
+
     bool has_news_ = false;
+    bool is_storing_ = false;
     runtime::timer wake_;
-    std::deque<failover_order> aside_;
-    runtime::timer aside_wake_;
-    runtime::timer answered_;
-    std::optional<outcome> answer_;
+    std::deque<failover_order> queue_;
+    runtime::timer queue_wake_;
+    struct waiter {
+        runtime::timer wake;
+        std::optional<outcome> answer{};
+    };
+    std::map<std::uint64_t, std::shared_ptr<waiter>> waiters_;
+    std::uint64_t request_count_ = 0;
     runtime::task_group tasks_;
 };
 

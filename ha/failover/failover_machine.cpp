@@ -3,299 +3,203 @@
 #include "ha/failover/failover_command.hpp"
 
 #include <algorithm>
-#include <utility>
 
 namespace pgtorii::ha {
 
 using namespace std::chrono_literals;
-using config::message_level;
 
-namespace {
-
-constexpr clock::duration look_pause = 100ms;
-
-/// A standby that has just lost its sender may find the way by itself.
-constexpr clock::duration lead_patience = 1s;
-
-constexpr int lead_count_max = 5;
-
-}  // namespace
-
-const char* failover_machine::name_of(step_kind step)
+failover_machine::failover_machine(cluster_record stored, clock::time_point since, bool is_observer)
+    : record_(std::move(stored)),
+      since_(since),
+      is_observer_(is_observer),
+      step_{.begun = since},
+      plan_begun_(since)
 {
-    constexpr const char* names[] = {"idle",        "choosing", "gathering", "leaving",
-                                     "catching up", "fencing",  "promoting"};
-    return names[static_cast<int>(step)];
 }
 
-refusal failover_machine::refuse_promotion(std::string detail)
+decision failover_machine::step(cluster_evidence seen, const cluster_config& config, moment when)
 {
-    return {.message = "could not process promote request", .detail = std::move(detail)};
-}
-
-const server_evidence* failover_machine::find(int node) const
-{
-    const auto id = static_cast<std::size_t>(node);
-    return node >= 0 && id < seen_->servers.size() ? &seen_->servers[id] : nullptr;
-}
-
-const node_config* failover_machine::config_of(int node) const
-{
-    const auto* const found = find(node);
-    return found ? &found->config : nullptr;
-}
-
-std::string failover_machine::place_of(int node) const
-{
-    const auto* const config = config_of(node);
-    return config ? fmt::format("{}({})", config->hostname, config->port) : std::string{};
-}
-
-/// The lowest id that clients may use; or could, before that server was lost.
-int failover_machine::main_node(int before_loss_of) const
-{
-    const auto found = std::ranges::find_if(seen_->servers, [&](const server_evidence& each) {
-        return each.is_usable || each.config.id == before_loss_of;
-    });
-    return found == seen_->servers.end() ? -1 : found->config.id;
-}
-
-bool failover_machine::follows(const server_evidence& server) const
-{
-    const auto* const primary = find(seen_->primary);
-    return primary && server.in_recovery && server.is_receiving &&
-           server.timeline == primary->timeline;
-}
-
-void failover_machine::step(const cluster_evidence& seen, clock::time_point now,
-                            std::chrono::system_clock::time_point wall)
-{
-    seen_ = &seen;
-    now_ = now;
-    wall_ = wall;
-    wake_at_ = clock::time_point::max();
-    looks_.clear();
-    learn();
-    while (advance()) {
+    seen_ = std::move(seen);
+    config_ = config;
+    when_ = when;
+    for (auto& each : seen_.servers) {
+        if (each.config.is_configured) is_fresh(each, since_);
+        if (each.progress.answered_at < since_) each.answers = each.has_facts = false;
     }
-    if (step_ == step_kind::idle && seen.primary >= 0) {
-        lead_standbys();
+    if (std::exchange(is_new_, false) && !is_observer_) resume();
+    take_results();
+    if (config_.compares_histories()) {
+        forget_other_cluster();
+        if (!is_observer_) follow_manager();
+        find_first_primary();
+        track_primary();
+    }
+    track_nodes();
+    take_requests();
+    if (!config_.compares_histories()) {
+        choose_fixed_primary();
+    } else if (!is_observer_) {
+        while (advance()) {
+        }
+        undo_changes();
+        move_standbys();
         run_follow_commands();
+        watch_commits();
     }
-    seen_ = nullptr;
+    return std::exchange(out_, {});
 }
 
-std::string_view failover_machine::activity() const
+/// Takes over what the previous process or leader has left unfinished.
+void failover_machine::resume()
 {
-    return name_of(step_);
+    const auto& plan = record_.plan;
+    for (auto& event : record_.events) {
+        if (event.outcome == failover_record::in_progress && event.number != plan.event)
+            event.outcome = "interrupted";
+        if (event.is_open()) event.hint.clear();  // so that this log gets the warning, too
+    }
+    if (!plan.is_active() || plan.step == plan_step::promoting) return;
+    if (plan.is_switchover)
+        call_off("pgtorii was restarted, or the watchdog has another leader");
+    else
+        enter(plan_step::closing);
+}
+
+bool failover_machine::is_at_work() const
+{
+    return std::ranges::any_of(record_.events, [this](const failover_record& each) {
+        return each.number == record_.plan.event && each.outcome == failover_record::in_progress;
+    });
 }
 
 void failover_machine::on_result(std::uint64_t order, order_result how)
 {
-    if (order == awaited_) {
-        awaited_ = 0;
-        result_ = std::move(how);
-    } else if (order == aside_) {
-        aside_ = 0;
-        aside_node_ = -1;
-    }
+    if (const auto found = running_.find(order); found != running_.end())
+        found->second.result = std::move(how);
 }
 
-void failover_machine::learn()
+void failover_machine::take_results()
 {
-    notes_.resize(seen_->servers.size());
-    if (seen_->primary >= 0 && config_.is_managed) {
-        memory_.primary = seen_->primary;
-        if (memory_.candidate == seen_->primary) memory_.candidate = -1;
-    }
-    note_losses();
-}
-
-/// Scripts hear of each server that is lost, or serves again; of a lost primary by its plan.
-void failover_machine::note_losses()
-{
-    for (const auto& each : seen_->servers) {
-        auto& known = notes_[static_cast<std::size_t>(each.config.id)];
-        const bool was_usable = std::exchange(known.was_usable, each.is_usable);
-        const int node = each.config.id;
-        const bool is_own = node == memory_.primary || node == old_primary_ || node == candidate_;
-        if (was_usable && !each.is_usable && each.is_lost && !is_own && config_.is_managed) {
-            known.is_gone = true;
-            say(message_level::log,
-                fmt::format("=== Starting degeneration. shutdown host {} ===", place_of(node)));
-            run_for(config_.failover_command, node, main_node(), memory_.primary, true);
-            records_.push_back(
-                {.kind = "standby lost", .node = node, .started = wall_, .outcome = "done"});
-            say(message_level::log,
-                fmt::format("=== Failover done. shutdown host {} ===", place_of(node)));
-        } else if (!was_usable && each.is_usable && std::exchange(known.is_gone, false)) {
-            say(message_level::log,
-                fmt::format("=== Starting fail back. reconnect host {} ===", place_of(node)));
-            run_for(config_.failback_command, node, main_node(), memory_.primary, true);
-            say(message_level::log,
-                fmt::format("=== Failback done. reconnect host {} ===", place_of(node)));
+    for (auto at = running_.begin(); at != running_.end();) {
+        if (!at->second.result) {
+            ++at;
+            continue;
         }
+        const auto ended = std::move(at->second);
+        at = running_.erase(at);
+        if (std::erase(step_.awaited, ended.order.id) == 0) {
+            end_order(ended);
+            continue;
+        }
+        if (!step_.result || step_.result->is_done) step_.result = ended.result;
+        step_.ended = when_.now;
     }
 }
 
-void failover_machine::run_for(const std::string& command, int node, int successor, int old_primary,
-                               bool is_aside)
+std::uint64_t failover_machine::give(failover_order order)
 {
-    if (command.empty()) return;
+    order.id = ++order_count_;
+    running_[order.id] = {.order = order};
+    out_.orders.push_back(std::move(order));
+    return order_count_;
+}
+
+void failover_machine::await(failover_order order)
+{
+    step_.result.reset();
+    step_.awaited.push_back(give(std::move(order)));
+}
+
+/// Whether the command of this parameter, or without one any SQL, runs for the node (-1: for any).
+bool failover_machine::is_busy(int node, std::string_view parameter) const
+{
+    return std::ranges::any_of(running_, [&](const auto& each) {
+        return (node < 0 || each.second.order.node == node) && each.second.parameter == parameter;
+    });
+}
+
+/// Returns the id of the order; 0 if there is nothing to run.
+std::uint64_t failover_machine::run_command(std::string parameter, const std::string& command,
+                                            int node, int successor, int old_main, bool is_queued)
+{
+    if (command.empty() || is_observer_) return 0;
+    const auto config_of = [this](int id) {
+        const auto* const found = seen_.find(id);
+        return found ? &found->config : nullptr;
+    };
+    const bool is_follow = parameter == "follow_primary_command";
+    const int old_primary = is_follow ? record_.previous_primary : record_.primary;
+    // Raw mode has no primary. Pgpool-II passes the main node only to failback_command.
+    const bool has_none = config_.is_raw() && parameter == "failover_command";
     const command_servers servers{.subject = config_of(node),
                                   .successor = config_of(successor),
-                                  .old_primary = config_of(old_primary),
-                                  .old_main = main_node(node)};
-    order({.what = failover_order::kind::command,
-           .node = node,
-           .text = fill_in(command, servers),
-           .is_aside = is_aside});
+                                  .old_primary = has_none ? nullptr : config_of(old_primary),
+                                  .old_main = old_main};
+    const auto id = give({.what = failover_order::kind::command,
+                          .node = node,
+                          .other = successor,
+                          .text = fill_in(command, servers),
+                          .is_queued = is_queued});
+    running_[id].parameter = std::move(parameter);
+    return id;
 }
 
-/// Standbys that have lost their sender are led to the present primary, if it is one that we have
-/// had promoted, or they have followed us before.
-void failover_machine::lead_standbys()
+/// Whether a probe that began at `since` or later has ended. Asks for one otherwise.
+bool failover_machine::is_fresh(const server_evidence& server, clock::time_point since)
 {
-    if (!leads_by_sql() || !config_.is_managed) return;
-    for (const auto& each : seen_->servers) {
-        auto& known = notes_[static_cast<std::size_t>(each.config.id)];
-        if (memory_.epoch == 0 && !known.was_led) continue;
-        const bool is_lost = each.answers && each.in_recovery && !each.is_detached &&
-                             each.config.id != seen_->primary &&
-                             (known.must_return || !follows(each));
-        if (!is_lost) {
-            known.lead_count = 0;
-            known.lead_at = {};
-            continue;
-        }
-        if (known.lead_at == clock::time_point{}) {
-            known.lead_at = now_;
-            if (!known.must_return) known.lead_at += lead_patience;
-        }
-        if (now_ < known.lead_at) {
-            wake_at_ = std::min(wake_at_, known.lead_at);
-            continue;
-        }
-        known.lead_at = now_ + 2s * (1 << std::min(known.lead_count, 5));
-        wake_at_ = std::min(wake_at_, known.lead_at);
-        if (++known.lead_count == lead_count_max) {
-            say(message_level::warning,
-                fmt::format("node {} does not follow the new primary", each.config.id),
-                "Its data may have gone another way.",
-                fmt::format("Make it a standby of node {} with pg_rewind or pcp_recovery_node.",
-                            seen_->primary));
-        }
-        known.must_return = false;
-        order({.what = failover_order::kind::follow,
-               .node = each.config.id,
-               .leader = seen_->primary,
-               .is_aside = true});
+    if (server.looked_at >= since) return true;
+    out_.probes.emplace_back(server.id(), since);
+    return false;
+}
+
+/// Waits a bounded time for a new probe of each server. An older answer counts as none afterwards.
+bool failover_machine::are_all_fresh(clock::time_point since)
+{
+    bool is_waiting = false;
+    for (auto& each : seen_.servers) {
+        if (!each.config.is_configured || is_fresh(each, since)) continue;
+        each.answers = false;
+        // A server that is down refuses at once, or hangs.
+        is_waiting = is_waiting || !each.has_failed || !has_passed(since + 100ms);
     }
+    return !is_waiting || has_passed(since + probe_patience);
 }
 
-/// One at a time, in the order of their ids.
-void failover_machine::run_follow_commands()
+/// Probes a server repeatedly: quickly at first, and less often as `since` recedes.
+void failover_machine::poll(const server_evidence& server, clock::time_point since)
 {
-    for (const auto& each : seen_->servers) {
-        auto& known = notes_[static_cast<std::size_t>(each.config.id)];
-        if (!known.must_follow) continue;
-        if (aside_ != 0) return;
-        known.must_follow = false;
-        if (each.config.id == seen_->primary || follows(each)) continue;
-        run_for(config_.follow_primary_command, each.config.id, seen_->primary, old_primary_, true);
-        aside_ = last_id_;
-        aside_node_ = each.config.id;
+    const auto pause = std::clamp<clock::duration>((when_.now - since) / 4, 10ms, 1s);
+    out_.probes.emplace_back(server.id(), server.looked_at + pause);
+}
+
+/// Asks for a step at `limit` if that is still ahead.
+bool failover_machine::has_passed(clock::time_point limit)
+{
+    if (when_.now >= limit) return true;
+    out_.wake_at = std::min(out_.wake_at, limit);
+    return false;
+}
+
+/// Pgpool-II's main node: the lowest id that serves, or is `including`.
+int failover_machine::main_node(int including) const
+{
+    const auto& plan = record_.plan;
+    for (const auto& each : seen_.servers) {
+        const bool is_replaced =
+            each.id() == record_.primary && plan.is_active() && !plan.is_switchover;
+        const bool serves = each.config.is_configured && !is_replaced &&
+                            !(each.is_lost && each.has_failed) &&
+                            record_.node(each.id()).state == node_state::serving;
+        if (serves || each.id() == including) return each.id();
     }
+    return -1;
 }
 
-outcome failover_machine::request(int node, const cluster_evidence& seen,
-                                  std::chrono::milliseconds until_left)
+std::string failover_machine::place_of(int node) const
 {
-    seen_ = &seen;
-    const auto* const wanted = find(node);
-    if (!wanted || !wanted->config.is_configured)
-        return refuse_promotion(fmt::format("node id {} is not valid", node));
-    if (!config_.is_managed)
-        return refuse_promotion("another manager promotes the servers (cluster_manager)");
-    if (!promotes()) return refuse_promotion("neither failover_command nor auto_promote is set");
-    if (step_ != step_kind::idle || answer_)
-        return refuse_promotion("promote node operation is in progress");
-    if (!wanted->answers || !wanted->in_recovery || wanted->is_detached ||
-        wanted->timeline < seen.timeline || node == aside_node_)
-        return refuse_promotion(fmt::format("node id {} is no standby that could take over", node));
-    is_named_ = true;
-    candidate_ = node;
-    until_left_ = until_left;
-    return std::nullopt;
-}
-
-/// To the administrator who has named the candidate, if there is one.
-void failover_machine::answer(outcome how)
-{
-    if (std::exchange(is_named_, false)) answer_.emplace(std::move(how));
-}
-
-void failover_machine::call_off(const std::string& why)
-{
-    if (is_switchover_) order({.what = failover_order::kind::resume, .node = old_primary_});
-    say(message_level::log, fmt::format("{} of node {} is called off", record_.kind, old_primary_),
-        why);
-    answer(refuse_promotion(why));
-    if (memory_.candidate >= 0 && step_ == step_kind::promoting && is_switchover_)
-        memory_.candidate = -1;
-    end(why);
-}
-
-void failover_machine::end(const std::string& how)
-{
-    enter(step_kind::idle);
-    record_.outcome = how;
-    records_.push_back(std::exchange(record_, {}));
-    is_switchover_ = false;
-    candidate_ = -1;
-    final_lsn_ = 0;
-    to_gather_.clear();
-    wake_in(look_pause);
-}
-
-void failover_machine::order(failover_order order)
-{
-    order.id = ++last_id_;
-    const bool is_quick =
-        order.what == failover_order::kind::replace || order.what == failover_order::kind::resume;
-    if (!order.is_aside && !is_quick) awaited_ = order.id;
-    orders_.push_back(std::move(order));
-}
-
-/// Unless the plan waits for one already.
-void failover_machine::order_once(failover_order what)
-{
-    if (awaited_ == 0) order(std::move(what));
-}
-
-std::optional<order_result> failover_machine::take_result()
-{
-    return std::exchange(result_, std::nullopt);
-}
-
-void failover_machine::want_look(int node)
-{
-    looks_.push_back(node);
-    wake_in(look_pause);
-}
-
-void failover_machine::say(message_level level, std::string message, std::string detail,
-                           std::string hint)
-{
-    log_.push_back({level, std::move(message), std::move(detail), std::move(hint)});
-}
-
-/// The same again says nothing new.
-void failover_machine::say_once(std::string message, std::string detail, std::string hint)
-{
-    const auto what = message + detail;
-    if (std::exchange(said_, what) == what) return;
-    say(message_level::warning, std::move(message), std::move(detail), std::move(hint));
+    const auto* const found = seen_.find(node);
+    return found ? fmt::format("{}({})", found->config.hostname, found->config.port)
+                 : std::string{};
 }
 
 }  // namespace pgtorii::ha

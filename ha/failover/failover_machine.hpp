@@ -2,205 +2,233 @@
 
 #include "core/base/clock.hpp"
 #include "ha/failover/failover_candidate.hpp"
+#include "ha/failover/failover_order.hpp"
+#include "ha/record/cluster_record.hpp"
+#include "ha/record/primary_condition.hpp"
 #include "ha/view/cluster_event.hpp"
 #include "ha/view/evidence.hpp"
-#include "ha/view/failover_history.hpp"
-#include "ha/view/failover_memory.hpp"
 #include "ha/view/refusal.hpp"
 
-#include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
 namespace pgtorii::ha {
 
-/// Something to be done at a server, or by a script. Its end is told to on_result().
-struct failover_order {
-    enum class kind : std::uint8_t {
-        command,   ///< Run `text` in a shell.
-        promote,   ///< Ask `node` by SQL to become the primary.
-        follow,    ///< Make the standby `node` stream from `leader`.
-        leave,     ///< Hold new transactions, and wait until none is open on `node`.
-        position,  ///< Tell the end of the WAL of `node`.
-        replace,   ///< `node` is the primary no more; it serves again as a standby that streams.
-        resume,    ///< It may be the primary again; held transactions may go on.
-    };
-    kind what;
-    std::uint64_t id = 0;
-    int node = -1;
-    int leader = -1;
-    std::string text{};
-    /// The plan doesn't wait for it: of these, one runs after the other.
-    bool is_aside = false;
+/// What one step of failover_machine asks for. The record is stored before any of it is done.
+struct decision {
+    std::vector<failover_order> orders;
+    std::vector<log_text> log;
+    std::vector<std::pair<std::uint64_t, outcome>> answers;  ///< By admin_request::id.
+    /// Each node is to be probed at this time or later.
+    std::vector<std::pair<int, clock::time_point>> probes;
+    clock::time_point wake_at = clock::time_point::max();
 };
 
-struct order_result {
-    bool is_done = false;
-    std::string cause{};    ///< When not.
-    std::uint64_t lsn = 0;  ///< Of `position`.
-};
-
-/// Decides when a standby takes the place of the primary, and in which steps; and which scripts
-/// hear of it. Knows no socket, timer or clock: whoever drives it tells it what is seen, and does
-/// what it orders.
+/// Makes every decision about the servers: takes the record, evidence, results and requests, and
+/// returns the next record and actions. Knows no socket, timer or clock.
 ///
-/// One plan at a time. A lost primary: the other servers are looked at, the one with the most WAL
-/// is chosen, the old one is fenced, the new one promoted. A switchover: the other standbys are led
-/// to the chosen one, new transactions are held, open ones end, it gets the rest of the WAL, and is
-/// promoted. What the servers say decides whether that has worked.
+/// All that safety depends on is in the record. The other members are timers and orders under way,
+/// so that a new machine can continue from any stored record, in this process or in another.
 ///
-/// Invariants: an epoch names one server that is to become the primary, and memory() has it before
-/// the order to promote it is given. While it isn't known what has become of that server, no other
-/// one is named.
+/// Invariants: only set_primary() changes the primary of a recorded history. An epoch names one
+/// server, and the record holds it before that server is told to promote. A candidate is chosen on
+/// probes that began after the last session stopped writing.
 class failover_machine {
 public:
-    explicit failover_machine(failover_memory remembered) : memory_(remembered) {}
-    /// Goes on where another process has stopped in the middle of a promotion. A script of it may
-    /// still promote the server that it had named: that one is named again if it is a standby. The
-    /// old primary must have been put aside.
-    static failover_machine successor(failover_memory agreed)
-    {
-        failover_machine made{agreed};
-        made.heir_ = agreed.candidate;
-        return made;
-    }
+    /// Ignores answers to probes that began before `since`: the record may be newer than those.
+    /// With `is_observer` it tracks the standbys and finds a first primary, and does nothing else.
+    failover_machine(cluster_record stored, clock::time_point since, bool is_observer = false);
 
-    void configure(failover_config config) { config_ = std::move(config); }
-
-    /// To be called after each change of what is seen, and at wake_at().
-    void step(const cluster_evidence& seen, clock::time_point now,
-              std::chrono::system_clock::time_point wall);
+    /// The option -D: servers that all have another system identifier start a new record.
+    void allow_new_cluster() { may_start_anew_ = true; }
+    /// These take effect at the next step().
+    void on_request(const admin_request& asked) { requests_.push_back({.asked = asked}); }
     void on_result(std::uint64_t order, order_result how);
 
-    /// An administrator wants this server to be the primary. `until_left`: how long open
-    /// transactions may take. A refusal at once, or take_answer() tells when it is over.
-    outcome request(int node, const cluster_evidence& seen, std::chrono::milliseconds until_left);
-    /// Engaged once, when a request has ended.
-    std::optional<outcome> take_answer() { return std::exchange(answer_, std::nullopt); }
+    /// To be called after each probe, result and request, and at decision::wake_at.
+    decision step(cluster_evidence seen, const cluster_config& config, moment when);
 
-    /// To be on disk before the orders that are taken with it are carried out.
-    const failover_memory& memory() const { return memory_; }
-    std::vector<failover_order> take_orders() { return std::exchange(orders_, {}); }
-    std::vector<log_text> take_log() { return std::exchange(log_, {}); }
-    std::vector<failover_record> take_records() { return std::exchange(records_, {}); }
-    /// Servers whose role should be looked at now.
-    const std::vector<int>& wanted_looks() const { return looks_; }
-    clock::time_point wake_at() const { return wake_at_; }
-    /// How long `leave` may take.
-    std::chrono::milliseconds until_left() const { return until_left_; }
-    bool is_at_work() const { return step_ != step_kind::idle || heir_ >= 0; }
-    /// What it is at, in a word.
-    std::string_view activity() const;
+    const cluster_record& record() const { return record_; }
+    /// Whether a plan is under way and not blocked.
+    bool is_at_work() const;
 
 private:
-    enum class step_kind : std::uint8_t {
-        idle,
-        choosing,
-        gathering,
-        leaving,
-        catching_up,
-        fencing,
-        promoting,
+    /// A server that has not answered a probe by then counts as unreachable.
+    static constexpr std::chrono::seconds probe_patience{3};
+    /// A script or a promotion that takes longer is shown as blocked.
+    static constexpr std::chrono::seconds promotion_patience{10};
+
+    struct pending_request {
+        admin_request asked;
+        std::optional<clock::time_point> since{};
+    };
+    struct running_order {
+        failover_order order;
+        std::string parameter{};  // of a command
+        std::uint64_t event = 0;  // that ends with it
+        std::optional<order_result> result{};
+    };
+    struct node_timers {
+        clock::time_point changed_at{};  // its state or history
+        clock::time_point retry_at{};    // of an order
+        int failure_count = 0;           // of those
+        bool is_unfenced = false;        // and a probe has yet to confirm it
+        bool is_reserved = false;        // a publisher that was detached, until it serves again
+        std::optional<clock::time_point> streaming_since{};
+        std::optional<clock::time_point> failed_back_at{};
+    };
+    /// The present step of the plan.
+    struct step_progress {
+        clock::time_point begun{};
+        std::vector<std::uint64_t> awaited{};
+        std::optional<order_result> result{};  // of all awaited orders; a failure prevails
+        clock::time_point ended{};             // when the last of them ended
+        std::uint64_t target_lsn = 0;
+        int attempt_count = 0;
+    };
+    /// pcp_promote_node
+    struct named_candidate {
+        admin_request asked;
+        bool is_forced = false;  // the failover was blocked when it came
     };
 
-    /// What is remembered of a server from step to step.
-    struct note {
-        bool was_usable = false;
-        bool is_gone = false;      // the scripts have heard that it is lost
-        bool must_follow = false;  // by follow_primary_command
-        bool was_led = false;      // by a switchover, from the primary to the chosen one ...
-        bool must_return = false;  // ... which has not become the primary
-        int lead_count = 0;        // in vain, by SQL
-        clock::time_point lead_at{};
-    };
+    const failover_config& rules() const { return config_.failover; }
+    const server_evidence* primary() const { return seen_.find(record_.primary); }
+    const server_evidence* planned() const { return seen_.find(record_.plan.candidate); }
+    node_timers& timers(int node) { return timers_[node]; }
 
-    const server_evidence* find(int node) const;
-    const node_config* config_of(int node) const;
+    // failover_machine.cpp
+    void resume();
+    void take_results();
+    std::uint64_t give(failover_order order);
+    void await(failover_order order);
+    bool is_busy(int node, std::string_view parameter = {}) const;
+    std::uint64_t run_command(std::string parameter, const std::string& command, int node,
+                              int successor, int old_main, bool is_queued);
+    bool is_fresh(const server_evidence& server, clock::time_point since);
+    bool are_all_fresh(clock::time_point since);
+    void poll(const server_evidence& server, clock::time_point since);
+    bool has_passed(clock::time_point limit);
+    int main_node(int including = -1) const;
     std::string place_of(int node) const;
-    bool is_fresh(const server_evidence& server) const { return server.looked_at >= begun_; }
-    bool promotes() const { return config_.auto_promote || !config_.failover_command.empty(); }
-    bool leads_by_sql() const
-    {
-        return config_.auto_promote && config_.follow_primary_command.empty();
-    }
-    bool follows(const server_evidence& server) const;
-    int main_node(int before_loss_of = -1) const;
 
-    void learn();
-    void note_losses();
-    void run_for(const std::string& command, int node, int successor, int old_primary,
-                 bool is_aside);
-    void lead_standbys();
-    void run_follow_commands();
-
-    bool advance();
-    bool begin_if_needed();
-    bool choose();
-    bool settle_unsure();
-    bool gather();
-    bool leave();
-    bool catch_up();
-    bool fence();
-    bool promote();
-    bool is_called_off();
-    void answer(outcome how);
-    void finish();
-    void call_off(const std::string& why);
-    void end(const std::string& how);
-
-    static const char* name_of(step_kind step);
-    static refusal refuse_promotion(std::string detail);
-    void begin(step_kind first);
-    void enter(step_kind next);
-    void order(failover_order what);
-    void order_once(failover_order what);
-    std::optional<order_result> take_result();
-    void wake_in(clock::duration pause) { wake_at_ = std::min(wake_at_, now_ + pause); }
-    void want_look(int node);
+    // failover_events.cpp
     void say(config::message_level level, std::string message, std::string detail = {},
              std::string hint = {});
-    void say_once(std::string message, std::string detail = {}, std::string hint = {});
+    failover_record& add_event(std::string kind, int node, std::string cause);
+    failover_record* find_event(std::uint64_t number);
+    failover_record& plan_event();
+    void block(failover_record& event, std::string message, std::string detail, std::string hint);
+    void raise_alert(const std::string& kind, std::string message, std::string detail,
+                     std::string hint);
+    void clear_alert(const std::string& kind);
+    std::string hint_to_promote(int node) const;
+    void report_loss(const server_evidence& successor);
 
-    failover_config config_;
-    failover_memory memory_;
-    const cluster_evidence* seen_ = nullptr;  // during a call
-    clock::time_point now_{};
-    std::chrono::system_clock::time_point wall_{};
-    std::vector<note> notes_;
+    // primary_tracking.cpp
+    void forget_other_cluster();
+    void find_first_primary();
+    void assume_silent_primary();
+    void start_history(const server_evidence& server);
+    void set_primary(const server_evidence& server);
+    void track_primary();
+    void watch_commits();
+    void follow_manager();
+    primary_condition condition() const;
 
-    step_kind step_ = step_kind::idle;
-    clock::time_point begun_{};  // looks since then count
-    clock::time_point step_begun_{};
-    bool is_switchover_ = false;
-    int old_primary_ = -1;
-    int candidate_ = -1;
-    bool is_named_ = false;      // the candidate, by an administrator
-    int heir_ = -1;              // see successor()
-    bool is_inherited_ = false;  // the candidate: is_named_, and can be done without
-    std::vector<int> to_gather_;
-    std::uint64_t final_lsn_ = 0;
-    std::chrono::milliseconds until_left_{};
-    std::string said_;  // by say_once
-    failover_record record_;
+    // node_states.cpp
+    void set_state(int node, node_state next);
+    void track_nodes();
+    void track_writable(const server_evidence& server);
+    void track_return(const server_evidence& server);
+    bool may_fail_back(int node, bool streams);
+    void degenerate(int node, node_state next, std::string kind, std::string cause);
+    void fail_back(int node);
+    void choose_fixed_primary();
 
-    std::uint64_t last_id_ = 0;
-    std::uint64_t awaited_ = 0;  // the plan's order; 0: none
-    std::optional<order_result> result_;
-    clock::time_point told_at_{};  // when it was seen; the epoch: it was not
-    bool has_replaced_ = false;
-    std::uint64_t aside_ = 0;  // of a follow_primary_command that runs
-    int aside_node_ = -1;      // which it makes anew
-    std::optional<outcome> answer_;
+    // admin_requests.cpp
+    void take_requests();
+    bool take_request(const admin_request& asked, clock::time_point since);
+    void detach(int node);
+    std::optional<outcome> attach(const server_evidence& server, clock::time_point since);
+    outcome refuses_promotion(const server_evidence& server) const;
+    void name_candidate(const admin_request& asked);
+    void answer(outcome how);
 
-    std::vector<failover_order> orders_;
-    std::vector<log_text> log_;
-    std::vector<failover_record> records_;
-    std::vector<int> looks_;
-    clock::time_point wake_at_ = clock::time_point::max();
+    // failover_steps.cpp
+    bool advance();
+    void begin(plan_step first, bool is_switchover, std::string cause);
+    void enter(plan_step next);
+    bool begin_if_lost();
+    bool may_replace_primary() const;
+    bool end_if_primary_is_back();
+    bool close();
+    bool are_standbys_moving();
+    bool choose();
+    bool choose_named();
+    std::string reason_to_wait(int node);
+    bool wait_for_candidate(const candidate& standby, const candidate& promoted);
+    bool adopt(const server_evidence& server);
+    bool finish(const server_evidence& server);
+    bool call_off(const std::string& why);
+    clock::time_point lost_at() const;
+
+    // promotion_steps.cpp
+    bool take_candidate(const server_evidence& next);
+    bool fence();
+    bool await_command(std::string parameter, const std::string& command);
+    bool promote();
+    bool end_script(const server_evidence& next);
+    bool await_promotion(const server_evidence& next);
+    bool give_up_candidate(const std::string& why);
+
+    // switchover_steps.cpp
+    std::vector<const server_evidence*> standbys_to_move() const;
+    std::string objection_to_switchover() const;
+    bool check();
+    bool leave();
+    bool delegate();
+    bool catch_up();
+    bool gather();
+    bool has_replayed_target();
+    bool call_off_if_late();
+
+    // standby_upkeep.cpp
+    void undo_changes();
+    void move_standbys();
+    void run_follow_commands();
+    bool may_retry(const server_evidence& server);
+    void end_command(const running_order& ended);
+    void end_order(const running_order& ended);
+
+    cluster_record record_;
+    clock::time_point since_;
+    bool is_observer_;
+    bool may_start_anew_ = false;
+    bool is_new_ = true;
+
+    // Of the present step().
+    cluster_evidence seen_;
+    cluster_config config_;
+    moment when_{};
+    decision out_;
+
+    std::vector<pending_request> requests_;
+    std::optional<named_candidate> named_;
+    std::vector<std::pair<std::uint64_t, outcome>> answers_after_undo_;
+    std::map<std::uint64_t, running_order> running_;
+    std::uint64_t order_count_ = 0;
+    std::map<int, node_timers> timers_;
+    step_progress step_;
+    clock::time_point plan_begun_{};
+    bool has_run_fence_command_ = false;  // in this plan
+    std::string promotion_failure_;       // the last one in this plan
+    clock::time_point position_stored_at_{};
+    std::optional<clock::time_point> commits_wait_since_;
 };
 
 }  // namespace pgtorii::ha

@@ -1,346 +1,377 @@
-// The steps of a failover, in the order in which they are taken.
+// How a plan begins and ends, and the first steps of a failover: closing and choosing.
+// Each step returns true if the plan has moved on.
 
 #include "ha/failover/failover_machine.hpp"
 
+#include "ha/record/replication.hpp"
+
 #include <algorithm>
-#include <utility>
 
 namespace pgtorii::ha {
+namespace {
 
 using namespace std::chrono_literals;
 using config::message_level;
+using order_kind = failover_order::kind;
 
-namespace {
+/// The standbys get this long to receive and replay the last WAL before they are compared.
+constexpr clock::duration replay_patience = 2s;
 
-/// A standby that doesn't answer by then is not chosen.
-constexpr clock::duration look_patience = 3s;
+const char* name_of(plan_step step)
+{
+    constexpr const char* names[] = {"idle",    "checking",    "leaving",   "delegating",
+                                     "closing", "catching up", "gathering", "choosing",
+                                     "fencing", "promoting"};
+    return names[static_cast<int>(step)];
+}
 
-constexpr clock::duration retry_pause = 1s;
-
-constexpr clock::duration fence_pause = 5s;
-
-/// So long after its script a server may take to show that it is the primary.
-constexpr clock::duration promotion_patience = 10s;
-
-constexpr clock::duration catch_up_limit = 10s;
+std::string cause_of(primary_condition found, const server_evidence& primary)
+{
+    switch (found) {
+    case primary_condition::detached: return "An administrator has detached it.";
+    case primary_condition::in_recovery: return "It is in recovery.";
+    case primary_condition::other_history:
+        return "It has another system identifier, an older timeline or less WAL than before.";
+    case primary_condition::fenced:
+        return "Another pgtorii has made it read-only for a switchover.";
+    case primary_condition::contested: return "It has no standbys, and a newer primary has.";
+    case primary_condition::deposed: return "Patroni names another leader.";
+    default: return primary.cause;
+    }
+}
 
 }  // namespace
 
-void failover_machine::begin(step_kind first)
-{
-    begun_ = now_;
-    old_primary_ = seen_->primary >= 0 ? seen_->primary : memory_.primary;
-    said_.clear();
-    record_ = {
-        .kind = is_switchover_ ? "switchover" : "failover", .node = old_primary_, .started = wall_};
-    const auto aim = is_named_ ? fmt::format("Node {} is to become the primary.", candidate_) : "";
-    say(message_level::log,
-        fmt::format("=== Starting degeneration. shutdown host {} ===", place_of(old_primary_)),
-        aim);
-    step_begun_ = now_;
-    step_ = first;
-    result_.reset();
-    awaited_ = 0;
-}
-
-void failover_machine::enter(step_kind next)
-{
-    const auto length = std::chrono::duration_cast<std::chrono::milliseconds>(now_ - step_begun_);
-    record_.phases.push_back({.name = name_of(step_), .length = length});
-    step_ = next;
-    step_begun_ = now_;
-    told_at_ = {};
-    has_replaced_ = false;
-    result_.reset();
-    awaited_ = 0;
-}
-
 bool failover_machine::advance()
 {
-    if (is_called_off()) return true;
-    switch (step_) {
-    case step_kind::idle: return begin_if_needed();
-    case step_kind::choosing: return choose();
-    case step_kind::gathering: return gather();
-    case step_kind::leaving: return leave();
-    case step_kind::catching_up: return catch_up();
-    case step_kind::fencing: return fence();
-    case step_kind::promoting: break;
+    const auto& plan = record_.plan;
+    // Past the catch-up the old primary is not needed any more, and fence_command may stop it.
+    if (plan.is_switchover && plan.step < plan_step::fencing &&
+        plan.step != plan_step::delegating) {
+        if (condition() != primary_condition::fit) return call_off("the primary was lost");
+        if (!planned() || planned()->is_lost || !planned()->facts.in_recovery)
+            return call_off(fmt::format("node {} was lost", plan.candidate));
+    }
+    switch (plan.step) {
+    case plan_step::none: return begin_if_lost();
+    case plan_step::checking: return check();
+    case plan_step::leaving: return leave();
+    case plan_step::delegating: return delegate();
+    case plan_step::closing: return close();
+    case plan_step::catching_up: return catch_up();
+    case plan_step::gathering: return gather();
+    case plan_step::choosing: return end_if_primary_is_back() || choose();
+    case plan_step::fencing: return fence();
+    case plan_step::promoting: break;
     }
     return promote();
 }
 
-/// What a plan was made for has come to an end.
-bool failover_machine::is_called_off()
+void failover_machine::begin(plan_step first, bool is_switchover, std::string cause)
 {
-    if (step_ == step_kind::idle || step_ == step_kind::promoting) return false;
-    const auto* const old = find(old_primary_);
-    if (is_switchover_ && (!old || old->is_lost)) {
-        call_off("the primary was lost");  // and a failover follows
-        return true;
-    }
-    const auto* const next = find(candidate_);
-    if (is_switchover_ && (!next || next->is_lost)) {
-        call_off(fmt::format("node {} was lost", candidate_));
-        return true;
-    }
-    if (is_switchover_) return false;
-    const bool is_back = seen_->primary >= 0 || (!is_named_ && (!old || !old->is_lost));
-    if (is_back) call_off("the primary is there again");
-    return is_back;
+    if (rules().promotes())
+        say(message_level::log,
+            fmt::format("=== Starting degeneration. shutdown host {} ===",
+                        place_of(record_.primary)),
+            cause);
+    const auto* const kind = is_switchover        ? "switchover"
+                             : rules().promotes() ? "failover"
+                                                  : "primary lost";
+    const auto event = add_event(kind, record_.primary, std::move(cause)).number;
+    record_.plan = {.step = first, .is_switchover = is_switchover, .event = event};
+    if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, seen_);
+    plan_begun_ = when_.now;
+    step_ = {.begun = when_.now};
+    has_run_fence_command_ = false;
 }
 
-bool failover_machine::begin_if_needed()
+void failover_machine::enter(plan_step next)
 {
-    const int heir = std::exchange(heir_, -1);
-    if (heir >= 0 && seen_->primary < 0 && !is_named_) {
-        is_named_ = is_inherited_ = true;
-        candidate_ = heir;
+    auto& event = plan_event();
+    const std::string name = name_of(record_.plan.step);
+    auto phase = std::ranges::find(event.phases, name, &failover_record::phase::name);
+    if (phase == event.phases.end()) phase = event.phases.insert(phase, {.name = name});
+    phase->length += std::chrono::duration_cast<std::chrono::milliseconds>(when_.now - step_.begun);
+    event.outcome = failover_record::in_progress;
+    event.hint.clear();
+    record_.plan.step = next;
+    step_ = {.begun = when_.now};
+}
+
+/// The earliest sign that the primary was lost.
+clock::time_point failover_machine::lost_at() const
+{
+    const auto begun = record_.plan.is_active() ? plan_begun_ : when_.now;
+    const auto failing = primary() ? primary()->progress.failing_since : begun;
+    return failing == clock::time_point{} ? begun : std::min(begun, failing);
+}
+
+bool failover_machine::begin_if_lost()
+{
+    if (!record_.has_history || !primary()) return false;
+    const auto found = condition();
+    const auto& server = *primary();
+    if (found == primary_condition::fit || found == primary_condition::unknown) {
+        // It does not serve, and is not marked down: it stays unless there is a replacement.
+        if (!server.has_failed && !server.stays_closed) return false;
+        for (const auto& each : seen_.servers) poll(each, {});
+        const bool has_standby = may_replace_primary() &&
+                                 (!rules().failover_command.empty() ||
+                                  choose_candidate(record_, seen_, rules(), false).next_best >= 0 ||
+                                  choose_candidate(record_, seen_, rules(), false).node >= 0);
+        if (!has_standby && choose_promoted(record_, seen_, rules(), lost_at()).node < 0)
+            return false;
     }
-    if (is_named_ && seen_->primary >= 0) {
-        is_switchover_ = true;
-        begin(step_kind::gathering);
-        for (const auto& each : seen_->servers) {
-            const int node = each.config.id;
-            const bool is_other = node != candidate_ && node != old_primary_;
-            if (leads_by_sql() && is_other && each.is_usable && each.in_recovery)
-                to_gather_.push_back(node);
-        }
-        return true;
-    }
-    const auto* const old = find(memory_.primary);
-    const bool is_lost = seen_->primary < 0 && old && old->is_lost;
-    if (!config_.is_managed || !promotes() || (!is_lost && !is_named_)) return false;
-    begin(step_kind::choosing);
+    begin(plan_step::closing, false, cause_of(found, server));
     return true;
 }
 
-/// A server was told to become the primary, and it isn't known what has become of that. False: it
-/// is known.
-bool failover_machine::settle_unsure()
+/// In the other conditions, an administrator or a manager may be in the middle of a switchover.
+bool failover_machine::may_replace_primary() const
 {
-    const auto* const told = find(memory_.candidate);
-    if (!told) return false;
-    const bool is_known = is_fresh(*told) && told->answers;
-    if (is_known && !told->in_recovery) {
-        want_look(memory_.candidate);  // it will be seen as the primary
-        return true;
+    if (!rules().promotes() || !record_.has_history || !primary() ||
+        primary()->config.disallow_failover)
+        return false;
+    const auto found = condition();
+    return found == primary_condition::down || found == primary_condition::detached ||
+           found == primary_condition::other_history || primary()->stays_closed;
+}
+
+bool failover_machine::end_if_primary_is_back()
+{
+    if (named_) return false;
+    if (!record_.has_history) return call_off("no primary is known");
+    if (condition() != primary_condition::fit || !primary()->answers || primary()->has_failed ||
+        primary()->stays_closed || !is_fresh(*primary(), step_.begun))
+        return false;
+    const bool has_run_command = !record_.plan.commands_run.empty();
+    call_off("the primary is there again");
+    if (has_run_command) fail_back(record_.primary);
+    return true;
+}
+
+bool failover_machine::close()
+{
+    if (!step_.awaited.empty()) return false;
+    const auto* const old = primary();
+    if (!step_.result) {
+        await({.what = order_kind::close});
+        return false;
     }
-    if (!is_known && !told->is_lost) {
-        say_once(fmt::format("node {} may be the primary, and does not say", memory_.candidate),
-                 "It was told to take over. No other one is, until it answers or is down.",
-                 "pcp_detach_node ends the wait, if that server is gone.");
-        want_look(memory_.candidate);
-        return true;
+    // A detached primary without a successor keeps its direct clients.
+    const bool is_replaced =
+        named_
+            ? named_->asked.node != record_.primary
+            : may_replace_primary() && choose_candidate(record_, seen_, rules(), false).node >= 0;
+    if (step_.attempt_count++ == 0 && is_replaced && rules().is_managed && old &&
+        old->is_writable() && old->facts.may_alter_system && !is_foreign(record_, old->facts)) {
+        record_.is_fenced = true;
+        await({.what = order_kind::fence,
+               .node = old->id(),
+               .other = static_cast<int>(old->facts.timeline)});
+        return false;
     }
-    if (!is_known) {
+    if (!step_.result->is_done || (step_.attempt_count == 1 && record_.plan.is_switchover)) {
         say(message_level::warning,
-            fmt::format("node {} was lost while it took over", memory_.candidate),
-            "If it has become a primary, no client of ours has written there.",
-            "Make it a standby of the new primary before it serves again.");
+            fmt::format("node {} could not be made read-only", record_.primary),
+            step_.result->is_done ? "sr_check_user can't run ALTER SYSTEM there."
+                                  : step_.result->cause,
+            "Stop it after the promotion, or set fence_command: what other clients write there is "
+            "lost.");
     }
-    memory_.candidate = -1;
-    return false;
+    enter(record_.plan.is_switchover ? plan_step::catching_up : plan_step::choosing);
+    return true;
+}
+
+/// Whether the standbys' positions may still change, within replay_patience.
+bool failover_machine::are_standbys_moving()
+{
+    bool is_moving = false;
+    for (const auto& each : seen_.servers) {
+        const bool is_in_flux =
+            (each.facts.is_receiving && each.progress.has_received) || !is_position_known(each);
+        if (!is_current_standby(record_, each) || !is_in_flux) continue;
+        poll(each, step_.begun);
+        is_moving = true;
+    }
+    return is_moving && !has_passed(step_.begun + replay_patience);
 }
 
 bool failover_machine::choose()
 {
-    if (settle_unsure()) return false;
-    auto seen = *seen_;
-    bool is_waiting = false;
-    for (auto& each : seen.servers) {
-        if (each.config.id == old_primary_ || !each.config.is_configured) continue;
-        if (each.config.id == aside_node_) each.answers = false;
-        if (is_fresh(each)) continue;
-        want_look(each.config.id);
-        each.answers = false;
-        is_waiting = is_waiting || !each.is_lost;
+    if (!are_all_fresh(step_.begun) || are_standbys_moving()) return false;
+    if (named_) return choose_named();
+    auto promoted = choose_promoted(record_, seen_, rules(), lost_at());
+    if (condition() == primary_condition::contested) {
+        const int rival = rival_at_start(record_, seen_)->id();
+        promoted = {.reason = fmt::format("Node {} may have replaced node {} while pgtorii was not "
+                                          "running; both are writable.",
+                                          rival, record_.primary),
+                    .next_best = rival};
     }
-    if (is_waiting && now_ < begun_ + look_patience) return false;
-    const auto* const named = find(candidate_);
-    if (std::exchange(is_inherited_, false) && !(named && named->answers && is_fresh(*named))) {
-        is_named_ = false;
-        return true;  // the old primary may be there, and go on
+    if (seen_.manager) promoted = {.reason = "Patroni has no leader that is a writable backend."};
+    if (promoted.node >= 0) return adopt(*seen_.find(promoted.node));
+
+    for (auto& each : seen_.servers) {
+        if (is_busy(each.id(), "follow_primary_command")) each.answers = false;
     }
-    candidate found{.node = candidate_, .reservation = {}};
-    if (!is_named_) found = choose_candidate(seen, old_primary_, config_.is_by_id);
-    if (found.node < 0) {
-        say_once("no standby can take the place of the primary", found.reservation,
-                 "pcp_promote_node promotes one all the same.");
-        for (const auto& each : seen.servers) want_look(each.config.id);
-        wake_in(retry_pause);
+    auto standby =
+        choose_candidate(record_, seen_, rules(), has_passed(step_.begun + replay_patience));
+    if (const auto reason = standby.node < 0 ? "" : reason_to_wait(standby.node); !reason.empty())
+        standby = {.reason = reason, .next_best = standby.node};
+    if (standby.node < 0) return wait_for_candidate(standby, promoted);
+    const auto& next = *seen_.find(standby.node);
+    if (!has_replayed_all(next) && next.facts.replay != replay_activity::paused) {
+        poll(next, step_.begun);
+        if (has_passed(step_.begun + promotion_patience))
+            wait_for_candidate({.reason = fmt::format("Node {} is still replaying WAL.", next.id()),
+                                .next_best = next.id()},
+                               {});
         return false;
     }
-    candidate_ = found.node;
-    if (!found.reservation.empty()) {
-        say(message_level::warning, fmt::format("node {} takes over", candidate_),
-            found.reservation);
-    }
-    enter(step_kind::fencing);
-    return true;
+    if (!standby.reason.empty())
+        say(message_level::warning, fmt::format("node {} takes over", standby.node),
+            standby.reason);
+    return take_candidate(next);
 }
 
-bool failover_machine::gather()
+/// Returns why a safe candidate is not promoted yet; empty if it is.
+std::string failover_machine::reason_to_wait(int node)
 {
-    if (const auto how = take_result()) {
-        if (!how->is_done) {
-            call_off(fmt::format("node {} could not be led to node {}: {}", to_gather_.back(),
-                                 candidate_, how->cause));
-            return true;
-        }
-        to_gather_.pop_back();
-    }
-    if (to_gather_.empty()) {
-        enter(step_kind::leaving);
+    if (!rules().promotes()) return "pgtorii is not configured to promote a standby.";
+    if (!may_replace_primary())
+        return fmt::format("Node {} has not failed. {}", record_.primary,
+                           cause_of(condition(), *primary()));
+    const auto& commands = record_.plan.commands_run;
+    if (std::ranges::any_of(commands, [](int each) { return each >= 0; }))
+        return fmt::format("failover_command has promoted no server{}.",
+                           promotion_failure_.empty() ? "" : ": " + promotion_failure_);
+    if (!promotion_failure_.empty() && !has_passed(timers(node).retry_at))
+        return fmt::format("Node {} could not be promoted: {}.", node, promotion_failure_);
+    // After a power cut, machines boot in any order.
+    const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
+                            primary()->progress.answered_at == clock::time_point{};
+    if (is_booting && !has_passed(seen_.started + rules().startup_grace))
+        return fmt::format("Node {} has not answered since pgtorii started, and gets "
+                           "failover_startup_grace to do so.",
+                           record_.primary);
+    return {};
+}
+
+bool failover_machine::choose_named()
+{
+    const auto* const next = seen_.find(named_->asked.node);
+    if (!next || !next->answers) {
+        answer(not_promotable(fmt::format("node {} was lost", named_->asked.node)));
         return true;
     }
-    auto& known = notes_[static_cast<std::size_t>(to_gather_.back())];
-    known.was_led = known.must_return = true;
-    order_once(
-        {.what = failover_order::kind::follow, .node = to_gather_.back(), .leader = candidate_});
+    if (seen_.manager) {
+        record_.plan.candidate = next->id();
+        enter(plan_step::delegating);
+        return true;
+    }
+    if (next->id() == record_.primary && condition() == primary_condition::fit) {
+        answer(std::nullopt);
+        return call_off("an administrator has named the old primary");
+    }
+    if (next->is_writable()) return adopt(*next);
+    // This administrator has not been shown what it would cost.
+    if (const auto loss = loss_with(record_, seen_, *next);
+        !named_->is_forced && !loss.synchronous_risk.empty()) {
+        answer(not_promotable(loss.synchronous_risk));
+        return true;
+    }
+    return take_candidate(*next);
+}
+
+bool failover_machine::wait_for_candidate(const candidate& standby, const candidate& promoted)
+{
+    auto& commands = record_.plan.commands_run;
+    const auto* const old = primary();
+    const bool has_none = choose_candidate(record_, seen_, rules(), false).node < 0;
+    if (has_none && commands.empty() && may_replace_primary() &&
+        !rules().failover_command.empty()) {
+        // As in Pgpool-II, the script learns of the loss with %m = -1.
+        run_command("failover_command", rules().failover_command, old->id(), -1,
+                    main_node(old->id()), true);
+        commands.push_back(-1);
+    }
+    const auto* const best = seen_.find(standby.next_best);
+    const auto* const other = seen_.find(promoted.next_best);
+    const bool prefers_promoted = other && !(best && is_current_standby(record_, *best)) &&
+                                  (!best || other->facts.timeline > record_.timeline);
+    int named = prefers_promoted ? promoted.next_best : standby.next_best;
+    if (old && old->is_writable() &&
+        (named < 0 || (!other && condition() == primary_condition::fenced)))
+        named = old->id();
+    if (condition() == primary_condition::contested) named = promoted.next_best;
+    auto detail = promoted.reason.empty() ? standby.reason : promoted.reason + " " + standby.reason;
+    if (old && old->answers && is_foreign(record_, old->facts))
+        detail += fmt::format(" Node {} belongs to another cluster; if all servers were made again "
+                              "or upgraded, start pgtorii with -D.",
+                              old->id());
+    block(plan_event(), "no standby can take the place of the primary", detail,
+          hint_to_promote(named));
     return false;
 }
 
-bool failover_machine::leave()
+bool failover_machine::adopt(const server_evidence& server)
 {
-    const auto how = take_result();
-    if (how && how->is_done) {
-        enter(step_kind::catching_up);
-        return true;
-    }
-    if (how) {
-        call_off(how->cause);
-        return true;
-    }
-    order_once({.what = failover_order::kind::leave, .node = old_primary_});
-    return false;
+    const bool has_run_command =
+        !record_.plan.commands_run.empty() || record_.plan.step == plan_step::promoting;
+    if (!has_run_command && !named_ && may_replace_primary())
+        run_command("failover_command", rules().failover_command, record_.primary, server.id(),
+                    main_node(record_.primary), true);
+    ++record_.epoch;
+    report_loss(server);
+    record_.plan.loss = plan_event().detail;
+    return finish(server);
 }
 
-bool failover_machine::catch_up()
+bool failover_machine::finish(const server_evidence& server)
 {
-    if (const auto how = take_result()) {
-        if (!how->is_done) {
-            call_off(how->cause);
-            return true;
-        }
-        final_lsn_ = how->lsn;
-    }
-    if (final_lsn_ == 0) {
-        order_once({.what = failover_order::kind::position, .node = old_primary_});
-        return false;
-    }
-    const auto* const next = find(candidate_);
-    if (next && next->answers && next->received_lsn >= final_lsn_) {
-        enter(step_kind::fencing);
-        return true;
-    }
-    if (now_ >= step_begun_ + catch_up_limit) {
-        call_off(fmt::format("node {} did not get the last of the WAL", candidate_));
-        return true;
-    }
-    want_look(candidate_);
-    return false;
-}
-
-bool failover_machine::fence()
-{
-    const auto how = take_result();
-    const bool has_to = !config_.fence_command.empty() && old_primary_ >= 0;
-    if (!has_to || (how && how->is_done)) {
-        enter(step_kind::promoting);
-        ++memory_.epoch;
-        memory_.candidate = candidate_;
-        record_.epoch = memory_.epoch;
-        record_.new_primary = candidate_;
-        // From here on a lost one comes too late. One that is left stays until the other one is
-        // there.
-        if (!is_switchover_) order({.what = failover_order::kind::replace, .node = old_primary_});
-        return true;
-    }
-    if (how) {
-        say(message_level::warning, "fence_command has failed: nobody is promoted", how->cause,
-            "It is run again.");
-        step_begun_ = now_ + fence_pause;
-    }
-    if (now_ < step_begun_) {
-        wake_at_ = std::min(wake_at_, step_begun_);
-        return false;
-    }
-    if (awaited_ == 0)
-        run_for(config_.fence_command, old_primary_, candidate_, old_primary_, false);
-    return false;
-}
-
-/// The order is given once. Then the servers tell.
-bool failover_machine::promote()
-{
-    if (seen_->primary >= 0 && seen_->primary != old_primary_) {
-        finish();
-        return true;
-    }
-    const auto* const next = find(candidate_);
-    const bool has_answered = next && next->answers && next->looked_at >= step_begun_;
-    if (has_answered && !next->in_recovery) {
-        // It is; the old one must not be in its way.
-        if (is_switchover_ && !std::exchange(has_replaced_, true))
-            order({.what = failover_order::kind::replace, .node = old_primary_});
-        want_look(candidate_);
-        return false;
-    }
-    want_look(candidate_);
-    if (!result_ && awaited_ == 0) {
-        if (config_.failover_command.empty())
-            order({.what = failover_order::kind::promote, .node = candidate_});
-        else
-            run_for(config_.failover_command, old_primary_, candidate_, old_primary_, false);
-        return false;
-    }
-    if (!result_) return false;
-    const bool is_by_script = !config_.failover_command.empty();
-    // Its end is no proof of anything; but the time counts from there.
-    if (told_at_ == clock::time_point{}) told_at_ = now_;
-    if (now_ < told_at_ + (is_by_script ? promotion_patience : retry_pause)) return false;
-    // The old primary goes on only when this one has said that it is none; or can't any more.
-    const bool is_refuted =
-        !next || next->is_lost || (next->answers && next->looked_at >= told_at_);
-    if (is_switchover_ && !is_refuted) return false;
-    const auto what = is_by_script ? "failover_command has ended, and node {} is no primary"
-                                   : "node {} could not be promoted";
-    say(message_level::error, fmt::format(fmt::runtime(what), candidate_), result_->cause);
-    if (is_switchover_) {
-        call_off("the server was not promoted");
-        return true;
-    }
-    order({.what = failover_order::kind::resume, .node = old_primary_});
-    answer(refuse_promotion(result_->cause));
-    begun_ = now_;
-    enter(step_kind::choosing);
-    return false;
-}
-
-void failover_machine::finish()
-{
-    say(message_level::log, fmt::format("failover: set new primary node: {}", seen_->primary));
-    say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
-    say(message_level::log,
-        fmt::format("=== Failover done. shutdown host {} ===", place_of(old_primary_)));
-    record_.new_primary = seen_->primary;
-    const bool has_command = !config_.follow_primary_command.empty();
-    for (const auto& each : seen_->servers) {
-        auto& known = notes_[static_cast<std::size_t>(each.config.id)];
-        known.must_return = false;
-        known.must_follow = has_command && each.config.is_configured && !each.is_detached &&
-                            each.config.id != seen_->primary;
-    }
-    if (old_primary_ >= 0) notes_[static_cast<std::size_t>(old_primary_)].is_gone = true;
-    if (!has_command && old_primary_ >= 0) {
-        say(message_level::log,
-            fmt::format("node {} stays away until it is a standby", old_primary_), {},
-            fmt::format("pcp_recovery_node {} makes it one, or pg_rewind and standby.signal.",
-                        old_primary_));
-    }
+    const int old = record_.primary;
+    enter(plan_step::none);
+    auto& event = plan_event();
+    event.outcome = "done";
+    event.new_primary = server.id();
+    event.detail = std::exchange(record_.plan, {}).loss;
+    promotion_failure_.clear();
+    set_primary(server);
+    if (named_ && named_->asked.node != server.id())
+        answer(not_promotable(fmt::format("node {} has become the primary", server.id())));
     answer(std::nullopt);
-    end("done");
+    out_.wake_at = when_.now;
+    if (rules().has_manager) return false;
+    say(message_level::log, fmt::format("failover: set new primary node: {}", server.id()));
+    say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
+    say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
+    if (rules().follow_primary_command.empty() && old >= 0 && old != server.id()) {
+        say(message_level::log, fmt::format("node {} stays away until it is a standby", old), {},
+            fmt::format(
+                "Stop it, and run pcp_recovery_node {}; or use pg_rewind and standby.signal.",
+                old));
+    }
+    return false;  // the evidence is older than this record
+}
+
+/// undo_changes() restores what the plan has changed on servers.
+bool failover_machine::call_off(const std::string& why)
+{
+    enter(plan_step::none);
+    auto& event = plan_event();
+    event.outcome = why;
+    event.new_primary = -1;
+    event.lost_bytes = 0;
+    if (!record_.plan.loss.empty()) event.detail.clear();
+    if (rules().promotes() || record_.plan.is_switchover)
+        say(message_level::log,
+            fmt::format("{} of node {} is called off", event.kind, record_.primary), why);
+    record_.plan = {};
+    promotion_failure_.clear();
+    answer(not_promotable(why));
+    out_.wake_at = when_.now;
+    return true;
 }
 
 }  // namespace pgtorii::ha

@@ -21,13 +21,21 @@ public:
     clock::time_point due(std::optional<clock::duration> pause) const
     {
         if (!was_begun_) return clock::time_point::min();
-        const auto by_pause = pause ? ended_ + *pause : clock::time_point::max();
+        auto by_pause = pause ? ended_ + *pause : clock::time_point::max();
+        if (wanted_ > begun_) by_pause = std::min(by_pause, wanted_);
         return is_reported_ ? std::min(begun_ + report_interval, by_pause) : by_pause;
     }
 
     /// A session has seen trouble. One that comes during a look asks for another one: that look may
     /// have begun before.
     void on_report() { is_reported_ = true; }
+
+    /// Asks for a probe that begins at `from` or later, unless one has. The earliest request
+    /// counts.
+    void want(clock::time_point from)
+    {
+        if (from > begun_) wanted_ = wanted_ > begun_ ? std::min(wanted_, from) : from;
+    }
 
     /// A look begins. Whether a report asked for it.
     bool begin(clock::time_point now)
@@ -41,6 +49,7 @@ public:
 private:
     clock::time_point begun_{};
     clock::time_point ended_{};
+    clock::time_point wanted_{};
     bool was_begun_ = false;
     bool is_reported_ = false;
 };

@@ -13,10 +13,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// A standby that has gone shortly before its primary may be the only one with a commit. Others
-/// have got that by then, or never will.
-constexpr clock::duration confirmation_memory = 10s;
-
 std::string place_of(const node_config& node)
 {
     return fmt::format("{}:{}", node.hostname, node.port);
@@ -28,7 +24,7 @@ void cluster_state::tell(cluster_event::kind what, const record& node, std::stri
 {
     events_.push_back({.what = what,
                        .node = node.config.id,
-                       .other_node = primary_,
+                       .other_node = decided_.primary,
                        .place = place_of(node.config),
                        .cause = std::move(cause)});
 }
@@ -45,11 +41,14 @@ void cluster_state::tell_returns()
 
 std::string cluster_state::why_lost(const record& node) const
 {
-    if (node.is_detached) return "An administrator has detached it.";
+    if (is_detached(node)) return "An administrator has detached it.";
     if (node.is_down || node.look.found != verdict::answered) return node.cause;
     if (node.has_facts && node.facts.in_recovery) return "It is in recovery now.";
-    if (is_stale(node) || is_foreign(node)) return "Its data belong to another history.";
-    return "The configuration has changed.";
+    if (flaw_of(node) == down_reason::foreign_system) return "Its system identifier differs.";
+    if (flaw_of(node) == down_reason::stale_timeline)
+        return fmt::format("Its timeline {} is older than the cluster's {}.", node.facts.timeline,
+                           decided_.timeline);
+    return "SHOW POOL_FAILOVERS gives the cause.";
 }
 
 void cluster_state::tell_primary(int before)
@@ -59,7 +58,7 @@ void cluster_state::tell_primary(int before)
         if (primary_ >= 0) tell(main_found, records_[static_cast<std::size_t>(primary_)]);
         return;
     }
-    if (before >= 0) {
+    if (find(before)) {
         const auto& node = records_[static_cast<std::size_t>(before)];
         tell(primary_lost, node, why_lost(node));
     }
@@ -109,7 +108,8 @@ void cluster_state::tell_search(clock::time_point now)
     }
     const auto limit = config_.search_warning_after;
     // While an administrator keeps the primary away, there is no other to be found.
-    if (vacated_ < 0 && !search_warning_given_ && limit > 0ms && now - *search_start_ >= limit) {
+    if (decided_.node(decided_.primary).state != node_state::detached && !search_warning_given_ &&
+        limit > 0ms && now - *search_start_ >= limit) {
         search_warning_given_ = true;
         tell(search_is_long, records_.front());
     }
@@ -143,9 +143,16 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
     out.role = role_of(node);
     // Before the first health check, and while they are skipped, a look at its role will do.
     const bool is_checked =
-        node.config.health_period.count() > 0 && node.check.number > 0 && !node.is_detached;
+        node.config.health_period.count() > 0 && node.check.number > 0 && !is_detached(node);
     out.answers = (is_checked ? node.check : node.look).found == verdict::answered;
-    out.is_closed = node.is_draining || lets_nobody_in(node);
+    out.may_be_in_recovery = may_be_in_recovery(node);
+    const bool is_demoted =
+        node.config.id == primary_ && node.facts.in_recovery && !out.may_be_in_recovery;
+    out.is_failing = out.is_valid() && (has_failed(node) || is_demoted);
+    out.is_closed =
+        node.restriction == local_restriction::draining || lets_nobody_in(node) || out.is_failing;
+    out.generation = node.generation;
+    out.generation_min = node.generation_min;
     out.is_doubtful = out.is_valid() && !node.config.disallow_failover &&
                       (lets_nobody_in(node) || node.failure_count > 0);
     if (node.has_facts) {
@@ -166,8 +173,11 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
     out.connection_count_max = node.facts.connection_count_max;
     out.is_read_only = node.facts.is_read_only;
     out.is_several = node.is_several;
+    out.may_be_several =
+        node.is_several || (config_.failover.has_manager && config_.flagged_primary() >= 0 &&
+                            !node.config.always_primary);
+    out.is_astray = is_astray(node);
     if (is_raw() || primary_ < 0 || node.config.id == primary_) return;
-    out.is_astray = compares_histories() && node.facts.timeline != 0 && is_stale(node);
     const auto& primary = records_[static_cast<std::size_t>(primary_)].facts;
     if (!node.is_several) out.replication_delay_time = delays_.time_of(node.config.id);
     const bool is_measured =
@@ -187,31 +197,6 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
     }
 }
 
-cluster_evidence cluster_state::overview() const
-{
-    cluster_evidence seen{.servers = {}, .primary = primary_, .timeline = timeline_};
-    const int home = primary_ >= 0 ? primary_ : last_primary_;
-    const auto* const primary = find(home);
-    if (primary) seen.confirmation_count = primary->facts.confirmation_count;
-    for (const auto& node : records_) {
-        const auto status = status_of(node);
-        server_evidence out{.config = node.config};
-        out.is_usable = status == node_status::waiting || status == node_status::up;
-        out.is_lost = node.is_down || node.is_detached;
-        out.is_detached = node.is_detached;
-        out.answers = node.look.found == verdict::answered;
-        out.looked_at = node.look.begun;
-        out.in_recovery = node.has_facts && node.facts.in_recovery;
-        out.is_receiving = node.facts.is_receiving;
-        out.received_lsn = node.facts.received_lsn;
-        out.timeline = node.facts.timeline;
-        out.confirms_commits = primary && node.confirmed_at != clock::time_point{} &&
-                               primary->answered_at < node.confirmed_at + confirmation_memory;
-        seen.servers.push_back(std::move(out));
-    }
-    return seen;
-}
-
 cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::time_point wall)
 {
     double weight_sum = 0;
@@ -220,9 +205,11 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
     }
     auto next = std::make_shared<cluster_view>();
     next->epoch = view_ ? view_->epoch + 1 : 1;
-    const bool is_leaving = leaving_ >= 0 && leaving_ == primary_;
+    const auto* const primary = find(primary_);
+    const bool is_leaving = primary && compares_histories() &&
+                            (decided_.plan.holds_clients() || primary->facts.fenced_timeline != 0);
     next->primary = is_leaving ? -1 : primary_;
-    next->leaving = is_leaving ? leaving_ : -1;
+    next->leaving = is_leaving ? primary_ : -1;
     for (const auto& node : records_) {
         auto& out = next->nodes.emplace_back(describe(node, weight_sum));
         const auto* const before = view_ && static_cast<std::size_t>(out.id) < view_->nodes.size()

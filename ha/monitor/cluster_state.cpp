@@ -49,9 +49,12 @@ bool is_closed(verdict found, const std::string& sqlstate)
 }  // namespace
 
 cluster_state::cluster_state(cluster_config config, moment start,
-                             const std::vector<remembered_status>& remembered)
+                             const std::vector<remembered_status>& remembered,
+                             cluster_record stored)
     : config_(std::move(config)),
-      delays_(config_.delay)
+      delays_(config_.delay),
+      decided_(std::move(stored)),
+      started_(start.now)
 {
     for (const auto& node : config_.nodes) records_.push_back(record{.config = node});
     remember(remembered);
@@ -59,24 +62,19 @@ cluster_state::cluster_state(cluster_config config, moment start,
     publish_if_changed(start.wall);
 }
 
-/// The status file's part: what an administrator has detached stays away, and what was down for a
-/// reason that is not known has to speak for itself.
 void cluster_state::remember(const std::vector<remembered_status>& statuses)
 {
+    take_statuses(decided_, statuses, config_);
     const auto count = std::min(statuses.size(), records_.size());
     for (std::size_t id = 0; id < count; ++id) {
         auto& node = records_[id];
         const auto status = statuses[id];
         if (!node.config.is_configured || status == remembered_status::usable) continue;
-        const bool can_be_lost = !node.config.disallow_failover;
-        node.is_detached = status == remembered_status::detached;
-        node.is_down = status == remembered_status::unreachable && can_be_lost;
-        const bool is_unexplained = status == remembered_status::down && can_be_lost;
-        (is_raw() ? node.is_replaced : node.is_remembered) =
-            is_unexplained && !node.config.always_primary;
+        node.is_down = status == remembered_status::unreachable && !node.config.disallow_failover;
         if (why_down(node) == down_reason::none) continue;
         tell(cluster_event::kind::node_remembered, node);
         events_.back().why_down = why_down(node);
+        node.told = unfitness_of(node);
     }
 }
 
@@ -94,13 +92,17 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
 {
     always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
     auto& node = records_[static_cast<std::size_t>(seen.node)];
-    if (!seen.addresses.empty() && seen.addresses != node.addresses) {
-        if (!node.addresses.empty()) tell(cluster_event::kind::node_renamed, node);
-        node.addresses = std::move(seen.addresses);
-    }
+    now_ = when.now;
+    note_addresses(node, seen);
     const auto before =
         std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate, seen.begun});
-    switch (seen.verdict) {
+    if (seen.verdict != verdict::answered && node.progress.failing_since == clock::time_point{})
+        node.progress.failing_since = seen.begun;
+    if (!is_closed(seen.verdict, seen.sqlstate))
+        node.closed_since.reset();
+    else if (!node.closed_since)
+        node.closed_since = seen.begun;
+    switch (counts_as_failure(seen) ? verdict::absent : seen.verdict) {
     case verdict::absent:
         if (has_check(node.config))
             note_roleless(node, before, seen);
@@ -111,7 +113,6 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     case verdict::answered: note_answered(node, seen); break;
     }
     bring_back(node);
-    if (!has_check(node.config)) fail_back(node, when.now);
     settle(when);
     const bool is_answered = seen.verdict == verdict::answered;
     if (is_answered) measure(node, when.now);
@@ -128,7 +129,9 @@ cluster_view_ptr cluster_state::on_check(const observation& seen, clock::time_po
     const auto before =
         std::exchange(node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun});
     auto how = check_tally::outcome::success;
-    switch (seen.verdict) {
+    now_ = when.now;
+    const int failure_count = node.failure_count;
+    switch (counts_as_failure(seen) ? verdict::absent : seen.verdict) {
     case verdict::absent:
         note_absent(node, seen);
         how = is_tolerated(node) ? check_tally::outcome::retry : check_tally::outcome::failure;
@@ -136,9 +139,9 @@ cluster_view_ptr cluster_state::on_check(const observation& seen, clock::time_po
     case verdict::refused: note_refused(node, before, seen, true); break;
     case verdict::answered: node.failure_count = 0; break;
     }
-    node.tally.on_attempt(how, begun, when.now, when.wall);
+    if (how != check_tally::outcome::retry || node.failure_count != failure_count)
+        node.tally.on_attempt(how, begun, when.now, when.wall);
     bring_back(node);
-    fail_back(node, when.now);
     settle(when);
     return publish_if_changed(when.wall);
 }
@@ -189,9 +192,33 @@ cluster_view_ptr cluster_state::on_configuration(cluster_config config, moment w
             delays_.forget(static_cast<int>(id));
         }
     }
-    if (primary_ >= static_cast<int>(records_.size())) primary_ = -1;
-    if (const auto* const gone = find(vacated_); !gone || !gone->has_facts) vacated_ = -1;
-    if (main_ >= static_cast<int>(records_.size())) main_ = -1;
+    settle(when);
+    return publish_if_changed(when.wall);
+}
+
+cluster_view_ptr cluster_state::on_record(cluster_record decided, moment when)
+{
+    for (auto& node : records_) {
+        const auto before = decided_.node(node.config.id).state;
+        const auto state = decided.node(node.config.id).state;
+        if (state == before) continue;
+        if (state == node_state::detached) {
+            node.restriction = local_restriction::none;
+            tell(cluster_event::kind::node_detached, node);
+        }
+        if (before == node_state::detached) tell(cluster_event::kind::node_attached, node);
+        if (before == node_state::detached || before == node_state::down)
+            node.was_connected = false;
+        if (decided_.node(node.config.id).must_follow) node.was_connected = false;
+    }
+    decided_ = std::move(decided);
+    settle(when);
+    return publish_if_changed(when.wall);
+}
+
+cluster_view_ptr cluster_state::on_manager(std::optional<manager_report> report, moment when)
+{
+    manager_ = std::move(report);
     settle(when);
     return publish_if_changed(when.wall);
 }
@@ -218,6 +245,9 @@ std::optional<clock::duration> cluster_state::pause_until_next_look(int node) co
         at_most(is_tolerated(at) ? std::max<clock::duration>(at.config.retry_delay, pause_min)
                                  : pause_while_down);
     }
+    const bool refuses_writes =
+        at.facts.fenced_timeline != 0 || (at.facts.in_recovery && !may_be_in_recovery(at));
+    if (node == primary_ && refuses_writes) at_most(pause_while_starting);
     if (wants_second_look(at)) at_most(clock::duration::zero());
     return pause;
 }
@@ -230,8 +260,11 @@ std::optional<clock::duration> cluster_state::pause_until_next_check(int node) c
     // What a look at its role has found since the last check is to be confirmed: that a lost server
     // is back, or that nobody is there.
     const bool is_behind = at->look.number > at->check.number;
-    const bool is_missed = at->look.found == verdict::absent && at->failure_count == 0;
-    if (is_behind && (at->is_down || is_missed)) return clock::duration::zero();
+    const bool is_missed =
+        at->failure_count == 0 && (at->look.found == verdict::absent ||
+                                   (config_.fails_over_on_shutdown && lets_nobody_in(*at)));
+    const bool is_back = has_failed(*at) && at->look.found == verdict::answered;
+    if (is_behind && (at->is_down || is_missed || is_back)) return clock::duration::zero();
     if (at->failure_count > 0 && is_tolerated(*at))
         return std::max<clock::duration>(at->config.retry_delay, pause_min);
     return at->config.health_period;
@@ -240,32 +273,58 @@ std::optional<clock::duration> cluster_state::pause_until_next_check(int node) c
 bool cluster_state::skips_check(int node) const
 {
     const auto* const at = find(node);
-    if (!at || at->is_detached) return true;
+    if (!at || is_detached(*at)) return true;
     return at->is_down && (!shows_itself(*at) || at->look.number < at->loss);
 }
 
 std::vector<cluster_event> cluster_state::take_events()
 {
+    tell_returns();
+    if (primary_ != told_primary_) tell_primary(std::exchange(told_primary_, primary_));
+    tell_fitness();
+    tell_search(now_);
     return std::exchange(events_, {});
 }
 
 // What one look means for its node.
 
+bool cluster_state::counts_as_failure(const observation& seen) const
+{
+    return config_.fails_over_on_shutdown && is_closed(seen.verdict, seen.sqlstate);
+}
+
+bool cluster_state::has_failed(const record& node)
+{
+    // A node that pgpool_status calls down has no health check until it answers.
+    const bool is_absent = node.look.number > 0 && node.look.found == verdict::absent;
+    return (node.is_down && (node.loss > 0 || is_absent)) ||
+           node.failure_count > node.config.failure_count_max;
+}
+
 void cluster_state::note_absent(record& node, const observation& seen)
 {
-    node.cause = seen.failure.message();
-    if (node.failure_count < std::numeric_limits<int>::max()) ++node.failure_count;
+    node.cause = seen.message.empty() ? seen.failure.message() : seen.message;
     const bool was_down = node.is_down;
-    const bool is_confirmed = seen.was_reported && config_.trusts_reports;
+    const bool is_confirmed =
+        (seen.was_reported && config_.trusts_reports && seen.verdict == verdict::absent) ||
+        (seen.saw_shutdown && config_.fails_over_on_shutdown);
+    // A probe ahead of its schedule may be the first failure, but it is no retry.
+    const bool is_too_early = seen.may_be_early && node.failure_count > 0 &&
+                              seen.begun < node.counted_at + node.config.retry_delay;
+    if (is_too_early && !is_confirmed && !was_down) return;
+    node.counted_at = now_;
+    const bool had_failed = has_failed(node);
+    if (node.failure_count < std::numeric_limits<int>::max()) ++node.failure_count;
+    // A standby that can't be marked down must not keep reads waiting on its connections.
+    if (node.config.disallow_failover && node.config.id != primary_ && has_failed(node) &&
+        !had_failed)
+        node.generation_min = ++node.generation;
     const bool is_final = is_confirmed || node.failure_count > node.config.failure_count_max;
     if (was_down || (is_final && !node.config.disallow_failover)) {
         node.is_down = true;
         node.loss = look_count_;
-        // Nobody else has taken the place of a primary yet: when it is back, it serves.
-        const bool is_standby = node.has_facts && node.facts.in_recovery;
-        node.is_kept_away = config_.keeps_lost_away && (node.is_kept_away || is_standby);
     }
-    if (was_down || node.is_detached) return;
+    if (was_down || is_detached(node)) return;
     if (node.is_down)
         tell(cluster_event::kind::node_down, node, node.cause);
     else if (node.failure_count == 1)
@@ -293,7 +352,7 @@ void cluster_state::note_refused(record& node, const sight& before, const observ
     node.cause = seen.message.empty() ? seen.failure.message()
                                       : fmt::format("{} ({})", seen.message, seen.sqlstate);
     const bool is_news = before.found != verdict::refused || before.sqlstate != seen.sqlstate;
-    if (!is_news || node.is_down || node.is_detached) return;
+    if (!is_news || node.is_down || is_detached(node)) return;
     if (is_judge) {
         tell(cluster_event::kind::check_refused, node, node.cause);
         events_.back().is_closed = is_closed(seen.verdict, seen.sqlstate);
@@ -305,48 +364,19 @@ void cluster_state::note_refused(record& node, const sight& before, const observ
 void cluster_state::note_answered(record& node, observation& seen)
 {
     const bool was_standby = node.has_facts && node.facts.in_recovery;
-    const bool was_claiming = node.has_facts && !node.facts.in_recovery;
     if (!has_check(node.config)) node.failure_count = 0;
-    node.answer = node.look.number;
-    node.answered_at = node.look.begun;
-    if (!seen.facts.in_recovery && !was_claiming) node.claim = node.look.number;
+    note_identity(node, seen.facts);
+    note_progress(node, seen.facts);
     // Without a sender a standby tells the timeline of its last restartpoint, which may be older.
     const bool tells_less = was_standby && seen.facts.in_recovery && !seen.facts.is_receiving &&
-                            seen.facts.system_identifier == node.facts.system_identifier;
+                            seen.facts.system_identifier == node.facts.system_identifier &&
+                            seen.facts.start_time == node.facts.start_time;
     if (tells_less) seen.facts.timeline = std::max(seen.facts.timeline, node.facts.timeline);
     node.facts = std::move(seen.facts);
     node.has_facts = true;
     note_start(node);
-    // One that has been promoted meanwhile is judged by its history.
-    if (!node.facts.in_recovery) node.is_kept_away = false;
-    if (!node.facts.in_recovery) note_confirming(node);
     if (!is_raw() && node.facts.in_recovery && !was_standby) {
         tell(cluster_event::kind::standby_found, node);
-    }
-}
-
-/// One server never tells a start time again that it has told before its last one.
-void cluster_state::note_start(record& node)
-{
-    constexpr std::size_t remembered_max = 16;
-    auto& known = node.start_times;
-    const auto& told = node.facts.start_time;
-    if (told.empty() || node.is_several || (!known.empty() && known.back() == told)) return;
-    node.is_several = std::ranges::find(known, told) != known.end();
-    if (node.is_several) tell(cluster_event::kind::several_found, node);
-    if (known.size() == remembered_max) known.erase(known.begin());
-    known.push_back(told);
-}
-
-/// Which standbys a commit may have waited for.
-void cluster_state::note_confirming(const record& primary)
-{
-    for (auto& node : records_) {
-        const bool confirms = std::ranges::any_of(primary.facts.receivers, [&](const auto& each) {
-            return each.application_name == node.config.application_name &&
-                   (each.sync_state == "sync" || each.sync_state == "quorum");
-        });
-        if (confirms) node.confirmed_at = primary.answered_at;
     }
 }
 
@@ -370,17 +400,13 @@ bool cluster_state::shows_itself(const record& node) const
            !is_closed(node.look.found, node.look.sqlstate);
 }
 
-/// A lost server that both kinds of looks have found again is not down any more. `is_asked`: by an
-/// administrator.
-void cluster_state::bring_back(record& node, bool is_asked)
+/// A lost server that both kinds of looks have found again is not down any more.
+void cluster_state::bring_back(record& node)
 {
     if (!node.is_down || !shows_itself(node) || node.look.number < node.loss) return;
     const bool is_checked = node.check.number > node.loss && node.check.found != verdict::absent &&
                             !is_closed(node.check.found, node.check.sqlstate);
     if (has_check(node.config) && !is_checked) return;
-    // Raw mode: while the main node is down, one that was down before it must not take its place.
-    const bool is_main_missing = is_raw() && main_ >= 0 && !is_usable(main_);
-    if (is_main_missing && main_ != node.config.id && !is_asked) return;
     node.is_down = false;
     node.was_connected = true;
     node.has_returned = true;
@@ -409,20 +435,10 @@ void cluster_state::tell_delay(int node, clock::time_point now)
 
 void cluster_state::settle(moment when)
 {
-    release_remembered();
-    const int before = primary_;
-    primary_ = choose_primary(when.now);
+    now_ = when.now;
+    const int before = std::exchange(primary_, usable_primary());
     had_primary_ = had_primary_ || primary_ >= 0;
-    if (primary_ >= 0) last_primary_ = primary_;
-    learn_from_primary();
-    release_remembered();
-    tell_returns();
-    if (primary_ != before) {
-        delays_.on_primary_changed();
-        tell_primary(before);
-    }
-    tell_fitness();
-    tell_search(when.now);
+    if (primary_ != before) delays_.on_primary_changed();
 }
 
 }  // namespace pgtorii::ha

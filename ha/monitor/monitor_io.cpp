@@ -22,6 +22,8 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::size_t delay_output_bytes_max = 4096;
+/// A query that a server can't answer is an error in its log: it is repeated only this often.
+constexpr std::chrono::minutes unsupported_pause{1};
 
 moment present()
 {
@@ -34,6 +36,7 @@ const char* text_of(trouble why)
     case trouble::connect_failed: return "a session could not connect";
     case trouble::link_lost: return "a connection was lost";
     case trouble::read_only: return "the primary refused to write";
+    case trouble::shutdown: return "a session was told of a shutdown";
     case trouble::unspecified: break;
     }
     return "a session saw trouble";
@@ -55,6 +58,10 @@ struct monitor::watcher {
     check_schedule schedule;
     runtime::timer wake;
     std::shared_ptr<probe_connection> kept;
+    bool session_failed = false;  // since the last probe began
+    bool session_saw_shutdown = false;
+    unsigned unsupported = 0;  // see observation
+    clock::time_point unsupported_until{};
 };
 
 /// Made once for each node id, and kept until the end.
@@ -79,12 +86,12 @@ struct monitor::node_watch {
 };
 
 monitor::monitor(boost::asio::io_context& control, const settings_ptr& settings,
-                 check_board& checks, publisher publish)
+                 check_board& checks, cluster_record stored, publisher publish)
     : home_(control.get_executor()),
       down_requests_(settings->health_check_test ? work_file(*settings, "backend_down_request")
                                                  : std::string{}),
       state_(cluster_config_of(*settings), present(),
-             load_status_file(work_file(*settings, status_file::name))),
+             load_status_file(work_file(*settings, status_file::name)), std::move(stored)),
       checks_(checks),
       publish_(std::move(publish)),
       delay_wake_(home_),
@@ -128,52 +135,43 @@ void monitor::reconfigure(const settings_ptr& settings)
     add_watchers();
     wake_all();
     delay_wake_.cancel();
+    news_();
 }
 
-outcome monitor::detach(int node)
+void monitor::apply(cluster_record decided)
 {
-    return obey(&cluster_state::detach, node);
+    // Another node of the watchdog may have decided on newer evidence than ours.
+    const auto& before = state_.decided();
+    const bool is_new_plan = decided.primary != before.primary ||
+                             decided.is_fenced != before.is_fenced ||
+                             decided.plan.is_active() != before.plan.is_active();
+    for (const auto& node : state_.config().nodes) {
+        const bool has_changed = decided.node(node.id).state != before.node(node.id).state ||
+                                 decided.node(node.id).history != before.node(node.id).history;
+        if (before.primary >= 0 && (has_changed || (is_new_plan && node.id == decided.primary)))
+            probe_from(node.id, clock::now());
+    }
+    publish(state_.on_record(std::move(decided), present()));
+    wake_all();
 }
 
-outcome monitor::attach(int node)
+void monitor::take_report(std::optional<manager_report> report)
 {
-    auto refused = obey(&cluster_state::attach, node);
-    if (!refused) on_kick(node, trouble::unspecified);  // what it is now may be found out at once
-    return refused;
+    publish(state_.on_manager(std::move(report), present()));
+    news_();
 }
 
-outcome monitor::drain(int node)
+void monitor::restrict(int node, local_restriction how)
 {
-    return obey(&cluster_state::drain, node);
+    publish(state_.restrict(node, how, present()));
 }
 
-outcome monitor::obey(outcome (cluster_state::*command)(int, moment), int node)
+void monitor::probe_from(int node, clock::time_point from)
 {
-    const auto before = view();
-    auto refused = (state_.*command)(node, present());
-    publish(view() == before ? nullptr : view());
-    return refused;
-}
-
-void monitor::leave(int primary)
-{
-    const auto before = view();
-    state_.leave(primary, present());
-    publish(view() == before ? nullptr : view());
-}
-
-void monitor::put_aside(int node)
-{
-    const auto before = view();
-    state_.put_aside(node, present());
-    publish(view() == before ? nullptr : view());
-}
-
-void monitor::restore(int node)
-{
-    const auto before = view();
-    state_.restore(node, present());
-    publish(view() == before ? nullptr : view());
+    const auto id = static_cast<std::size_t>(node);
+    if (id >= watches_.size()) return;
+    watches_[id]->look.schedule.want(from);
+    watches_[id]->look.wake.cancel();
 }
 
 void monitor::add_watchers()
@@ -192,7 +190,10 @@ runtime::awaitable<void> monitor::watch(watcher* at)
     for (;;) {
         co_await until_due(*at);
         const auto begun = clock::now();
-        const bool was_reported = at->schedule.begin(begun);
+        at->schedule.begin(begun);
+        const bool was_reported = std::exchange(at->session_failed, false);
+        const bool saw_shutdown = std::exchange(at->session_saw_shutdown, false);
+        if (begun >= at->unsupported_until) at->unsupported = 0;
         const int node = at->config.id;
         if (at->what == look_for::life && state_.skips_check(node)) {
             state_.on_check_skipped(node, present());
@@ -201,10 +202,15 @@ runtime::awaitable<void> monitor::watch(watcher* at)
             if (const auto kept = std::exchange(at->kept, nullptr)) kept->close();
             const auto addresses =
                 watches_[static_cast<std::size_t>(node)]->addresses_of(at->config, home_);
-            auto outcome = co_await look_at(home_, at->config, at->what, *addresses, tls_);
+            auto outcome =
+                co_await look_at(home_, at->config, at->what, *addresses, tls_, at->unsupported);
             if (tasks_.is_stopped()) co_return;  // what ended the look was ours
             outcome.seen.was_reported = was_reported;
+            outcome.seen.saw_shutdown = saw_shutdown;
+            outcome.seen.may_be_early = true;
             outcome.seen.begun = begun;
+            at->unsupported |= outcome.seen.unsupported;
+            if (outcome.seen.unsupported != 0) at->unsupported_until = begun + unsupported_pause;
             take(*at, std::move(outcome), begun);
         }
         at->schedule.end(clock::now());
@@ -324,7 +330,7 @@ void monitor::keep_open(watcher& at)
         auto& present_one = (*self)->watches_[static_cast<std::size_t>(node)]->look.kept;
         if (present_one != kept) return;  // the next look has begun
         std::exchange(present_one, nullptr)->close();
-        (*self)->on_kick(node, trouble::link_lost);
+        (*self)->on_kick(node, trouble::unspecified);
     };
     at.kept->stream.async_wait(probe_connection::socket::wait_read, on_news);
 }
@@ -332,12 +338,12 @@ void monitor::keep_open(watcher& at)
 void monitor::kick(int node, trouble why)
 {
     if (node < 0 || static_cast<std::size_t>(node) >= node_count_max) return;
-    auto& is_posted = kick_is_posted_[static_cast<std::size_t>(node)];
-    if (is_posted.exchange(true)) return;
-    boost::asio::post(home_, [weak = std::weak_ptr(self_), node, why] {
+    const auto bit = 1U << static_cast<unsigned>(why);
+    if ((posted_kicks_[static_cast<std::size_t>(node)].fetch_or(bit) & bit) != 0) return;
+    boost::asio::post(home_, [weak = std::weak_ptr(self_), node, why, bit] {
         const auto self = weak.lock();
         if (!self) return;
-        (*self)->kick_is_posted_[static_cast<std::size_t>(node)] = false;
+        (*self)->posted_kicks_[static_cast<std::size_t>(node)] &= ~bit;
         (*self)->on_kick(node, why);
     });
 }
@@ -351,12 +357,14 @@ void monitor::on_kick(int node, trouble why)
         runtime::log::write(config::message_level::debug1, {}, {.message = text});
     }
     auto& at = *watches_[id];
-    at.look.schedule.on_report();
-    at.look.wake.cancel();
-    // When a server that is down answers to that look, its check follows.
-    if (state_.skips_check(node)) return;
-    at.check.schedule.on_report();
-    at.check.wake.cancel();
+    for (auto* const each : {&at.look, &at.check}) {
+        // When a server that is down answers to the look, its check follows.
+        if (each == &at.check && state_.skips_check(node)) return;
+        each->session_failed |= why != trouble::unspecified && why != trouble::shutdown;
+        each->session_saw_shutdown |= why == trouble::shutdown;
+        each->schedule.on_report();
+        each->wake.cancel();
+    }
 }
 
 void monitor::session_connected(int node)

@@ -28,8 +28,9 @@ namespace pgtorii::ha {
 enum class trouble : std::uint8_t {
     connect_failed,
     link_lost,
-    read_only,  ///< SQLSTATE 25006 from the one that was the primary.
-    unspecified,
+    read_only,    ///< SQLSTATE 25006 from the one that was the primary.
+    shutdown,     ///< SQLSTATE 57P01 or 57P02.
+    unspecified,  ///< No session's error: it only brings the probes forward.
 };
 
 /// Watches all servers and publishes what it sees: two tasks for each server on the control
@@ -54,7 +55,7 @@ public:
     /// Reads the status file. `publish` is called on the control thread with every new view; the
     /// first one is view(). `checks` gets the statistics of the health checks.
     monitor(boost::asio::io_context& control, const settings_ptr& settings, check_board& checks,
-            publisher publish);
+            cluster_record stored, publisher publish);
     ~monitor();
     monitor(const monitor&) = delete;
     monitor& operator=(const monitor&) = delete;
@@ -73,30 +74,13 @@ public:
     /// For the looks to come; null: plain text.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
 
-    /// An administrator's commands. A refusal is in Pgpool-II's words; else view() shows the effect
-    /// when they return.
-    ///
-    /// A detached server is `down`: sessions leave it as one that is lost, and it does not come
-    /// back by itself, nor after a restart. When it was the primary, nobody takes its place but a
-    /// standby that is promoted after it.
-    outcome detach(int node);
-    /// Why it can't be detached.
-    outcome refuses_detach(int node) const { return state_.refuses_detach(node); }
-    /// One that is not there now serves as soon as it answers.
-    outcome attach(int node);
-    /// Prepares a detach that cuts nobody off: no new session uses the server, and those that do go
-    /// on (node_view::is_closed). Ended by detach() or attach().
-    outcome drain(int node);
-
-    /// See cluster_state; for the failover.
-    cluster_evidence sight() const { return state_.overview(); }
-    const failover_config& failover() const { return state_.config().failover; }
-    void remember_primary(int node) { state_.remember_primary(node); }
-    void leave(int primary);
-    void put_aside(int node);
-    void restore(int node);
-    /// Looks at the server's role soon.
-    void look(int node) { on_kick(node, trouble::unspecified); }
+    const cluster_state& state() const { return state_; }
+    /// See cluster_state. view() shows the effect when these return.
+    void apply(cluster_record decided);
+    void take_report(std::optional<manager_report> report);
+    void restrict(int node, local_restriction how);
+    /// Makes sure of a probe of the server's role that begins at `from` or later.
+    void probe_from(int node, clock::time_point from);
     /// `news` runs after each look, whether the view has changed or not.
     void tell(std::function<void()> news) { news_ = std::move(news); }
 
@@ -120,7 +104,6 @@ private:
     void wake_all();
     void on_kick(int node, trouble why);
     void keep_open(watcher& at);
-    outcome obey(outcome (cluster_state::*command)(int, moment), int node);
     void publish(const cluster_view_ptr& next);
     void write_log();
 
@@ -135,8 +118,8 @@ private:
     runtime::tls_context_ptr tls_;
     std::vector<std::unique_ptr<node_watch>> watches_;  // index is the node id
     runtime::timer delay_wake_;
-    bool delay_command_failed_ = false;  // and the log has been told
-    std::array<std::atomic<bool>, node_count_max> kick_is_posted_{};
+    bool delay_command_failed_ = false;                                 // and the log has been told
+    std::array<std::atomic<unsigned>, node_count_max> posted_kicks_{};  // a bit for each trouble
     std::shared_ptr<monitor*> self_;  // what posted functions look for: gone with the monitor
     status_keeper status_;
     runtime::task_group tasks_;

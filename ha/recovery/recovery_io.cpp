@@ -131,7 +131,7 @@ runtime::awaitable<outcome> recovery::bring_back(const recovery_plan& plan)
     if (!failed) failed = co_await wait_for_target(plan);
     if (failed) co_return failed;
     enter(recovery_step::attaching, plan);
-    co_return attach_(plan.target.node);
+    co_return co_await attach_(plan.target.node);
 }
 
 runtime::awaitable<outcome> recovery::run_scripts(const recovery_plan& plan)

@@ -27,7 +27,7 @@ class recovery {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
     /// Lets clients use the node again.
-    using attacher = std::function<outcome(int node)>;
+    using attacher = std::function<runtime::awaitable<outcome>(int node)>;
 
     /// `board` hears of each step.
     recovery(boost::asio::io_context& control, recovery_board& board, attacher attach);

@@ -47,7 +47,9 @@ node_config node_of(const config::settings& settings, const config::backend& bac
     node.health_login = completed(has_role_user && !has_health_user ? of_role : of_health);
     node.connect_timeout = backend.connect_timeout;
     node.check_timeout = backend.health_check_timeout;
-    node.look_period = settings.sr_check_period;
+    // A changed role or address must be noticed, whether lag is measured or not.
+    const bool has_sr_check = settings.sr_check_period.count() > 0;
+    node.look_period = has_sr_check ? settings.sr_check_period : backend.health_check_period;
     node.health_period = backend.health_check_period;
     node.failure_count_max = backend.health_check_max_retries;
     node.retry_delay = backend.health_check_retry_delay;
@@ -82,6 +84,13 @@ failover_config failover_of(const config::settings& settings)
         settings.cluster_manager == config::failover_manager::builtin && !has_fixed_primary;
     failover.auto_promote = settings.auto_promote;
     failover.is_by_id = settings.failover_candidate == config::candidate_rule::main;
+    failover.has_manager = settings.cluster_manager != config::failover_manager::builtin;
+    failover.asks_patroni = settings.cluster_manager == config::failover_manager::patroni &&
+                            !settings.patroni_urls.items.empty();
+    failover.detaches_false_primary = settings.detach_false_primary;
+    failover.lag_max = settings.failover_max_lag;
+    failover.startup_grace = settings.failover_startup_grace;
+    if (failover.has_manager) return failover;
     failover.failover_command = settings.failover_command;
     failover.failback_command = settings.failback_command;
     failover.follow_primary_command = settings.follow_primary_command;
@@ -90,6 +99,14 @@ failover_config failover_of(const config::settings& settings)
 }
 
 }  // namespace
+
+int cluster_config::flagged_primary() const
+{
+    for (const auto& node : nodes) {
+        if (node.is_configured && node.always_primary) return node.id;
+    }
+    return -1;
+}
 
 std::string plain_password(const std::string& configured)
 {
@@ -114,8 +131,8 @@ cluster_config cluster_config_of(const config::settings& settings)
     cluster.failover = failover_of(settings);
     cluster.has_auto_failback = settings.auto_failback;
     cluster.auto_failback_interval = settings.auto_failback_interval;
-    // Of several members one alone may have lost it.
-    cluster.keeps_lost_away = cluster.failover.is_managed && !settings.use_watchdog &&
+    cluster.fails_over_on_shutdown = settings.failover_on_backend_shutdown;
+    cluster.keeps_lost_away = cluster.failover.is_managed &&
                               (settings.auto_failback || !settings.failover_command.empty());
     for (const auto& backend : settings.backends) {
         const auto id = static_cast<int>(cluster.nodes.size());

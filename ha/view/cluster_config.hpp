@@ -68,6 +68,18 @@ struct failover_config {
     std::string failback_command{};
     std::string follow_primary_command{};
     std::string fence_command{};
+    bool has_manager = false;   ///< cluster_manager is not builtin: no script runs.
+    bool asks_patroni = false;  ///< Patroni's REST API names the primary.
+    bool detaches_false_primary = false;
+    std::int64_t lag_max = -1;  ///< failover_max_lag in bytes; -1: the default.
+    std::chrono::milliseconds startup_grace{30'000};
+
+    bool promotes() const { return is_managed && (auto_promote || !failover_command.empty()); }
+    /// Whether pgtorii itself points standbys at a new primary.
+    bool moves_standbys() const
+    {
+        return is_managed && auto_promote && follow_primary_command.empty();
+    }
     friend bool operator==(const failover_config&, const failover_config&) = default;
 };
 
@@ -78,6 +90,7 @@ struct cluster_config {
     /// A session's report and one failed check that confirms it are enough
     /// (failover_on_backend_error).
     bool trusts_reports = true;
+    bool fails_over_on_shutdown = false;  ///< failover_on_backend_shutdown
     delay_config delay;
     failover_config failover;
     /// A server that was lost serves again only when somebody attaches it, since a script has heard
@@ -88,6 +101,15 @@ struct cluster_config {
     /// How long a search goes on before it warns (search_primary_node_timeout); zero: it never
     /// does.
     std::chrono::milliseconds search_warning_after{300'000};
+
+    bool is_raw() const { return mode == config::clustering_mode::raw; }
+    /// The lowest node with ALWAYS_PRIMARY, or -1.
+    int flagged_primary() const;
+    /// Whether the servers share one WAL history, so that timelines and positions can be compared.
+    bool compares_histories() const
+    {
+        return mode == config::clustering_mode::streaming_replication && flagged_primary() < 0;
+    }
     friend bool operator==(const cluster_config&, const cluster_config&) = default;
 };
 

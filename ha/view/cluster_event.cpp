@@ -84,8 +84,11 @@ log_text text_of_stranger(const cluster_event& event, const std::string& name)
         return {message_level::warning,
                 fmt::format("{} is not in recovery, but node {} is the primary", name,
                             event.other_node),
-                "It gets no sessions while both are there: their data may differ.",
-                "Make it a standby of the primary again, or stop it."};
+                "It is a false primary, and gets no sessions until it streams from the primary.",
+                fmt::format(
+                    "Make it a standby again with pg_rewind or pcp_recovery_node. To make it the "
+                    "primary instead, and lose what only node {} has, run pcp_promote_node -n {}.",
+                    event.other_node, event.node)};
     case foreign_system:
         return {message_level::warning,
                 fmt::format("{} belongs to another cluster", name),

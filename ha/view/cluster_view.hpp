@@ -74,10 +74,19 @@ struct node_view {
     static constexpr std::chrono::microseconds delay_of_lost = std::chrono::hours(24 * 36'500);
     std::uint32_t timeline = 0;    ///< The one that it writes or replays; 0: not known.
     int connection_count_max = 0;  ///< That it lets ordinary users have; 0: not known.
-    /// A standby that has not come to the present primary's timeline yet: it shows the past.
+    /// It gets no reads: it is not known to be on the primary's timeline, or Patroni excludes it.
     bool is_astray = false;
     /// Several servers stand behind its address, and a connection gets any of them.
     bool is_several = false;
+    /// The same is possible: the address is a reader endpoint of a managed cluster.
+    bool may_be_several = false;
+    /// It fails its health checks, and DISALLOW_TO_FAILOVER keeps it from being marked down.
+    bool is_failing = false;
+    bool may_be_in_recovery = false;  ///< ALWAYS_PRIMARY names a standby on purpose.
+    /// Grows when the address leads elsewhere. Connections of older generations are not reused.
+    std::uint32_t generation = 0;
+    /// Connections of generations below this one lead to a former primary, and are closed at once.
+    std::uint32_t generation_min = 0;
     bool is_read_only = false;  ///< Its default_transaction_read_only.
     std::chrono::system_clock::time_point last_status_change{};
 
@@ -102,6 +111,17 @@ struct cluster_view {
     {
         const auto id = static_cast<std::size_t>(node);
         return id < nodes.size() && nodes[id].is_valid();
+    }
+
+    /// Whether a connection of this node_view::generation may still be used.
+    bool is_valid(int node, std::uint32_t generation) const
+    {
+        return is_valid(node) && generation >= nodes[static_cast<std::size_t>(node)].generation_min;
+    }
+    /// Whether it leads where a new connection would.
+    bool is_current(int node, std::uint32_t generation) const
+    {
+        return is_valid(node) && generation >= nodes[static_cast<std::size_t>(node)].generation;
     }
 
     /// Whether more will be known of a server in a moment.

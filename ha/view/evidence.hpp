@@ -2,34 +2,82 @@
 
 #include "core/base/clock.hpp"
 #include "ha/view/cluster_config.hpp"
+#include "ha/view/observation.hpp"
 
 #include <cstdint>
+#include <optional>
+#include <string>
 #include <vector>
 
 namespace pgtorii::ha {
 
-/// What is known of one server where it is decided who becomes the primary.
+/// The present, on the steady clock and on the wall clock.
+struct moment {
+    clock::time_point now;
+    std::chrono::system_clock::time_point wall;
+};
+
+/// What successive probes of one server show together. The time of a probe is its start, and the
+/// clock's epoch stands for never.
+struct server_progress {
+    clock::time_point answered_at{};
+    clock::time_point standby_at{};      ///< The last probe that found it in recovery.
+    clock::time_point writable_since{};  ///< The end of the first probe that found it writable.
+    clock::time_point failing_since{};   ///< The first unanswered probe since the last answer.
+    clock::time_point replayed_at{};     ///< The first probe that showed its replay position.
+    bool has_received = false;           ///< It received WAL between its last two answers.
+    bool keeps_up = false;         ///< It has replayed all that it had at the previous answer.
+    bool is_steady = false;        ///< The same WAL receiver process ran at both answers.
+    bool streamed_to_end = false;  ///< It was streaming when the primary last answered.
+};
+
+/// What the probes show of one server. Evidence decides nothing: see cluster_record.
 struct server_evidence {
     node_config config;
-    bool is_usable = false;          ///< Clients may use it.
-    bool is_lost = false;            ///< Nobody answers there, or an administrator detached it.
-    bool is_detached = false;        ///< By an administrator.
-    bool answers = false;            ///< At the last look at its role ...
-    clock::time_point looked_at{};   ///< ... which began then; the epoch: there was none.
-    bool in_recovery = false;        ///< As it has said last.
-    bool is_receiving = false;       ///< It streams from a server.
-    std::uint64_t received_lsn = 0;  ///< The end of the WAL that it has.
-    std::uint32_t timeline = 0;
-    bool confirms_commits = false;  ///< The last primary has waited for it: "sync", "quorum".
+    server_facts facts{};  ///< From the last answer.
+    server_progress progress{};
+    clock::time_point looked_at{};  ///< The last probe, answered or not.
+    bool has_facts = false;
+    bool answers = false;    ///< The last probe was answered.
+    bool is_absent = false;  ///< The last probe found no PostgreSQL.
+    bool is_closed = false;  ///< It is starting up or shutting down.
+    /// It has been closed for longer than a restart or the health check's retries take.
+    bool stays_closed = false;
+    /// Its health check has failed, retries included; also with DISALLOW_TO_FAILOVER.
+    bool has_failed = false;
+    bool is_lost = false;  ///< It is down or detached.
+    bool is_detached = false;
+    std::string cause{};  ///< Why the last failed probe failed.
+
+    int id() const { return config.id; }
+    bool was_probed() const { return looked_at != clock::time_point{}; }
+    bool is_standby() const { return answers && facts.in_recovery; }
+    bool is_writable() const { return answers && !facts.in_recovery; }
+};
+
+/// What Patroni's REST API reports.
+struct manager_report {
+    bool has_leader = false;
+    int leader = -1;                     ///< Node id; -1 also if the leader is no backend.
+    std::vector<int> no_load_balance{};  ///< Nodes with the tag noloadbalance.
+    friend bool operator==(const manager_report&, const manager_report&) = default;
 };
 
 struct cluster_evidence {
     std::vector<server_evidence> servers;  ///< Index is the node id.
-    int primary = -1;
-    std::uint32_t timeline = 0;  ///< Of the newest primary that there was.
-    /// Of those that confirm commits, so many have each one that a client was told of. Zero: none
-    /// has to.
-    int confirmation_count = 0;
+    int primary = -1;                      ///< The server that this process sends writes to.
+    clock::time_point started{};           ///< When this process started.
+    /// Every server was probed since the start, or the wait for that is over.
+    bool is_complete = true;
+    bool had_primary = true;                  ///< This process has sent writes to some server.
+    std::optional<manager_report> manager{};  ///< Nullopt: none is configured, or none answers.
+
+    /// Returns null if no such server is configured.
+    const server_evidence* find(int node) const
+    {
+        const auto id = static_cast<std::size_t>(node);
+        return id < servers.size() && servers[id].config.is_configured ? &servers[id] : nullptr;
+    }
 };
 
 }  // namespace pgtorii::ha

@@ -2,6 +2,7 @@
 
 #include "core/base/tally.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -9,6 +10,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -19,14 +21,27 @@ struct failover_record {
     struct phase {
         std::string name;
         std::chrono::milliseconds length{};
+        friend bool operator==(const phase&, const phase&) = default;
     };
+    static constexpr std::string_view in_progress = "in progress";
+    static constexpr std::string_view blocked = "blocked";
+
     std::uint64_t epoch = 0;  ///< Zero: no server was named.
-    std::string kind{};       ///< "failover", "switchover", "standby lost".
+    std::string kind{};       ///< "failover", "switchover" and others: see docs/failover.md.
     int node = -1;            ///< The old primary, or the server that was lost.
     int new_primary = -1;
     std::chrono::system_clock::time_point started{};
     std::vector<phase> phases{};
-    std::string outcome{};  ///< "done", or why not.
+    std::string outcome{};  ///< in_progress or blocked while it lasts; then "done", or why not.
+    std::string cause{};    ///< What started it.
+    std::string detail{};   ///< What it waits for, or what was lost.
+    std::string hint{};     ///< What an administrator can do.
+    std::uint64_t lost_bytes = 0;  ///< WAL that the new primary is known to lack.
+    bool was_forced = false;       ///< An administrator accepted a possible loss.
+    std::uint64_t number = 0;      ///< Among the events of the cluster.
+
+    bool is_open() const { return outcome == in_progress || outcome == blocked; }
+    friend bool operator==(const failover_record&, const failover_record&) = default;
 };
 
 /// The same of all since the start, summed up.
@@ -34,6 +49,7 @@ struct failover_totals {
     /// By kind, and whether it was done.
     std::map<std::pair<std::string, bool>, std::uint64_t> counts;
     std::map<std::string, duration_counts> steps;
+    std::uint64_t lost_bytes = 0;
 };
 
 /// Where SHOW finds what has happened. Any thread.
@@ -41,13 +57,27 @@ class failover_board {
 public:
     static constexpr std::size_t count_max = 100;
 
-    void add(failover_record what)
+    /// Takes the events of the cluster record, which keeps fewer than this board. Events that had
+    /// ended at the first call do not count for totals().
+    void update(const std::vector<failover_record>& events)
     {
         const std::lock_guard guard{mutex_};
-        ++totals_.counts[{what.kind, what.outcome == "done"}];
-        for (const auto& phase : what.phases) totals_.steps[phase.name].add(phase.length);
-        if (records_.size() == count_max) records_.pop_front();
-        records_.push_back(std::move(what));
+        std::erase_if(records_, [](const failover_record& each) { return each.is_open(); });
+        for (const auto& event : events) {
+            const bool is_known = std::ranges::any_of(records_, [&](const failover_record& each) {
+                return each.number == event.number && each.started == event.started;
+            });
+            if (is_known) continue;
+            records_.push_back(event);
+            if (event.is_open() || !was_updated_) continue;
+            totals_.lost_bytes += event.lost_bytes;
+            ++totals_.counts[{event.kind, event.outcome == "done"}];
+            for (const auto& phase : event.phases) totals_.steps[phase.name].add(phase.length);
+        }
+        was_updated_ = true;
+        std::ranges::sort(records_, {},
+                          [](const auto& each) { return std::pair{each.started, each.number}; });
+        while (records_.size() > count_max) records_.pop_front();
     }
     /// The oldest first.
     std::vector<failover_record> all() const
@@ -65,6 +95,7 @@ private:
     mutable std::mutex mutex_;
     std::deque<failover_record> records_;
     failover_totals totals_;
+    bool was_updated_ = false;
 };
 
 }  // namespace pgtorii::ha

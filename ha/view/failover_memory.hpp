@@ -7,8 +7,7 @@
 
 namespace pgtorii::ha {
 
-/// What outlives the process: without it, one that is killed during a failover might have a second
-/// server promoted.
+/// The part of cluster_record that every version of pgtorii_ha and of the watchdog's messages has.
 struct failover_memory {
     std::uint64_t epoch = 0;  ///< Grows whenever a server is named that is to become the primary.
     int primary = -1;         ///< The last one that was seen.
@@ -16,7 +15,7 @@ struct failover_memory {
     friend bool operator==(const failover_memory&, const failover_memory&) = default;
 };
 
-/// The content of the file "pgtorii_ha" in work_dir: lines of a name and a number, the first of
+/// Version 1 of the file "pgtorii_ha" in work_dir: lines of a name and a number, the first of
 /// which is the version of this form, the last a checksum.
 struct failover_file {
     static constexpr std::string_view name = "pgtorii_ha";

@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,14 @@ struct replication_row {
     std::chrono::microseconds replay_lag{};  ///< Zero: none, or not told.
 };
 
+/// What the startup process of a standby is doing.
+enum class replay_activity : std::uint8_t {
+    unknown,  ///< The user may not see it.
+    waits_for_wal,
+    busy,    ///< It replays WAL, or a query holds it up.
+    paused,  ///< By pg_wal_replay_pause() or recovery_min_apply_delay; a promotion ends both.
+};
+
 /// What a server says of itself. Zero: it does not tell (too old, or the user may not see it).
 struct server_facts {
     bool in_recovery = false;
@@ -28,11 +37,26 @@ struct server_facts {
     std::uint64_t lsn = 0;                   ///< Written on a primary, replayed on a standby.
     std::vector<replication_row> receivers;  ///< Who streams from it.
     std::uint64_t received_lsn = 0;  ///< The end of the WAL that a standby has; replayed or not.
-    /// Of the synchronous standbys, so many have confirmed each commit. Zero: there are none.
-    int confirmation_count = 0;
-    bool is_receiving = false;     ///< It is a standby that streams from a server.
-    int connection_count_max = 0;  ///< max_connections less those that it keeps for superusers.
-    bool is_read_only = false;     ///< Its default_transaction_read_only.
+    bool is_receiving = false;       ///< It is a standby that streams from a server.
+    int connection_count_max = 0;    ///< max_connections less those that it keeps for superusers.
+    bool is_read_only = false;       ///< Its default_transaction_read_only.
+    /// synchronous_standby_names. Nullopt: the server did not report it.
+    std::optional<std::string> synchronous_names = std::string{};
+    /// `timeline` comes from the control file, which lags behind until the next restartpoint.
+    bool is_timeline_minimum = false;
+    /// The standby has not asked for WAL since its start, so pg_wal may hold more than it reports.
+    bool may_have_more_wal = false;
+    replay_activity replay = replay_activity::unknown;
+    int receiver_pid = 0;
+    std::string sender_host;
+    int sender_port = 0;
+    std::string standby_name;    ///< The application_name of its WAL receiver.
+    std::uint64_t fork_lsn = 0;  ///< Where it was promoted, if it has not been restarted since.
+    std::string last_commit;     ///< The time stamp of the last transaction that it replayed.
+    bool may_alter_system = false;
+    /// A pgtorii made it read-only while it was the primary of this timeline.
+    std::uint32_t fenced_timeline = 0;
+    int failover_slot_count = 0;  ///< Logical slots that survive a promotion (17 and later).
 };
 
 /// How a look at a server ended.
@@ -53,6 +77,9 @@ struct observation {
     std::vector<socket_address> addresses;  ///< What the name resolves to now; empty: unknown.
     clock::time_point begun{};              ///< When the look began.
     bool was_reported = false;              ///< Made because a session saw trouble with the server.
+    bool saw_shutdown = false;              ///< Made because a session received 57P01 or 57P02.
+    bool may_be_early = false;  ///< It counts as a retry only if the retry delay has passed.
+    unsigned unsupported = 0;   ///< Queries of the probe that this server can't answer, as bits.
 };
 
 }  // namespace pgtorii::ha

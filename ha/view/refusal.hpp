@@ -1,5 +1,9 @@
 #pragma once
 
+#include "ha/view/cluster_view.hpp"
+
+#include <fmt/format.h>
+
 #include <optional>
 #include <string>
 
@@ -15,5 +19,18 @@ struct refusal {
 
 /// The outcome of a command: nullopt when it was carried out.
 using outcome = std::optional<refusal>;
+
+inline refusal not_attachable(int node, node_status status, std::string detail = {})
+{
+    return {.message = fmt::format("invalid failback request, node id : {} status: [{}] not valid "
+                                   "for failback",
+                                   node, static_cast<int>(status)),
+            .detail = std::move(detail)};
+}
+
+inline refusal not_promotable(std::string detail)
+{
+    return {.message = "could not process promote request", .detail = std::move(detail)};
+}
 
 }  // namespace pgtorii::ha

@@ -1,5 +1,6 @@
 #include "ha/watchdog/leader_decisions_io.hpp"
 
+#include "ha/consensus/agreed_record.hpp"
 #include "ha/view/boot_clock.hpp"
 
 #include <chrono>
@@ -16,8 +17,6 @@ using runtime::tuple_token;
 constexpr clock::duration vote_pause = 5ms;
 /// What a client has sent before it was cut off may still be on its way to the server.
 constexpr clock::duration closing_pause = 300ms;
-/// For open transactions at other members.
-constexpr clock::duration leaving_pause = 500ms;
 
 }  // namespace
 
@@ -62,37 +61,21 @@ awaitable<bool> leader_decisions::decide(agreed_state next, std::uint64_t term)
     co_return true;
 }
 
-awaitable<bool> leader_decisions::agree(failover_memory next, bool is_closed)
+awaitable<bool> leader_decisions::agree(cluster_record next)
 {
-    const auto term = leading_term();
+    const auto term = next.term;
     const auto& newest = members_.newest();
-    const bool is_other = next.epoch != newest.memory.epoch;
-    if (is_other || (is_closed && !newest.is_closed)) {
+    if (next.epoch != newest.memory.epoch || next.plan.forbids_writes()) {
+        const bool may_be_writing = !newest.is_closed || members_.grants_end() > boot_now();
         auto closed = newest;
         closed.is_closed = true;
-        if (!co_await decide(std::move(closed), term)) co_return false;
+        if (!newest.is_closed && !co_await decide(std::move(closed), term)) co_return false;
         while (members_.grants_end() > boot_now()) {
             if (!co_await pause(vote_pause, term)) co_return false;
         }
-        if (!co_await pause(closing_pause, term)) co_return false;
+        if (may_be_writing && !co_await pause(closing_pause, term)) co_return false;
     }
-    auto decided = newest;
-    decided.memory = next;
-    decided.is_closed = is_closed;
-    const bool is_named = is_closed && next.candidate >= 0 && (is_other || is_promoting(newest));
-    decided.plan = {.what = is_named ? agreed_plan::kind::failover : agreed_plan::kind::none,
-                    .target = is_named ? next.primary : -1};
-    co_return co_await decide(std::move(decided), term);
-}
-
-awaitable<bool> leader_decisions::announce_leaving()
-{
-    const auto term = leading_term();
-    auto next = members_.newest();
-    next.plan.what = agreed_plan::kind::switchover;
-    next.plan.target = next.memory.primary;
-    if (!co_await decide(std::move(next), term)) co_return false;
-    co_return co_await pause(leaving_pause, term);
+    co_return co_await decide(with_record(newest, next), term);
 }
 
 }  // namespace pgtorii::ha

@@ -2,7 +2,7 @@
 
 #include "core/runtime/executor.hpp"
 #include "ha/consensus/consensus.hpp"
-#include "ha/view/failover_memory.hpp"
+#include "ha/record/cluster_record.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -19,17 +19,13 @@ public:
     std::uint64_t leading_term() const;
     bool can_decide() const;
 
-    /// Returns when a majority has `next` on disk. False: this member doesn't lead in this term any
-    /// more, and it isn't known whether that was decided.
-    runtime::awaitable<bool> decide(agreed_state next, std::uint64_t term);
-    /// The same for what a failover remembers. `is_closed`: no member's clients may write to the
-    /// primary. When it returns they don't, nor if the epoch is another one than before.
-    runtime::awaitable<bool> agree(failover_memory next, bool is_closed);
-    /// From now on clients begin no transaction at the primary, whichever member they are with;
-    /// until the next agree(). Returns when they have had a moment to end open ones.
-    runtime::awaitable<bool> announce_leaving();
+    /// Returns when a majority has `next` on disk. If its plan forbids writes, or its epoch is new,
+    /// no node's clients write to the old primary by then. Returns false if this node no longer
+    /// leads in next.term; the record may have been stored all the same.
+    runtime::awaitable<bool> agree(cluster_record next);
 
 private:
+    runtime::awaitable<bool> decide(agreed_state next, std::uint64_t term);
     runtime::awaitable<bool> pause(clock::duration length, std::uint64_t term);
 
     runtime::executor home_;

@@ -2,9 +2,7 @@
 
 #include "core/runtime/executor.hpp"
 #include "ha/consensus/consensus.hpp"
-#include "ha/view/evidence.hpp"
 #include "ha/view/refusal.hpp"
-#include "ha/watchdog/leader_decisions_io.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -19,13 +17,12 @@ namespace pgtorii::ha {
 /// and as the leader it answers. Control thread only.
 class member_proposals {
 public:
-    /// `obey` runs after each call to `members`. Both references must outlive this object.
-    member_proposals(runtime::executor home, consensus& members, leader_decisions& leader,
-                     std::function<void()> obey);
+    /// `obey` runs after each call to `members`, which must outlive this object.
+    member_proposals(runtime::executor home, consensus& members, std::function<void()> obey);
 
-    using promoter = std::function<runtime::awaitable<outcome>(int node, bool is_patient)>;
-    /// Before the first answer(). `look` tells what this member sees of the servers.
-    void serve(std::function<cluster_evidence()> look, promoter promote);
+    using decider = std::function<runtime::awaitable<outcome>(proposal wanted)>;
+    /// Before the first answer().
+    void serve(decider decide) { decide_ = std::move(decide); }
 
     /// Returns when it is done everywhere but at members that are away, or why not.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit);
@@ -35,15 +32,10 @@ public:
     runtime::awaitable<void> answer(consensus_event asked);
 
 private:
-    void reply(const consensus_event& asked, const std::string& refused);
-    runtime::awaitable<std::string> set_standing(int node, bool is_detached, int said_by);
-
     runtime::executor home_;
     consensus& members_;
-    leader_decisions& leader_;
     std::function<void()> obey_;
-    std::function<cluster_evidence()> look_;
-    promoter promote_;
+    decider decide_;
     /// By the number of the proposal; gone with the task that waits.
     std::map<std::uint64_t, std::weak_ptr<std::optional<std::string>>> waiting_;
 };

@@ -55,16 +55,14 @@ server_set missed_standbys(const cluster_evidence& seen, const consensus& leader
     return missed;
 }
 
-cluster_evidence judged_sight(cluster_evidence seen, const std::vector<bool>& was_usable,
-                              const consensus& leader, down_rules rules, clock::time_point now)
+cluster_evidence judged_sight(cluster_evidence seen, const consensus& leader, down_rules rules,
+                              clock::time_point now)
 {
     for (auto& each : seen.servers) {
         if (!each.is_lost || each.is_detached) continue;
         rules.age_max = report_age_max(each.config);
         if (judge_server(each.config.id, leader, rules, now).is_down) continue;
-        each.is_lost = false;
-        const auto id = static_cast<std::size_t>(each.config.id);
-        each.is_usable = id < was_usable.size() && was_usable[id];
+        each.is_lost = each.has_failed = false;
     }
     return seen;
 }

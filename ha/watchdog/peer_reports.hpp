@@ -19,10 +19,9 @@ server_set missed_standbys(const cluster_evidence& seen, const consensus& leader
                            clock::time_point now);
 
 /// The servers as the members see them together: one that this member can't reach is lost only when
-/// enough others say so, too. Until then it is as usable as before (`was_usable`, by node id), and
-/// the leader does nothing about it.
-cluster_evidence judged_sight(cluster_evidence seen, const std::vector<bool>& was_usable,
-                              const consensus& leader, down_rules rules, clock::time_point now);
+/// enough others say so, too. Until then the leader does nothing about it.
+cluster_evidence judged_sight(cluster_evidence seen, const consensus& leader, down_rules rules,
+                              clock::time_point now);
 
 /// Whether others reach the primary, and this member does not: then it should not lead.
 bool misses_primary_alone(const cluster_evidence& seen, int primary, const consensus& self,

@@ -99,7 +99,7 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
       delegate_ip_(settings->delegate_ip),
       consensus_(with_seed(config_.consensus), load_memory(path_), boot_now()),
       decisions_(home_, consensus_, [this] { react(); }),
-      proposals_(home_, consensus_, decisions_, [this] { react(); }),
+      proposals_(home_, consensus_, [this] { react(); }),
       network_(control, network_config_of(config_, *settings),
                [this](const member_message& message) {
                    consensus_.on_message(message, boot_now());
@@ -133,7 +133,7 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
 void watchdog::serve(household what)
 {
     household_ = std::move(what);
-    proposals_.serve(household_.look, household_.promote);
+    proposals_.serve(household_.decide);
     orders_.serve(household_.obey);
 }
 
@@ -406,9 +406,9 @@ write_permission watchdog::present_permission() const
             .missed = consensus_.missed()};
 }
 
-cluster_evidence watchdog::judged(cluster_evidence seen, const std::vector<bool>& was_usable) const
+cluster_evidence watchdog::judged(cluster_evidence seen) const
 {
-    return judged_sight(std::move(seen), was_usable, consensus_, rules_, boot_now());
+    return judged_sight(std::move(seen), consensus_, rules_, boot_now());
 }
 
 void watchdog::tell_state()

@@ -67,7 +67,7 @@ public:
         std::function<void()> on_permission;
         std::function<void(const agreed_state&)> on_agreed;
         /// As the leader, for a member whose administrator has asked.
-        member_proposals::promoter promote;
+        member_proposals::decider decide;
         /// Carries out what an administrator wants of all members.
         order_broadcast::servant obey;
     };
@@ -78,17 +78,18 @@ public:
     const write_permission& permission() const { return permission_; }
     /// Of all that is decided.
     const agreed_state& newest() const { return consensus_.newest(); }
+    const agreed_state& agreed() const { return consensus_.agreed(); }
+    bool has_leader() const { return consensus_.leader() >= 0; }
 
     /// As the leader: see leader_decisions.
     std::uint64_t leading_term() const { return decisions_.leading_term(); }
     bool can_decide() const { return decisions_.can_decide(); }
-    runtime::awaitable<bool> agree(failover_memory next, bool is_closed)
+    runtime::awaitable<bool> agree(cluster_record next)
     {
-        return decisions_.agree(next, is_closed);
+        return decisions_.agree(std::move(next));
     }
-    runtime::awaitable<bool> announce_leaving() { return decisions_.announce_leaving(); }
     /// See judged_sight().
-    cluster_evidence judged(cluster_evidence seen, const std::vector<bool>& was_usable) const;
+    cluster_evidence judged(cluster_evidence seen) const;
 
     /// Asks the leader for what an administrator wants: see member_proposals.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit)

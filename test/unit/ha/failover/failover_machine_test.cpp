@@ -1,4 +1,4 @@
-#include "ha/failover/failover_machine.hpp"
+#include "test/unit/ha/failover/failover_world.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -6,172 +6,177 @@
 
 using namespace pgtorii;
 using namespace pgtorii::ha;
-using namespace std::chrono_literals;
+using namespace pgtorii::ha::test;
 
 namespace {
 
-/// A machine, what it is shown, and its time.
-struct stage {
-    explicit stage(int primary) : machine({.epoch = 0, .primary = primary, .candidate = -1})
+struct running_world : failover_world {
+    running_world()
     {
-        machine.configure({.is_managed = true, .auto_promote = true});
-        for (int id = 0; id < 3; ++id) {
-            server_evidence server;
-            server.config.id = id;
-            server.config.hostname = "db" + std::to_string(id);
-            server.config.port = 5432;
-            server.is_usable = server.answers = server.in_recovery = server.is_receiving = true;
-            server.timeline = 1;
-            server.received_lsn = 100;
-            seen.servers.push_back(server);
-        }
-        seen.timeline = 1;
-        make_primary(primary);
-        step();
+        start();
+        run_for(3s);
     }
-
-    void make_primary(int node)
+    void run_until(plan_step step)
     {
-        seen.primary = node;
-        if (node >= 0) seen.servers[static_cast<std::size_t>(node)].in_recovery = false;
+        for (int i = 0; i < 200 && record().plan.step != step; ++i) run_for(1ms);
+        REQUIRE(record().plan.step == step);
     }
-    void lose(int node)
-    {
-        auto& server = seen.servers[static_cast<std::size_t>(node)];
-        server.is_lost = true;
-        server.is_usable = server.answers = false;
-        if (seen.primary == node) seen.primary = -1;
-    }
-    /// A moment later; all that answer have been looked at meanwhile.
-    void step(clock::duration pause = 100ms)
-    {
-        now += pause;
-        for (auto& each : seen.servers) {
-            if (each.answers) each.looked_at = now;
-        }
-        machine.step(seen, now, {});
-        for (auto& each : machine.take_orders()) {
-            done +=
-                std::string{names[static_cast<int>(each.what)]} + std::to_string(each.node) + " ";
-            last = each.id;
-        }
-    }
-    void end_last(order_result how)
-    {
-        machine.on_result(last, std::move(how));
-        step();
-    }
-
-    static constexpr const char* names[] = {"command",  "promote", "follow", "leave",
-                                            "position", "replace", "resume"};
-    failover_machine machine;
-    cluster_evidence seen;
-    clock::time_point now{1000s};
-    std::string done;
-    std::uint64_t last = 0;
+    bool has_succeeded() const { return answer && !*answer; }
+    bool was_refused() const { return answer && *answer; }
 };
 
 }  // namespace
 
-TEST_CASE("A lost primary is replaced by the standby with the most WAL")
+TEST_CASE_METHOD(running_world, "A lost primary is replaced by the standby with the most WAL")
 {
-    stage all{0};
-    all.seen.servers[2].received_lsn = 200;
-    all.lose(0);
-    all.step();
-    CHECK(all.machine.memory() == failover_memory{.epoch = 1, .primary = 0, .candidate = 2});
-    CHECK(all.done == "replace0 promote2 ");
-    all.make_primary(2);
-    all.step();
-    CHECK_FALSE(all.machine.is_at_work());
-    CHECK(all.machine.memory() == failover_memory{.epoch = 1, .primary = 2, .candidate = -1});
+    db[1].is_cut = true;
+    run_for(1s);
+    db[0].runs = db[1].is_cut = false;
+    run_until(plan_step::promoting);
+    CHECK(orders.empty());  // the record comes first
+    CHECK(std::tuple(record().epoch, record().primary, record().plan.candidate) ==
+          std::tuple(1, 0, 2));
+    run_for(3s);
+    CHECK(orders == "promote2 follow1 ");
+    CHECK(std::tuple(record().epoch, view().primary, record().plan.candidate) ==
+          std::tuple(1, 2, -1));
 }
 
-TEST_CASE("Where no primary was ever seen an administrator may name one")
+TEST_CASE_METHOD(running_world, "Who has lost its place serves again as a standby only")
 {
-    stage all{-1};
-    all.step(1h);
-    CHECK(all.done.empty());
-    CHECK_FALSE(all.machine.request(1, all.seen, 1s).has_value());
-    all.step();
-    all.step();
-    CHECK(all.done.find("promote1 ") != std::string::npos);
-    all.make_primary(1);
-    all.step();
-    const auto answer = all.machine.take_answer();
-    REQUIRE(answer.has_value());
-    CHECK_FALSE(answer->has_value());
-    CHECK_FALSE(all.machine.is_at_work());
+    db[0].runs = false;
+    run_until(plan_step::promoting);
+    const int next = record().plan.candidate;
+    db.start(0);
+    SECTION("when it comes back before the other one is promoted")
+    {
+        db[next].is_replay_blocked = true;
+        ask(admin_request::kind::attach, 0);
+        run_for(5s);
+        CHECK(view().primary == -1);
+        CHECK_FALSE(view().is_valid(0));
+        CHECK(was_refused());
+        db[next].is_replay_blocked = false;
+        run_for(3s);
+        CHECK(view().primary == next);
+        db.rebuild(0, next);
+        run_for(3s);
+        CHECK(view().is_valid(0));
+    }
+    SECTION("unless nobody was promoted")
+    {
+        db[1].runs = db[2].runs = false;
+        run_for(5s);
+        CHECK(view().primary == 0);
+    }
 }
 
-TEST_CASE("A switchover of which nobody knows whether it has worked is not called off")
+TEST_CASE_METHOD(failover_world, "Where no primary was ever seen an administrator may name one")
 {
-    stage all{0};
-    CHECK_FALSE(all.machine.request(1, all.seen, 1s).has_value());
-    all.step();
-    CHECK(all.done == "follow2 ");
-    all.end_last({.is_done = true});
-    CHECK(all.done == "follow2 leave0 ");
-    all.end_last({.is_done = true});
-    all.end_last({.is_done = true, .cause = {}, .lsn = 100});
-    CHECK(all.done == "follow2 leave0 position0 promote1 ");
-    all.seen.servers[1].answers = false;
-    all.end_last({.is_done = false, .cause = "the connection was lost"});
-    all.step(1min);
-    CHECK(all.machine.is_at_work());
+    db[0].in_recovery = true;
+    start();
+    run_for(1min);
+    CHECK(orders.empty());
+    CHECK_THAT(hint(), Catch::Contains("pcp_promote_node"));
+    ask(admin_request::kind::promote, 1);
+    run_for(5s);
+    CHECK((answer && !*answer));
+    CHECK(view().primary == 1);
+}
+
+TEST_CASE_METHOD(failover_world, "Without a record a primary is replaced only if all others answer")
+{
+    db[0].runs = db[2].runs = false;
+    start();
+    run_for(1min);
+    CHECK(orders.empty());
+    db.start(2);
+    run_for(5s);
+    CHECK(view().primary == 1);
+}
+
+TEST_CASE_METHOD(running_world,
+                 "A switchover of which nobody knows whether it has worked is not called off")
+{
+    ask(admin_request::kind::promote, 1);
+    run_until(plan_step::promoting);
+    db[1].is_replay_blocked = true;
+    run_for(1s);
+    CHECK(orders == "fence0 follow2 promote1 ");
+    run_for(27s);
+    CHECK(view().primary == -1);
+    CHECK_THAT(hint(), Catch::Contains("pcp_promote_node -n 0"));
     SECTION("it has")
     {
-        all.make_primary(1);
-        all.step();
-        const auto answer = all.machine.take_answer();
-        REQUIRE(answer.has_value());
-        CHECK_FALSE(answer->has_value());
+        db[1].is_replay_blocked = false;
+        run_for(3s);
+        CHECK(has_succeeded());
+        CHECK(view().primary == 1);
+        CHECK(db[0].fenced != 0);
     }
-    SECTION("it has not")
+    SECTION("it has not, as a restart shows")
     {
-        all.seen.servers[1].answers = true;
-        all.step();
-        all.step();
-        // The other standby is led back.
-        CHECK(all.done == "follow2 leave0 position0 promote1 resume0 follow2 ");
-        const auto answer = all.machine.take_answer();
-        REQUIRE(answer.has_value());
-        CHECK(answer->has_value());
+        db[1].runs = false;
+        db.start(1);
+        run_for(3s);
+        CHECK_THAT(orders, Catch::EndsWith("unfence0 restore2 "));
+        CHECK(was_refused());
+        CHECK(view().primary == 0);
+    }
+    SECTION("an administrator goes back, and the late promotion makes a false primary")
+    {
+        ask(admin_request::kind::promote, 0);
+        run_for(5s);
+        db[1].is_replay_blocked = false;
+        run_for(5s);
+        CHECK(view().primary == 0);
+        CHECK(record().node(1).state == node_state::false_primary);
     }
 }
 
-TEST_CASE("A successor promotes the server that was named before")
+TEST_CASE_METHOD(running_world, "A successor promotes the server that was named before")
 {
-    stage all{0};
-    all.seen.servers[1].received_lsn = 200;
-    all.machine = failover_machine::successor({.epoch = 4, .primary = 0, .candidate = 2});
-    all.machine.configure({.is_managed = true, .auto_promote = true});
-    // A switchover: the old primary lives, and was put aside.
-    all.seen.primary = -1;
-    all.seen.servers[0].is_usable = false;
-    all.done.clear();
-    CHECK(all.machine.is_at_work());
+    ask(admin_request::kind::promote, 2);
+    run_until(plan_step::promoting);
     SECTION("it is a standby still")
     {
-        for (int i = 0; i < 3; ++i) all.step();
-        CHECK_THAT(all.done, Catch::Contains("promote2"));
-        CHECK(all.machine.memory() == failover_memory{.epoch = 5, .primary = 0, .candidate = 2});
-        all.make_primary(2);
-        all.step();
-        CHECK(all.machine.memory() == failover_memory{.epoch = 5, .primary = 2, .candidate = -1});
+        db[2].is_full = true;
+        start();
+        run_for(1s);
+        db[2].is_full = false;
+        run_for(5s);
+        CHECK(view().primary == 2);
     }
     SECTION("it was promoted")
     {
-        all.make_primary(2);
-        for (int i = 0; i < 3; ++i) all.step();
-        CHECK_THAT(all.done, !Catch::Contains("promote"));
-        CHECK(all.machine.memory() == failover_memory{.epoch = 4, .primary = 2, .candidate = -1});
+        db[2].is_promoting = true;
+        db.advance(2);
+        start();
+        run_for(5s);
+        CHECK(view().primary == 2);
     }
     SECTION("it was lost: the old primary goes on")
     {
-        all.lose(2);
-        for (int i = 0; i < 50; ++i) all.step();
-        CHECK_THAT(all.done, !Catch::Contains("promote"));
-        CHECK_FALSE(all.machine.is_at_work());
+        db[2].runs = false;
+        start();
+        run_for(10s);
+        CHECK_THAT(orders, !Catch::Contains("promote"));
+        CHECK(view().primary == 0);
     }
+    CHECK(record().epoch == 1);
+}
+
+TEST_CASE_METHOD(running_world, "A restart in the middle of a switchover undoes it")
+{
+    ask(admin_request::kind::promote, 2);
+    run_until(GENERATE(plan_step::leaving, plan_step::closing, plan_step::catching_up,
+                       plan_step::gathering));
+    if (record().plan.step == plan_step::gathering) db[1].sender = 2;
+    start();
+    run_for(5s);
+    CHECK(view().primary == 0);
+    CHECK(db[0].fenced == 0);
+    CHECK(db[1].sender == 0);
+    CHECK_FALSE(record().is_fenced);
+    CHECK(record().moved.empty());
 }

@@ -11,71 +11,114 @@ using namespace pgtorii::ha;
 
 namespace {
 
-server_evidence sight_of_standby(int id, std::uint64_t received, std::uint32_t timeline = 1)
-{
-    server_evidence made;
-    made.config.id = id;
-    made.is_usable = made.answers = made.in_recovery = true;
-    made.received_lsn = received;
-    made.timeline = timeline;
-    return made;
-}
+/// Node 0 was the primary; the others are its standbys, with these positions.
+struct lost_primary {
+    explicit lost_primary(std::initializer_list<std::uint64_t> positions)
+    {
+        seen.servers.emplace_back();
+        for (const auto position : positions) {
+            auto& made = seen.servers.emplace_back();
+            made.config.id = static_cast<int>(seen.servers.size()) - 1;
+            made.has_facts = made.answers = made.facts.in_recovery = true;
+            made.facts.lsn = made.facts.received_lsn = position;
+            made.facts.timeline = 1;
+        }
+        record.nodes.resize(seen.servers.size(), {.history = node_history::current});
+    }
+    candidate choose() const { return choose_candidate(record, seen, config, true); }
 
-cluster_evidence cluster_of(std::vector<server_evidence> servers)
-{
-    return {.servers = std::move(servers)};
-}
+    cluster_record record{.primary = 0, .has_history = true, .timeline = 1};
+    cluster_evidence seen;
+    failover_config config;
+};
 
 }  // namespace
 
 TEST_CASE("The standby with the most WAL takes over; of equal ones the lowest id")
 {
-    auto seen = cluster_of({sight_of_standby(0, 900), sight_of_standby(1, 100),
-                            sight_of_standby(2, 300), sight_of_standby(3, 300)});
-    CHECK(choose_candidate(seen, 0, false).node == 2);
-    SECTION("a newer timeline comes before more WAL")
+    lost_primary all{100, 300, 300};
+    CHECK(all.choose().node == 2);
+    SECTION("the primary's timeline comes before more WAL")
     {
-        seen.servers[1].timeline = 2;
-        CHECK(choose_candidate(seen, 0, false).node == 1);
+        all.record.nodes[2].history = node_history::unknown;
+        all.record.nodes[3].history = node_history::diverged;
+        CHECK(all.choose().node == 1);
     }
     SECTION("by id, as Pgpool-II; what that costs is told")
     {
-        const auto found = choose_candidate(seen, 0, true);
-        CHECK(found.node == 1);
-        CHECK(found.reservation == "Node 2 has newer data: what only it has is lost.");
+        all.config.is_by_id = true;
+        CHECK(all.choose().node == 1);
+        CHECK(all.choose().reason == "Node 2 has newer data: what only it has is lost.");
     }
     SECTION("not one that does not answer, is away, or may not take part")
     {
-        seen.servers[2].answers = false;
-        seen.servers[3].config.disallow_failover = true;
-        const auto found = choose_candidate(seen, 0, false);
-        CHECK(found.node == 1);
-        CHECK_FALSE(found.reservation.empty());
-        seen.servers[1].is_usable = false;
-        CHECK(choose_candidate(seen, 0, false).node == -1);
+        all.seen.servers[2].answers = false;
+        all.seen.servers[3].config.disallow_failover = true;
+        CHECK(all.choose().node == 1);
+        CHECK_FALSE(all.choose().reason.empty());
+        all.record.nodes[1].state = node_state::detached;
+        CHECK(all.choose().node == -1);
     }
+    SECTION("of equal ones, that with the logical failover slots")
+    {
+        all.seen.servers[3].facts.failover_slot_count = 1;
+        CHECK(all.choose().node == 3);
+    }
+}
+
+TEST_CASE("failover_max_lag bounds the known loss")
+{
+    lost_primary all{100};
+    all.record.lsn = 100 + 1024 * 1024;
+    CHECK(all.choose().node == 1);
+    ++all.record.lsn;
+    CHECK(all.choose().node == -1);
+    CHECK(all.choose().next_best == 1);
+    all.config.failover_command = "promote";
+    CHECK(all.choose().node == 1);
+    SECTION("of a script if it is set")
+    {
+        all.config.lag_max = 1000;
+    }
+    SECTION("of a script if the standby is down")
+    {
+        all.record.nodes[1].state = node_state::down;
+    }
+    CHECK(all.choose().node == -1);
 }
 
 TEST_CASE("With synchronous replication nobody takes over who may lack a confirmed commit")
 {
-    auto seen = cluster_of({sight_of_standby(0, 900), sight_of_standby(1, 100),
-                            sight_of_standby(2, 300), sight_of_standby(3, 400)});
-    seen.servers[1].confirms_commits = seen.servers[2].confirms_commits = true;
-    seen.confirmation_count = 1;
-    CHECK(choose_candidate(seen, 0, false).node == 3);
-    seen.servers[2].answers = false;
-    CHECK(choose_candidate(seen, 0, false).node == -1);
+    lost_primary all{100, 300, 400};
+    all.record.nodes[1].sync = all.record.nodes[2].sync = sync_role::member;
+    all.record.sync.count = 1;
+    CHECK(all.choose().node == 3);
+    all.seen.servers[2].answers = false;
+    CHECK(all.choose().node == -1);
     SECTION("two confirm each commit: one of them is enough")
     {
-        seen.confirmation_count = 2;
-        CHECK(choose_candidate(seen, 0, false).node == 3);
+        all.record.sync.count = 2;
+        CHECK(all.choose().node == 3);
+        all.record.sync.externals.push_back({.name = "elsewhere"});
+        CHECK(all.choose().node == -1);
     }
-    SECTION("it isn't known which of them confirm: all might")
+    SECTION("one that has left does not count, unless pgtorii has been restarted since")
     {
-        seen.servers[1].confirms_commits = seen.servers[2].confirms_commits = false;
-        CHECK(choose_candidate(seen, 0, false).node == -1);
-        seen.servers[2].answers = true;
-        CHECK(choose_candidate(seen, 0, false).node == 3);
+        all.record.nodes[2].sync = sync_role::left;
+        all.seen.servers[2].is_absent = true;
+        CHECK(all.choose().node == 3);
+        all.seen.had_primary = false;
+        CHECK(all.choose().node == -1);
+    }
+    SECTION("one that was restarted may have WAL that it does not report yet")
+    {
+        all.seen.servers[2].answers = all.seen.servers[2].facts.may_have_more_wal = true;
+        CHECK(all.choose().node == 2);
+    }
+    SECTION("the lowest id is no excuse")
+    {
+        all.seen.servers[2].answers = all.config.is_by_id = true;
+        CHECK(all.choose().node == 2);
     }
 }
 
@@ -94,6 +137,8 @@ TEST_CASE("Scripts are told of the servers")
         .subject = &lost, .successor = &next, .old_primary = &lost, .old_main = 1};
     CHECK(fill_in("f %d %h %p %D %m %H %r %R %M %P %N %S %% %x %", all) ==
           "f 2 'db 2' 5433 /data 0 db0 5432  1 2 'db 2' 5433 %  ");
+    CHECK(fill_in(R"("%h" '%h' \"%h "it's %D")", all) ==
+          R"(""'db 2'"" '''db 2''' \"'db 2' "it's /data")");
     CHECK(fill_in("%m %H %r %R %P %N", {.subject = &lost}) == "-1 \"\" \"\" \"\" -1 \"\"");
 }
 

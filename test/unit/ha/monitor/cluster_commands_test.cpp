@@ -21,9 +21,14 @@ using lines = std::vector<std::string>;
 class managed : public world {
 public:
     using world::world;
-    std::string detach(int node) { return text_of_refusal(state.detach(node, at())); }
-    std::string attach(int node) { return text_of_refusal(state.attach(node, at())); }
-    std::string drain(int node) { return text_of_refusal(state.drain(node, at())); }
+    std::string detach(int node) { return text_of_refusal(ask(admin_request::kind::detach, node)); }
+    std::string attach(int node) { return text_of_refusal(ask(admin_request::kind::attach, node)); }
+    std::string drain(int node)
+    {
+        const auto refused = state.refuses_detach(node);
+        if (!refused) state.restrict(node, local_restriction::draining, at());
+        return text_of_refusal(refused);
+    }
 
 private:
     static std::string text_of_refusal(const outcome& refused)
@@ -172,12 +177,14 @@ TEST_CASE("The place of a detached primary stays empty")
         cluster.see(primary(1, 2));
         CHECK(cluster.view().primary == 1);
     }
-    SECTION("until the configuration has another server there")
+    SECTION("also when the configuration has another address for it")
     {
         auto config = three_nodes();
         config.nodes[0].hostname = "elsewhere";
         cluster.state.on_configuration(config, cluster.at());
         cluster.see(primary(0));
+        CHECK(cluster.view().primary == -1);
+        cluster.attach(0);
         CHECK(cluster.view().primary == 0);
     }
 }
@@ -343,8 +350,8 @@ TEST_CASE("A standby that was down for an unknown reason serves when it streams 
 TEST_CASE("One that streams from nobody, or elsewhere, has to be attached")
 {
     managed cluster(three_nodes(), {usable, down, usable});
-    auto seen = GENERATE(as<observation>{}, standby(1), receiving(1, 2), primary(1));
-    cluster.see_all({primary(0), seen, standby(2)});
+    auto seen = GENERATE(as<observation>{}, cut_off(1), receiving(1, 2), primary(1));
+    cluster.see_all({primary(0), absent(1), standby(2), seen});
     CHECK(cluster.view().primary == 0);
     CHECK(cluster.node(1).why_down == down_reason::remembered);
     cluster.see(standby(1));

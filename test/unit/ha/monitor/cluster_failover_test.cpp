@@ -38,7 +38,7 @@ TEST_CASE("A standby that was lost stays away until it is attached")
     auto cluster = streaming_cluster(config);
     cluster.see_all({absent(1), streaming(1)});
     CHECK_FALSE(serves(cluster, 1));
-    CHECK_FALSE(cluster.state.attach(1, cluster.at()).has_value());
+    CHECK_FALSE(cluster.ask(admin_request::kind::attach, 1).has_value());
     CHECK(serves(cluster, 1));
 
     SECTION("but a primary is back as soon as it answers, if nobody has taken its place")
@@ -56,7 +56,7 @@ TEST_CASE("auto_failback attaches a standby when it streams, and one that comes 
     config.keeps_lost_away = config.has_auto_failback = true;
     config.auto_failback_interval = 60s;
     auto cluster = streaming_cluster(config);
-    cluster.see_all({absent(1), standby(1)});
+    cluster.see_all({absent(1), cut_off(1)});
     CHECK_FALSE(serves(cluster, 1));
     cluster.see(streaming(1));
     CHECK(serves(cluster, 1));
@@ -76,38 +76,17 @@ TEST_CASE("auto_failback attaches a standby when it streams, and one that comes 
     CHECK(serves(cluster, 1));
 }
 
-TEST_CASE("Who has lost its place serves again as a standby only")
-{
-    auto cluster = streaming_cluster();
-    cluster.see(absent(0));
-    cluster.state.put_aside(0, cluster.at());
-    SECTION("when it comes back before the other one is promoted")
-    {
-        cluster.see(primary(0));
-        CHECK(cluster.view().primary == -1);
-        CHECK_FALSE(serves(cluster, 0));
-        CHECK(cluster.state.attach(0, cluster.at()).has_value());
-        cluster.see(primary(1, 2));
-        CHECK(cluster.view().primary == 1);
-        cluster.see(streaming(0, 2));
-        CHECK(serves(cluster, 0));
-    }
-    SECTION("unless nobody was promoted")
-    {
-        cluster.state.restore(0, cluster.at());
-        cluster.see(primary(0));
-        CHECK(cluster.view().primary == 0);
-    }
-}
-
 TEST_CASE("A switchover holds transactions back, and no others")
 {
     auto cluster = streaming_cluster();
-    cluster.state.leave(0, cluster.at());
+    auto record = cluster.state.decided();
+    record.plan = {.step = plan_step::leaving, .is_switchover = true, .candidate = 1};
+    cluster.state.on_record(record, cluster.at());
     CHECK(cluster.view().primary == -1);
     CHECK(cluster.view().leaving == 0);
     CHECK(serves(cluster, 0));
-    cluster.state.leave(-1, cluster.at());
+    record.plan = {};
+    cluster.state.on_record(record, cluster.at());
     CHECK(cluster.view().primary == 0);
     CHECK(cluster.view().leaving == -1);
 }

@@ -146,9 +146,11 @@ TEST_CASE("A primary that can't be seen is displaced by one that was promoted af
     cluster.see_all({primary(0), standby(1), standby(2)});
     cluster.see(absent(0));
     CHECK(cluster.view().primary == 0);
-    SECTION("on a newer timeline at once")
+    SECTION("on a newer timeline only when it is down")
     {
         cluster.see(primary(1, 2));
+        CHECK(cluster.view().primary == 0);
+        for (int i = 0; i < 5; ++i) cluster.see(absent(0));
         CHECK(cluster.view().primary == 1);
     }
     SECTION("on the same timeline only when it is down")
@@ -230,10 +232,11 @@ TEST_CASE("A server of another cluster")
         CHECK(cluster.view().primary == -1);
         CHECK(cluster.node(0).status == node_status::down);
     }
-    SECTION("is the primary when it has taken the place of all of ours")
+    SECTION("is the primary, when all of ours are gone, only if an administrator names it")
     {
         cluster.see_all({primary(0, 5), absent(1), absent(2), answers(0, false, 1, 8)});
-        cluster.see(answers(0, false, 1, 8));
+        CHECK(cluster.view().primary == -1);
+        CHECK_FALSE(cluster.ask(admin_request::kind::promote, 0));
         CHECK(cluster.view().primary == 0);
         CHECK(cluster.node(0).is_valid());
         cluster.see(answers(1, true, 1, 8));

@@ -15,7 +15,7 @@ cluster_evidence lost_server(pgtorii::clock::time_point looked_at)
 {
     server_evidence server;
     server.looked_at = looked_at;
-    server.is_lost = true;
+    server.is_lost = server.has_failed = true;
     return {.servers = {server}};
 }
 
@@ -34,13 +34,13 @@ TEST_CASE("The leader takes a server for lost when a majority says so")
         three.run_for(2 * second);
     };
     const auto judged = [&](cluster_evidence seen) {
-        return judged_sight(std::move(seen), {true}, three.machine(leader), {},
+        return judged_sight(std::move(seen), three.machine(leader), {},
                             three.local(three.at(leader)))
             .servers.front();
     };
     tell(leader);
     CHECK_FALSE(judged(lost_server({})).is_lost);
-    CHECK(judged(lost_server({})).is_usable);
+    CHECK_FALSE(judged(lost_server({})).has_failed);
     SECTION("an administrator alone is enough")
     {
         auto seen = lost_server({});

@@ -1,0 +1,52 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// An action that failover_machine asks of its driver, once the record is stored.
+struct failover_order {
+    enum class kind : std::uint8_t {
+        command,   ///< Run `text` in a shell.
+        check,     ///< Verify that the standbys of `node` may stream from `other`.
+        leave,     ///< Wait at most `limit` until no transaction is open on `node`.
+        close,     ///< Wait until every session goes by the stored record.
+        fence,     ///< Make `node`, the primary of timeline `other`, read-only.
+        unfence,   ///< Undo that.
+        position,  ///< Flush the WAL of `node` and return its end.
+        promote,   ///< Call pg_promote() on `node`.
+        follow,    ///< Make the standby `node` stream from `other`.
+        restore,   ///< Undo that: stream from `text` and `port`, and drop the slot on `other`.
+        delegate,  ///< Ask Patroni to make `node` the leader.
+    };
+    kind what;
+    int node = -1;
+    int other = -1;
+    std::string text{};
+    int port = 0;
+    std::chrono::milliseconds limit{};
+    std::vector<std::string> names{};  ///< `check`: the standbys concerned.
+    bool is_queued = false;            ///< Queued commands run one after the other.
+    std::uint64_t id = 0;
+};
+
+struct order_result {
+    bool is_done = false;
+    std::string cause{};         ///< When not.
+    std::uint64_t lsn = 0;       ///< Of `position`.
+    bool had_no_effect = false;  ///< Of `promote`: the server has certainly not begun it.
+};
+
+/// An administrator's command.
+struct admin_request {
+    enum class kind : std::uint8_t { detach, attach, promote };
+    kind what;
+    int node = -1;
+    std::chrono::milliseconds until_left{};  ///< `promote`: how long open transactions may take.
+    std::uint64_t id = 0;
+};
+
+}  // namespace pgtorii::ha

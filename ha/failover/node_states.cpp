@@ -1,0 +1,207 @@
+// The state of each node that no plan deals with, and the scripts that run when it changes.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+#include "ha/record/standby_names.hpp"
+
+namespace pgtorii::ha {
+
+using config::message_level;
+
+void failover_machine::set_state(int node, node_state next)
+{
+    if (std::exchange(record_.edit(node).state, next) != next) timers(node).changed_at = when_.now;
+}
+
+/// Takes a node out of service. failover_command runs once, as in Pgpool-II.
+void failover_machine::degenerate(int node, node_state next, std::string kind, std::string cause)
+{
+    const bool was_serving = record_.node(node).state == node_state::serving;
+    const int old_main = main_node(node);
+    set_state(node, next);
+    // Without a primary %P would be -1, which Pgpool-II's sample script takes for a call to
+    // promote.
+    const bool lacks_primary = config_.compares_histories() && !record_.has_history;
+    if (!was_serving || rules().has_manager || is_observer_ || lacks_primary) return;
+    say(message_level::log,
+        fmt::format("=== Starting degeneration. shutdown host {} ===", place_of(node)));
+    auto& event =
+        add_event(node == record_.primary ? "failover" : std::move(kind), node, std::move(cause));
+    const auto order = run_command("failover_command", rules().failover_command, node, main_node(),
+                                   old_main, node != record_.primary);
+    if (order == 0)
+        event.outcome = "done";
+    else
+        running_[order].event = event.number;
+    say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(node)));
+}
+
+void failover_machine::fail_back(int node)
+{
+    set_state(node, node_state::rejoining);
+    const int old_main = main_node();
+    set_state(node, node_state::serving);
+    timers(node).is_reserved = false;
+    if (rules().has_manager) return;
+    say(message_level::log,
+        fmt::format("=== Starting fail back. reconnect host {} ===", place_of(node)));
+    run_command("failback_command", rules().failback_command, node, main_node(node), old_main,
+                true);
+    say(message_level::log,
+        fmt::format("=== Failback done. reconnect host {} ===", place_of(node)));
+}
+
+void failover_machine::track_nodes()
+{
+    const bool compares = config_.compares_histories();
+    // While a server is promoted, the others may be on either timeline, or restarted by the script.
+    if (compares && (!record_.has_history || record_.plan.step == plan_step::promoting)) return;
+    for (const auto& each : seen_.servers) {
+        const int id = each.id();
+        if (!each.config.is_configured || (compares && id == record_.primary)) continue;
+        auto& node = record_.edit(id);
+        if (compares && each.is_standby()) {
+            const auto name = standby_name_of(record_, each);
+            node.name = name == normalized_name(each.config.application_name) ? "" : name;
+            node.history = history_of(record_, seen_, each);
+        }
+        if (compares && each.is_writable()) track_writable(each);
+        if (node.state == node_state::serving && each.is_lost && each.has_failed &&
+            !each.is_detached) {
+            const bool stays_down = config_.keeps_lost_away && !is_observer_;
+            degenerate(id, stays_down ? node_state::down : node_state::rejoining, "standby lost",
+                       each.cause);
+        } else if (node.state != node_state::detached) {
+            track_return(each);
+        }
+    }
+}
+
+/// A server that is not in recovery, and not the primary.
+void failover_machine::track_writable(const server_evidence& server)
+{
+    const int id = server.id();
+    auto& node = record_.edit(id);
+    const bool is_old = server.facts.timeline < record_.timeline;
+    if (is_old || is_foreign(record_, server.facts)) {
+        node.history = node_history::unknown;
+    } else {
+        // Only a later answer of the primary refutes it: the primary may just have been replaced.
+        const auto found = condition();
+        const bool is_in_office =
+            found == primary_condition::fit ||
+            (found == primary_condition::detached && server.facts.timeline == record_.timeline);
+        const bool is_expected = id == record_.plan.candidate ||
+                                 (record_.plan.is_active() && found == primary_condition::fit);
+        if (!is_in_office || is_expected || !primary()->is_writable() ||
+            primary()->progress.answered_at <= server.progress.writable_since)
+            return;
+        node.history = node_history::diverged;
+    }
+    const auto next = node.history == node_history::diverged ? node_state::false_primary
+                                                             : node_state::former_primary;
+    if (node.state == node_state::detached || node.state == next) return;
+    const auto cause =
+        fmt::format("It is not in recovery, but node {} is the primary.", record_.primary);
+    if (rules().detaches_false_primary) return degenerate(id, next, "false primary", cause);
+    set_state(id, next);
+    if (next == node_state::false_primary) add_event("false primary", id, cause).outcome = "done";
+}
+
+/// A node that was out of service returns when it streams from the primary.
+void failover_machine::track_return(const server_evidence& server)
+{
+    const int id = server.id();
+    const auto& node = record_.node(id);
+    if (!config_.compares_histories()) {
+        // Raw mode: a node that went down before the main node must not take its place.
+        const bool waits = config_.is_raw() && primary() && id != record_.primary &&
+                           record_.node(record_.primary).state != node_state::serving;
+        if (node.state == node_state::rejoining && server.was_probed() && !server.is_lost &&
+            !waits && !is_busy(id, "failover_command"))
+            fail_back(id);
+        return;
+    }
+    const bool is_current = node.history == node_history::current;
+    const bool needs_attach =
+        node.state == node_state::down ||
+        (node.state == node_state::false_primary && rules().detaches_false_primary);
+    if ((node.state == node_state::serving && is_current) ||
+        (needs_attach && !config_.has_auto_failback))
+        return;
+    const bool has_primary = condition() == primary_condition::fit;
+    if (server.is_standby() && has_primary) {
+        poll(server, timers(id).changed_at);
+        if (server.facts.is_receiving && !is_current) poll(*primary(), timers(id).changed_at);
+    }
+    // A WAL receiver that its sender refuses lives for a moment. Log shipping has none.
+    const bool gets_wal =
+        server.facts.is_receiving
+            ? server.progress.is_steady
+            : record_.timeline == 0 ||
+                  (server.progress.has_received && server.facts.replay != replay_activity::busy &&
+                   has_primary && server.facts.lsn >= primary()->facts.lsn);
+    const bool streams = has_primary && is_current && server.is_standby() && !server.is_lost &&
+                         gets_wal && !node.must_follow && !is_busy(id, "failover_command");
+    if (node.state != node_state::serving && (needs_attach ? may_fail_back(id, streams) : streams))
+        fail_back(id);
+}
+
+/// auto_failback. A node that is lost again within the interval has to stream that long first.
+bool failover_machine::may_fail_back(int node, bool streams)
+{
+    auto& times = timers(node);
+    if (!streams) {
+        times.streaming_since.reset();
+        return false;
+    }
+    if (!times.streaming_since) times.streaming_since = when_.now;
+    const auto interval = config_.auto_failback_interval;
+    const bool is_early =
+        times.failed_back_at && *times.streaming_since < *times.failed_back_at + interval;
+    if (is_early && !has_passed(*times.streaming_since + interval)) return false;
+    times.failed_back_at = when_.now;
+    times.streaming_since.reset();
+    return true;
+}
+
+/// Raw mode, logical replication and ALWAYS_PRIMARY have no WAL to compare: the primary stays until
+/// it fails, and then the lowest id takes over, after failover_command.
+void failover_machine::choose_fixed_primary()
+{
+    const auto serves = [this](int id) { return record_.node(id).state == node_state::serving; };
+    const int flagged = config_.is_raw() ? -1 : config_.flagged_primary();
+    const bool is_logical = !config_.is_raw() && flagged < 0;
+    const auto* const old = primary();
+    if (record_.plan.is_active()) call_off("the configuration has changed");
+    record_.has_history = false;
+    if (flagged >= 0 && (serves(flagged) || !old)) {
+        record_.primary = flagged;
+        record_.previous_primary = -1;
+        return;
+    }
+    if (old && serves(old->id()) && !(is_logical && old->is_standby())) return;
+    if (old && is_busy(old->id(), "failover_command")) return;
+    if (flagged >= 0 && rules().failover_command.empty()) return;
+    // No subscriber is written to in the place of a publisher that an administrator has detached.
+    if (is_logical && (!seen_.is_complete || (old && !old->is_standby() &&
+                                              (old->is_detached || timers(old->id()).is_reserved))))
+        return;
+    for (const auto& each : seen_.servers) {
+        if (!each.config.is_configured) continue;
+        if (is_logical && !old && each.is_detached && each.is_writable()) return;
+        if (!serves(each.id())) continue;
+        // At the start the lowest that is there wins, not the first that answers.
+        if (config_.is_raw() && !old && !each.was_probed()) return;
+        if (config_.is_raw() ? !each.was_probed() : !each.is_writable()) continue;
+        if (old && !is_logical && record_.node(old->id()).state != node_state::detached)
+            set_state(old->id(), node_state::former_primary);
+        record_.previous_primary = flagged;
+        record_.primary = each.id();
+        record_.epoch += old ? 1 : 0;
+        return;
+    }
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,257 @@
+// How the record gets a primary, and what it keeps of that primary's answers.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+#include "ha/record/synchronous.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using config::message_level;
+
+/// The primary's position is stored this often, or when it has advanced this far.
+constexpr clock::duration position_period = 5s;
+constexpr std::uint64_t position_step = 256 * 1024;
+
+/// Standbys take a moment to connect to a new or restarted primary.
+constexpr clock::duration commit_patience = 3s;
+
+}  // namespace
+
+primary_condition failover_machine::condition() const
+{
+    const auto found = condition_of_primary(record_, seen_);
+    if (found != primary_condition::fit) return found;
+    // It was restored from a backup or a snapshot.
+    const auto& facts = primary()->facts;
+    const bool is_rewound = facts.timeline == record_.timeline && facts.lsn != 0 &&
+                            facts.lsn < record_.sync.confirmed_lsn;
+    return is_rewound ? primary_condition::other_history : found;
+}
+
+/// Drops a history that the configured servers have nothing to do with.
+void failover_machine::forget_other_cluster()
+{
+    if (!record_.has_history || !seen_.is_complete || is_observer_) return;
+    int count = 0;
+    int foreign_count = 0;
+    bool has_own = false;
+    bool has_standby = false;
+    for (const auto& each : seen_.servers) {
+        count += each.config.is_configured ? 1 : 0;
+        if (!each.answers) continue;
+        const bool is_other = is_foreign(record_, each.facts);
+        foreign_count += is_other ? 1 : 0;
+        has_own = has_own || !is_other;
+        has_standby = has_standby || each.facts.in_recovery;
+    }
+    if (has_own) may_start_anew_ = false;
+    const bool is_moved = !seen_.had_primary && record_.address != place_of(record_.primary);
+    const bool is_remade =
+        !has_own && foreign_count > 0 &&
+        (is_moved || (may_start_anew_ && (foreign_count == count || has_standby)));
+    // With one server there is nothing to choose from.
+    const bool is_alone = count == 1 && condition() == primary_condition::other_history;
+    if (primary() && !is_remade && !is_alone) return;
+    if (record_.plan.is_active()) call_off("the cluster was made again");
+    say(message_level::log, "the recorded primary is discarded",
+        "The configured servers are not those of pgtorii_ha.");
+    record_.has_history = record_.is_fenced = false;
+    record_.primary = -1;
+    record_.system_identifier = record_.lsn = record_.timeline = 0;
+    record_.sync = {};
+    record_.moved.clear();
+    for (auto& node : record_.nodes)
+        node = {.state = node.state == node_state::detached ? node.state : node_state::serving};
+}
+
+void failover_machine::find_first_primary()
+{
+    if (record_.has_history || record_.plan.is_active() || !seen_.is_complete) return;
+    const bool is_stale = std::ranges::any_of(seen_.servers, [this](const server_evidence& each) {
+        return each.was_probed() && each.looked_at < since_;
+    });
+    if (is_stale && !has_passed(since_ + probe_patience)) return;
+    const bool waits_for_manager =
+        seen_.manager ? seen_.manager->has_leader
+                      : rules().asks_patroni && !has_passed(seen_.started + probe_patience);
+    auto found = choose_first_primary(record_, seen_);
+    if (waits_for_manager)
+        found = {.reason = "Patroni's leader is no backend, or does not answer as a primary."};
+    if (found.node >= 0) return start_history(*seen_.find(found.node));
+    if (is_observer_ || !has_passed(since_ + probe_patience)) return;
+    raise_alert("no primary", "no server can be used as the primary", found.reason,
+                hint_to_promote(found.next_best));
+    if (rules().promotes() && has_passed(seen_.started + rules().startup_grace))
+        assume_silent_primary();
+}
+
+/// If all servers but one are standbys, the one that is down was their primary.
+void failover_machine::assume_silent_primary()
+{
+    const server_evidence* silent = nullptr;
+    const server_evidence* newest = nullptr;
+    for (const auto& each : seen_.servers) {
+        if (!each.config.is_configured) continue;
+        if (!each.is_standby()) {
+            if (std::exchange(silent, &each) || !each.is_lost || !each.has_failed) return;
+        } else if (each.facts.is_receiving && !sender_of(record_, seen_, each)) {
+            return;  // its primary may be alive
+        } else if (!newest || each.facts.timeline > newest->facts.timeline) {
+            newest = &each;
+        }
+    }
+    if (!silent || !newest) return;
+    // Its setting is not known, so that any standby may have confirmed a commit.
+    auto assumed = *silent;
+    assumed.facts = {};
+    assumed.facts.system_identifier = newest->facts.system_identifier;
+    assumed.facts.timeline = newest->facts.timeline;
+    assumed.facts.synchronous_names = "*";
+    start_history(assumed);
+}
+
+/// Records the server as the primary of the timeline that it reports.
+void failover_machine::start_history(const server_evidence& server)
+{
+    const auto& facts = server.facts;
+    clear_alert("no primary");
+    record_.has_history = true;
+    record_.primary = server.id();
+    record_.address = place_of(server.id());
+    record_.system_identifier = facts.system_identifier;
+    record_.timeline = facts.timeline;
+    record_.fork_lsn = facts.fork_lsn;
+    record_.lsn = facts.lsn;
+    record_.sync = {};
+    for (const auto& each : seen_.servers) {
+        auto& node = record_.edit(each.id());
+        const bool is_older = each.has_facts && each.facts.timeline < facts.timeline;
+        if (node.history == node_history::current || is_older) node.history = node_history::unknown;
+        node.sync = sync_role::none;
+        node.gone_lsn = 0;
+        timers(each.id()) = {.changed_at = when_.now,
+                             .failed_back_at = timers(each.id()).failed_back_at};
+    }
+    auto& own = record_.edit(server.id());
+    own.history = node_history::current;
+    own.must_follow = own.must_move = false;
+    if (own.state != node_state::detached) own.state = node_state::serving;
+    track_synchronous_set(record_, seen_, server);
+}
+
+void failover_machine::set_primary(const server_evidence& server)
+{
+    const int old = record_.primary;
+    if (old != server.id()) {
+        record_.previous_primary = old;
+        for (const auto& each : seen_.servers) {
+            auto& node = record_.edit(each.id());
+            node.must_follow = each.config.is_configured && !rules().follow_primary_command.empty();
+            node.must_move = each.config.is_configured && rules().moves_standbys();
+            if (each.id() == old && node.state != node_state::detached)
+                node.state = node_state::former_primary;
+            else if (node.must_follow && node.state == node_state::serving)
+                node.state = node_state::rejoining;
+        }
+    }
+    std::erase_if(record_.moved,
+                  [&](const moved_standby& each) { return each.candidate == server.id(); });
+    for (auto& each : record_.moved) each.host.clear();
+    record_.is_fenced = server.facts.fenced_timeline != 0;
+    record_.edit(server.id()).state = node_state::serving;
+    start_history(server);
+    for (const auto& each : seen_.servers) {
+        if (each.is_writable() && each.id() != server.id() &&
+            each.facts.timeline >= record_.timeline)
+            record_.edit(each.id()).history = node_history::diverged;
+    }
+    clear_alert("commits wait");
+    commits_wait_since_.reset();
+}
+
+void failover_machine::track_primary()
+{
+    const auto found = condition();
+    const bool is_own =
+        found == primary_condition::fit ||
+        (found == primary_condition::detached && !is_foreign(record_, primary()->facts) &&
+         primary()->facts.timeline == record_.timeline);
+    if (!is_own || !primary()->is_writable()) return;
+    const auto& server = *primary();
+    // Its name has moved to a promoted standby, or it has gone through an archive recovery.
+    if (server.facts.timeline > record_.timeline) start_history(server);
+    record_.address = place_of(server.id());
+    record_.failover_slot_count = server.facts.failover_slot_count;
+    const auto before = record_.sync;
+    track_synchronous_set(record_, seen_, server);
+    if (std::ssize(record_.sync.externals) >= std::max(record_.sync.count, 1) &&
+        std::ssize(before.externals) < std::max(before.count, 1) && rules().promotes()) {
+        say(message_level::warning,
+            fmt::format("synchronous standby \"{}\" is not a backend",
+                        record_.sync.externals.front().name),
+            "It may be the only standby with a commit, so that no standby is promoted "
+            "automatically.",
+            "Set backend_application_nameN to the name of each standby, or change "
+            "synchronous_standby_names.");
+    }
+    if (server.facts.lsn != 0 && (server.facts.lsn >= record_.lsn + position_step ||
+                                  when_.now >= position_stored_at_ + position_period)) {
+        position_stored_at_ = when_.now;
+        record_.lsn = server.facts.lsn;
+        record_.sync.confirmed_lsn = confirmed_position(record_, seen_, server);
+    }
+    // Until a lost member has left the set, a failover is refused: don't wait for sr_check_period.
+    for (const auto& lost : seen_.servers) {
+        if (record_.node(lost.id()).sync != sync_role::member ||
+            !(lost.is_absent || lost.is_writable()))
+            continue;
+        for (const auto& each : seen_.servers) {
+            if (each.answers) poll(each, timers(lost.id()).changed_at);
+        }
+    }
+}
+
+void failover_machine::watch_commits()
+{
+    const bool is_serving = !record_.plan.is_active() && condition() == primary_condition::fit;
+    if (is_serving && !primary()->answers) return;
+    if (!is_serving || !lacks_synchronous_standbys(primary()->facts)) {
+        commits_wait_since_.reset();
+        return clear_alert("commits wait");
+    }
+    if (!commits_wait_since_) commits_wait_since_ = when_.now;
+    poll(*primary(), *commits_wait_since_);
+    if (primary()->looked_at < *commits_wait_since_ + commit_patience) return;
+    raise_alert(
+        "commits wait",
+        fmt::format("commits on node {} wait for synchronous standbys", record_.primary),
+        fmt::format("Too few of the standbys in synchronous_standby_names = '{}' stream from it.",
+                    record_.sync.setting),
+        fmt::format(
+            "Make another server a standby of node {}, or change synchronous_standby_names there.",
+            record_.primary));
+}
+
+/// Patroni's leader is the primary as soon as it is writable.
+void failover_machine::follow_manager()
+{
+    const auto* const leader = seen_.manager ? seen_.find(seen_.manager->leader) : nullptr;
+    if (!leader) return;
+    const bool is_recorded = record_.has_history && leader->id() == record_.primary;
+    if (is_recorded && condition() != primary_condition::other_history) return;
+    poll(*leader, plan_begun_);
+    if (!leader->is_writable() || leader->is_lost) return;
+    if (!record_.has_history) return start_history(*leader);
+    // A member that is cut off from the others may report a leader of the past.
+    if (!is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline) return;
+    if (!record_.plan.is_active())
+        begin(plan_step::choosing, false, "Patroni names another leader.");
+    adopt(*leader);
+}
+
+}  // namespace pgtorii::ha

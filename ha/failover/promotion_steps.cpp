@@ -1,0 +1,177 @@
+// The last two steps of a failover or switchover: fencing and promoting.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using config::message_level;
+using order_kind = failover_order::kind;
+
+constexpr clock::duration retry_pause = 5s;
+/// pcp_promote_node returns then, although the plan goes on.
+constexpr clock::duration promote_answer_limit = 60s;
+
+}  // namespace
+
+bool failover_machine::take_candidate(const server_evidence& next)
+{
+    auto& plan = record_.plan;
+    plan.candidate = next.id();
+    enter(plan_step::fencing);
+    if (!rules().fence_command.empty() && primary() && !has_run_fence_command_) return true;
+    enter(plan_step::promoting);
+    ++record_.epoch;
+    plan.candidate_start = next.facts.start_time;
+    report_loss(next);
+    plan.loss = plan_event().detail;
+    return true;
+}
+
+bool failover_machine::fence()
+{
+    const auto& plan = record_.plan;
+    if (step_.result && step_.result->is_done) {
+        has_run_fence_command_ = true;
+        if (plan.is_switchover && planned()) return take_candidate(*planned());
+        enter(plan_step::choosing);  // the standbys may have received more WAL meanwhile
+        return true;
+    }
+    const auto hint = fmt::format("If node {} is certainly stopped, run pcp_promote_node -n {}.",
+                                  record_.primary, plan.candidate);
+    if (!step_.awaited.empty()) {
+        if (has_passed(std::max(step_.begun, step_.ended + retry_pause) + promotion_patience))
+            block(plan_event(), "fence_command has not ended",
+                  "No standby is promoted before fence_command has succeeded.", hint);
+        if (has_passed(step_.begun + promote_answer_limit))
+            answer(not_promotable("fence_command has not ended"));
+        return false;
+    }
+    if (step_.result) {
+        const auto cause = "fence_command has failed: " + step_.result->cause;
+        if (plan.is_switchover) return call_off(cause);
+        answer(not_promotable(cause + "; repeat the command to promote without it"));
+        if (end_if_primary_is_back()) return true;
+        const int promoted = choose_promoted(record_, seen_, rules(), lost_at()).node;
+        if (promoted >= 0) return adopt(*seen_.find(promoted));
+        block(plan_event(), "fence_command has failed: nobody is promoted",
+              cause + ". It is run again.", hint);
+        if (!has_passed(step_.ended + retry_pause)) return false;
+    }
+    return await_command("fence_command", rules().fence_command);
+}
+
+/// Returns true if a reload has removed the command, which counts as its success.
+bool failover_machine::await_command(std::string parameter, const std::string& command)
+{
+    const auto order = run_command(std::move(parameter), command, record_.primary,
+                                   record_.plan.candidate, main_node(record_.primary), false);
+    step_.result.reset();
+    if (order == 0)
+        step_.result = {.is_done = true};
+    else
+        step_.awaited.push_back(order);
+    return order == 0;
+}
+
+/// The server's own answer shows whether a promotion has worked, not the result of the order.
+bool failover_machine::promote()
+{
+    auto& plan = record_.plan;
+    const auto* const next = planned();
+    if (!next) return give_up_candidate("the candidate is no longer configured");
+    if (next->is_writable() && !is_foreign(record_, next->facts)) return finish(*next);
+    poll(*next, std::max(step_.begun, step_.ended));
+    const bool is_by_script = !rules().failover_command.empty();
+    const bool is_running = !step_.awaited.empty();
+    const bool is_lost =
+        (next->is_lost && next->has_failed && !next->answers) || next->is_writable();
+    const bool is_booting = next->progress.answered_at == clock::time_point{} &&
+                            !has_passed(seen_.started + rules().startup_grace);
+    if (is_lost && !is_booting && !(is_by_script && is_running)) {
+        std::erase(plan.commands_run, next->id());
+        return give_up_candidate(fmt::format("node {} was lost while it took over", next->id()));
+    }
+    const bool was_restarted = next->is_standby() && !plan.candidate_start.empty() &&
+                               next->facts.start_time != plan.candidate_start;
+    if (is_running || !next->is_standby()) return await_promotion(*next);
+    if (is_by_script && (step_.result || std::ranges::count(plan.commands_run, next->id()) > 0))
+        return end_script(*next);
+    if (was_restarted)
+        return give_up_candidate(fmt::format("node {} was restarted as a standby", next->id()));
+    if (is_by_script) return await_command("failover_command", rules().failover_command);
+    if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
+        step_.begun > since_) {
+        promotion_failure_ = step_.result->cause;
+        timers(next->id()).retry_at = when_.now + retry_pause;
+        say(message_level::error, fmt::format("node {} could not be promoted", next->id()),
+            promotion_failure_);
+        return give_up_candidate(promotion_failure_);
+    }
+    // A promotion can't be taken back, so that a request with an unknown fate is repeated.
+    if (!step_.result || has_passed(step_.ended + retry_pause)) {
+        ++step_.attempt_count;
+        await({.what = order_kind::promote, .node = next->id()});
+    }
+    return await_promotion(*next);
+}
+
+/// failover_command has ended, and the candidate is still a standby. The script is not run again.
+bool failover_machine::end_script(const server_evidence& next)
+{
+    auto& commands = record_.plan.commands_run;
+    if (std::ranges::count(commands, next.id()) == 0) commands.push_back(next.id());
+    promotion_failure_ = step_.result ? step_.result->cause : "";
+    const auto ended = std::max(step_.begun, step_.ended);
+    if (!are_all_fresh(ended)) return false;
+    // The script may have chosen another server.
+    const int other = choose_promoted(record_, seen_, rules(), lost_at()).node;
+    if (other >= 0) return adopt(*seen_.find(other));
+    if (!has_passed(ended + promotion_patience)) return false;
+    const auto why =
+        fmt::format("failover_command has ended, and node {} is no primary", next.id());
+    say(message_level::error, why, promotion_failure_);
+    return give_up_candidate(promotion_failure_.empty() ? why : why + ": " + promotion_failure_);
+}
+
+bool failover_machine::await_promotion(const server_evidence& next)
+{
+    if (!has_passed(step_.begun + promotion_patience)) return false;
+    const auto message = fmt::format("promotion of node {} is unconfirmed", next.id());
+    if (has_passed(step_.begun + promote_answer_limit) && !is_busy(-1, "failover_command"))
+        answer(not_promotable(message + "; see SHOW POOL_FAILOVERS"));
+    auto others = seen_;
+    others.servers[static_cast<std::size_t>(next.id())].answers = false;
+    const auto other = choose_candidate(record_, others, rules(), true);
+    const bool has_old = condition() == primary_condition::fit && primary()->answers;
+    const int named = has_old ? record_.primary : std::max(other.node, other.next_best);
+    block(plan_event(), message,
+          is_busy(-1, "failover_command") ? "failover_command is still running."
+          : next.answers
+              ? fmt::format("Node {} is still in recovery; a query may hold up its replay.",
+                            next.id())
+              : fmt::format("Node {} does not answer, and may be a primary already.", next.id()),
+          named < 0 ? fmt::format("See the server log of node {}.", next.id())
+                    : hint_to_promote(named));
+    return false;
+}
+
+/// No session has written to the candidate. Should it turn out promoted, it is judged like any
+/// server that others have promoted.
+bool failover_machine::give_up_candidate(const std::string& why)
+{
+    if (record_.plan.is_switchover) return call_off(why);
+    say(message_level::warning,
+        fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);
+    answer(not_promotable(why));
+    record_.plan.candidate = plan_event().new_primary = -1;
+    enter(plan_step::choosing);
+    return true;
+}
+
+}  // namespace pgtorii::ha

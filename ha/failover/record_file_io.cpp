@@ -1,0 +1,69 @@
+#include "ha/failover/record_file_io.hpp"
+
+#include "config/secret_file.hpp"
+#include "core/runtime/log.hpp"
+#include "ha/consensus/agreed_record.hpp"
+#include "ha/consensus/consensus_file.hpp"
+#include "ha/view/status_file_io.hpp"
+
+#include <fmt/format.h>
+
+#include <unistd.h>
+
+namespace pgtorii::ha {
+
+cluster_record load_record(const config::settings& settings)
+{
+    const auto path = work_file(settings, failover_file::name);
+    const auto read =
+        read_consensus_memory(read_work_file(path, agreed_state::total_bytes_max * 2));
+    if (read.memory == recall::lost) {
+        runtime::log::write(
+            config::message_level::warning, {},
+            {.message = fmt::format("\"{}\" is not used", path),
+             .detail = "It is damaged, or of a later version.",
+             .hint = "If a failover was under way, look which server is the primary."});
+    }
+    return record_of(read.state);
+}
+
+record_file::record_file(runtime::executor home, const config::settings& settings,
+                         std::uint64_t stored_epoch)
+    : home_(home),
+      path_(work_file(settings, failover_file::name)),
+      stored_epoch_(stored_epoch)
+{
+}
+
+runtime::awaitable<void> record_file::store(const cluster_record& record)
+{
+    // Never two at a time: the older text must not come last.
+    if (writing_ && !writing_->is_over()) co_return;
+    // Should this file become part of a watchdog, the highest epoch counts as the newest state.
+    consensus_memory memory;
+    memory.state = with_record({}, record);
+    memory.state.id.number = record.epoch;
+    writing_.emplace(
+        home_, [path = path_, text = text_of(memory), is_obsolete = record.epoch != stored_epoch_] {
+            auto problem = config::replace_own_file(path, text);
+            // No record is safer than one that names a former primary, and a full disk allows this.
+            if (problem && is_obsolete) ::unlink(path.c_str());
+            return problem;
+        });
+    const auto until = clock::now() + std::chrono::seconds{2};
+    while (!writing_->is_over() && clock::now() < until) co_await writing_->wait(until);
+    const bool is_over = writing_->is_over();
+    const auto outcome = writing_->take();
+    if (is_over) writing_.reset();
+    const bool is_written = outcome && !*outcome;
+    if (is_written) stored_epoch_ = record.epoch;
+    if (std::exchange(is_behind_, !is_written) || is_written) co_return;
+    runtime::log::write(
+        config::message_level::warning, {},
+        {.message = fmt::format("\"{}\" could not be written", path_),
+         .detail = outcome ? (*outcome)->message : "The disk does not answer.",
+         .hint = "After a restart pgtorii will not know which server is the primary. Set work_dir "
+                 "to a directory that this process may write to."});
+}
+
+}  // namespace pgtorii::ha

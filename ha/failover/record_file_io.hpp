@@ -1,0 +1,38 @@
+#pragma once
+
+#include "config/problem.hpp"
+#include "config/settings.hpp"
+#include "core/runtime/errand.hpp"
+#include "core/runtime/executor.hpp"
+#include "ha/record/cluster_record.hpp"
+
+#include <optional>
+#include <string>
+
+namespace pgtorii::ha {
+
+/// Reads pgtorii_ha of any version. Returns an empty record, and logs why, if it can't be used.
+/// Blocks: for the start.
+cluster_record load_record(const config::settings& settings);
+
+/// pgtorii_ha of one pgtorii without a watchdog. Control thread only.
+class record_file {
+public:
+    record_file(runtime::executor home, const config::settings& settings,
+                std::uint64_t stored_epoch);
+
+    /// Writes with fsync and rename. A full or hanging disk must not stop a failover: after a
+    /// failure, or two seconds, it logs a warning and returns.
+    runtime::awaitable<void> store(const cluster_record& record);
+    /// The last store() has failed, and should be repeated.
+    bool is_behind() const { return is_behind_; }
+
+private:
+    runtime::executor home_;
+    std::string path_;
+    std::uint64_t stored_epoch_;
+    std::optional<runtime::errand<std::optional<config::problem>>> writing_;
+    bool is_behind_ = false;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,81 @@
+#include "ha/failover/script_io.hpp"
+
+#include "core/runtime/log.hpp"
+#include "core/runtime/subprocess.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using config::message_level;
+
+/// How often the log is told that a script still runs.
+constexpr clock::duration report_period = 60s;
+/// A script may be copying a server.
+constexpr std::chrono::milliseconds script_limit = 24h * 365;
+
+void log(message_level level, const std::string& message, const std::string& detail = {},
+         const std::string& hint = {})
+{
+    runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
+}
+
+void log_output(const std::string& output)
+{
+    for (std::size_t at = 0; at < output.size();) {
+        const auto end = std::min(output.find('\n', at), output.size());
+        log(message_level::log, output.substr(at, end - at));
+        at = end + 1;
+    }
+}
+
+/// Tells the log now and then that a script runs, as long as it lives.
+class long_run {
+public:
+    long_run(runtime::executor home, std::string command)
+        : timer_(std::make_shared<runtime::timer>(home))
+    {
+        arm(timer_, std::move(command), clock::now());
+    }
+    ~long_run() { timer_->cancel(); }
+    long_run(const long_run&) = delete;
+    long_run& operator=(const long_run&) = delete;
+
+private:
+    static void arm(const std::shared_ptr<runtime::timer>& timer, std::string command,
+                    clock::time_point begun)
+    {
+        timer->expires_after(report_period);
+        timer->async_wait([timer, command = std::move(command), begun](error_code cancelled) {
+            if (cancelled) return;
+            const auto length =
+                std::chrono::duration_cast<std::chrono::seconds>(clock::now() - begun);
+            log(message_level::log, fmt::format("a script has run for {} s", length.count()),
+                command);
+            arm(timer, command, begun);
+        });
+    }
+
+    std::shared_ptr<runtime::timer> timer_;
+};
+
+}  // namespace
+
+runtime::awaitable<order_result> run_script(runtime::executor home, std::string command)
+{
+    log(message_level::log, fmt::format("execute command: {}", command));
+    const long_run reports{home, command};
+    const auto how =
+        co_await runtime::run_shell(home, {.text = command, .time_limit = script_limit});
+    log_output(how.output);
+    if (how.succeeded()) co_return order_result{.is_done = true};
+    log(message_level::warning, "a script has failed", how.text_of_failure(),
+        "What it has written to standard error stands before this.");
+    co_return order_result{.is_done = false, .cause = how.text_of_failure()};
+}
+
+}  // namespace pgtorii::ha

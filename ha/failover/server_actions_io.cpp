@@ -1,0 +1,270 @@
+#include "ha/failover/server_actions_io.hpp"
+
+#include "ha/client/conninfo.hpp"
+#include "ha/client/sql_connection_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::awaitable;
+
+constexpr std::chrono::milliseconds action_limit = 10s;
+/// A standby retries every wal_retrieve_retry_interval, 5 s by default.
+constexpr clock::duration stream_limit = 7s;
+/// Transactions of direct clients get this long to end on an old primary.
+constexpr clock::duration transaction_limit = 1s;
+
+/// A sequence of statements on one server, which stops at the first failure.
+class action {
+public:
+    action(const order_target& target, const node_config& node)
+        : id_(node.id),
+          server_(target.home, node, target.tls, action_limit),
+          pause_(target.home)
+    {
+    }
+
+    /// Returns the first column of the answer; empty if there is none, or after a failure.
+    awaitable<std::string> ask(std::string sql)
+    {
+        // The database's search_path is not ours, and no commit of ours may wait for a standby.
+        if (!std::exchange(is_prepared_, true))
+            co_await run("SET search_path = pg_catalog; SET synchronous_commit = local");
+        if (has_failed()) co_return std::string{};
+        auto answer = co_await server_.ask(std::move(sql));
+        failure_ = server_.cause();
+        co_return answer;
+    }
+    awaitable<void> run(std::string sql) { static_cast<void>(co_await ask(std::move(sql))); }
+    /// Returns whether the condition has become true within `limit`.
+    awaitable<bool> wait_for(std::string condition, clock::duration limit)
+    {
+        const auto begun = clock::now();
+        while (!has_failed() && clock::now() < begun + limit) {
+            const auto answer = co_await ask("SELECT " + condition);
+            if (answer == "t") co_return true;
+            pause_.expires_after(
+                std::clamp<clock::duration>((clock::now() - begun) / 4, 2ms, 100ms));
+            static_cast<void>(co_await pause_.async_wait(runtime::tuple_token));
+        }
+        co_return false;
+    }
+
+    void fail(std::string why)
+    {
+        if (!has_failed()) failure_ = std::move(why);
+    }
+    bool has_failed() const { return !failure_.empty(); }
+    bool is_broken() const { return server_.is_broken(); }
+    order_result result() const
+    {
+        if (!has_failed()) return {.is_done = true};
+        return {.is_done = false,
+                .cause = fmt::format("node {}: {}", id_, failure_.substr(0, 300))};
+    }
+
+private:
+    int id_;
+    sql_connection server_;
+    runtime::timer pause_;
+    bool is_prepared_ = false;
+    std::string failure_;
+};
+
+awaitable<order_result> promote_server(const order_target& target)
+{
+    action standby{target, target.node};
+    const auto is_standby = co_await standby.ask("SELECT pg_is_in_recovery()");
+    const bool is_sent = is_standby == "t";
+    // The server's own wait polls every 100 ms.
+    if (is_sent) co_await standby.run("SELECT pg_promote(false)");
+    const bool had_no_effect = standby.has_failed() && (!is_sent || !standby.is_broken());
+    static_cast<void>(co_await standby.wait_for("NOT pg_is_in_recovery()", stream_limit));
+    auto result = standby.result();
+    result.had_no_effect = had_no_effect;
+    co_return result;
+}
+
+/// Gives a standby another sender without a restart (PostgreSQL 13 and later).
+awaitable<void> point_at(action& standby, std::string host, int port)
+{
+    const auto before = co_await standby.ask("SELECT current_setting('primary_conninfo')");
+    if (before.empty()) standby.fail("primary_conninfo is empty");
+    // The value may hold a password, which must reach neither the log nor pg_stat_statements.
+    co_await standby.run("SELECT set_config(name, quiet, false) FROM pg_settings JOIN (VALUES"
+                         " ('log_statement', 'none'), ('log_min_duration_statement', '-1'),"
+                         " ('log_min_duration_sample', '-1'), ('log_transaction_sample_rate', '0'),"
+                         " ('log_min_error_statement', 'panic'), ('log_min_messages', 'panic'),"
+                         " ('track_activities', 'off'), ('pg_stat_statements.track', 'none')) q "
+                         "(name, quiet) USING (name)");
+    co_await standby.run("ALTER SYSTEM SET primary_conninfo = " +
+                         sql_text(conninfo_to(before, host, port)));
+    co_await standby.run("SELECT pg_reload_conf()");
+}
+
+std::string streams_from_address(const std::string& host, int port)
+{
+    return fmt::format("EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND"
+                       " sender_host = {} AND sender_port = {})",
+                       sql_text(host), port);
+}
+
+awaitable<order_result> follow_server(const order_target& target)
+{
+    const auto& to = target.other;
+    action standby{target, target.node};
+    action sender{target, to};
+    const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name') WHERE "
+                                           "current_setting('primary_conninfo') <> ''");
+    if (!slot.empty()) {
+        co_await sender.run(
+            fmt::format("SELECT pg_create_physical_replication_slot({0}, true) WHERE NOT EXISTS"
+                        " (SELECT FROM pg_replication_slots WHERE slot_name = {0})",
+                        sql_text(slot)));
+    }
+    // A standby that is past the fork connects, too, and stays on its own timeline.
+    const auto file = co_await sender.ask(
+        "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()");
+    if (sender.has_failed()) co_return sender.result();
+    co_await point_at(standby, to.hostname, to.port);
+    const auto condition =
+        fmt::format("{} AND (SELECT received_tli FROM pg_stat_wal_receiver) >= {}",
+                    streams_from_address(to.hostname, to.port), timeline_from(file).value_or(0));
+    if (!co_await standby.wait_for(condition, stream_limit))
+        standby.fail(fmt::format("it does not stream from node {}", to.id));
+    const auto end = co_await standby.ask("SELECT pg_last_wal_receive_lsn()");
+    if (standby.has_failed() || !file.empty()) co_return standby.result();
+    // The candidate of a switchover must have all that this standby got from the old primary.
+    if (!co_await sender.wait_for("pg_last_wal_receive_lsn() >= " + sql_text(end), stream_limit))
+        sender.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
+    co_return sender.result();
+}
+
+awaitable<order_result> restore_sender(const order_target& target, const failover_order& order)
+{
+    action standby{target, target.node};
+    const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
+    if (!order.text.empty()) co_await point_at(standby, order.text, order.port);
+    if (standby.has_failed() || slot.empty()) co_return standby.result();
+    action candidate{target, target.other};
+    const auto rows = "FROM pg_replication_slots WHERE slot_name = " + sql_text(slot);
+    static_cast<void>(
+        co_await candidate.wait_for("NOT EXISTS (SELECT " + rows + " AND active)", stream_limit));
+    co_await candidate.run("SELECT pg_drop_replication_slot(slot_name) " + rows +
+                           " AND pg_is_in_recovery()");
+    co_return candidate.result();
+}
+
+/// Evaluates the candidate's pg_hba.conf for each standby. A rule that can't be evaluated in SQL
+/// (a host name, a group, a pattern) is taken to admit it: the move itself is the final check.
+awaitable<order_result> check_replication(const order_target& target, const failover_order& order)
+{
+    action primary{target, target.node};
+    action candidate{target, target.other};
+    for (const auto& name : order.names) {
+        const auto row =
+            "FROM pg_stat_replication WHERE lower(application_name) = " + sql_text(name) +
+            " ORDER BY pid LIMIT 1";
+        const auto address = co_await primary.ask("SELECT client_addr " + row);
+        const auto user = co_await primary.ask("SELECT usename " + row);
+        if (address.empty() || target.other.hostname.starts_with('/')) continue;
+        const auto method = co_await candidate.ask(fmt::format(
+            "SELECT auth_method FROM (SELECT *, user_name && ARRAY['all', {0}] AS is_user,"
+            " CASE WHEN netmask IS NULL THEN NULLIF(address = 'all', false)"
+            " WHEN family(address::inet) <> family({1}) THEN false"
+            " ELSE ({1} & netmask::inet) = (address::inet & netmask::inet) END AS is_host"
+            " FROM pg_hba_file_rules WHERE type <> 'local' AND 'replication' = ANY (database)) r"
+            " WHERE CASE auth_method WHEN 'reject' THEN type = 'host' AND is_user AND is_host"
+            " ELSE (is_user OR user_name::text ~ '[+/]') AND is_host IS NOT FALSE END LIMIT 1",
+            sql_text(user), sql_text(address) + "::inet"));
+        if (method.empty() || method == "reject")
+            candidate.fail(
+                fmt::format("pg_hba.conf allows no replication connection of user \"{}\" from {}",
+                            user, address));
+    }
+    co_return primary.has_failed() ? primary.result() : candidate.result();
+}
+
+/// pgtorii.fenced marks the setting as ours. It is set first and reset last.
+awaitable<order_result> fence_server(const order_target& target, int timeline)
+{
+    action primary{target, target.node};
+    const auto is_read_only =
+        co_await primary.ask("SELECT setting = 'on' AND source = 'configuration file' FROM "
+                             "pg_settings WHERE name = 'default_transaction_read_only'");
+    if (is_read_only != "t") {
+        co_await primary.run("SET pgtorii.fenced = ''");  // ALTER SYSTEM wants a known name
+        co_await primary.run(fmt::format("ALTER SYSTEM SET pgtorii.fenced = {}", timeline));
+        co_await primary.run("ALTER SYSTEM SET default_transaction_read_only = on");
+        const auto loaded = co_await primary.ask("SELECT pg_conf_load_time(), pg_reload_conf()");
+        static_cast<void>(co_await primary.wait_for("pg_conf_load_time() <> " + sql_text(loaded),
+                                                    transaction_limit));
+    }
+    // A transaction that began before the reload could still commit.
+    const std::string older = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND"
+                              " pid <> pg_backend_pid() AND (backend_xid IS NOT NULL OR xact_start "
+                              "< pg_conf_load_time())";
+    if (!co_await primary.wait_for("NOT EXISTS (SELECT " + older + ")", transaction_limit))
+        co_await primary.run("SELECT pg_terminate_backend(pid) " + older);
+    co_return primary.result();
+}
+
+awaitable<order_result> unfence_server(const order_target& target)
+{
+    action server{target, target.node};
+    const auto is_ours = co_await server.ask(
+        "SELECT EXISTS (SELECT FROM pg_file_settings WHERE name = 'pgtorii.fenced')");
+    if (is_ours == "t") {
+        co_await server.run("ALTER SYSTEM RESET default_transaction_read_only");
+        co_await server.run("SET pgtorii.fenced = ''");
+        co_await server.run("ALTER SYSTEM RESET pgtorii.fenced");
+        co_await server.run("RESET pgtorii.fenced");
+    }
+    co_await server.run("SELECT pg_reload_conf()");
+    if (!co_await server.wait_for("COALESCE(current_setting('pgtorii.fenced', true), '') = ''",
+                                  transaction_limit))
+        server.fail("pgtorii.fenced is still set");
+    co_return server.result();
+}
+
+/// The commit flushes all earlier WAL, also that of transactions with synchronous_commit = off.
+awaitable<order_result> flush_position(const order_target& target)
+{
+    action primary{target, target.node};
+    co_await primary.run("SET default_transaction_read_only = off");
+    const auto text =
+        co_await primary.ask("SELECT pg_logical_emit_message(true, 'pgtorii', 'switchover')");
+    const auto lsn = lsn_from(text);
+    if (!lsn) primary.fail("it reports no WAL position");
+    auto result = primary.result();
+    result.lsn = lsn.value_or(0);
+    co_return result;
+}
+
+}  // namespace
+
+awaitable<order_result> run_sql_order(order_target target, failover_order order)
+{
+    using enum failover_order::kind;
+    switch (order.what) {
+    case check: co_return co_await check_replication(target, order);
+    case fence: co_return co_await fence_server(target, order.other);
+    case unfence: co_return co_await unfence_server(target);
+    case position: co_return co_await flush_position(target);
+    case promote: co_return co_await promote_server(target);
+    case follow: co_return co_await follow_server(target);
+    case restore: co_return co_await restore_sender(target, order);
+    case command:
+    case leave:
+    case close:
+    case delegate: break;
+    }
+    co_return order_result{.is_done = false, .cause = "the order is not one of SQL"};
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,156 @@
+// Work on the servers after a plan has ended: undoing its changes, or moving the standbys.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+#include "ha/record/synchronous.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using config::message_level;
+
+/// A cascaded standby follows its sender to the new timeline within this time.
+constexpr clock::duration cascade_patience = 7s;
+/// The candidate of a switchover may be gone for good, with its slots.
+constexpr int restore_count_max = 5;
+
+}  // namespace
+
+bool failover_machine::may_retry(const server_evidence& server)
+{
+    const auto retry_at = timers(server.id()).retry_at;
+    return !is_busy(server.id()) && has_passed(retry_at) && is_fresh(server, retry_at) &&
+           server.answers;
+}
+
+void failover_machine::undo_changes()
+{
+    using enum failover_order::kind;
+    const bool is_idle = record_.has_history && !record_.plan.holds_clients();
+    for (const auto& each : seen_.servers) {
+        // The setting may also have been copied, by pg_basebackup or pg_rewind.
+        const auto fenced = each.facts.fenced_timeline;
+        const bool is_left_over = fenced != 0 && each.facts.may_alter_system &&
+                                  (each.facts.in_recovery || fenced != each.facts.timeline);
+        const bool is_own = record_.is_fenced && each.id() == record_.primary;
+        if (!is_idle || !(is_own || is_left_over) || !may_retry(each)) continue;
+        if (is_own && fenced == 0 && std::exchange(timers(each.id()).is_unfenced, false))
+            record_.is_fenced = false;
+        else
+            give({.what = unfence, .node = each.id()});
+    }
+    std::erase_if(record_.moved, [this](const auto& each) { return !seen_.find(each.node); });
+    for (const auto& each : record_.moved) {
+        if (is_idle && may_retry(*seen_.find(each.node)))
+            give({.what = restore,
+                  .node = each.node,
+                  .other = each.candidate,
+                  .text = each.host,
+                  .port = each.port});
+    }
+    const bool is_undoing = std::ranges::any_of(running_, [](const auto& each) {
+        return each.second.order.what == unfence || each.second.order.what == restore;
+    });
+    if (!is_undoing)
+        std::ranges::move(std::exchange(answers_after_undo_, {}), std::back_inserter(out_.answers));
+}
+
+/// Points standbys at a new primary. One that has followed it once is left to its administrator.
+void failover_machine::move_standbys()
+{
+    if (!rules().moves_standbys() || record_.plan.is_active() ||
+        condition() != primary_condition::fit)
+        return;
+    for (const auto& each : seen_.servers) {
+        const auto& node = record_.node(each.id());
+        if (!node.must_move || node.state == node_state::detached || !each.is_standby() ||
+            is_foreign(record_, each.facts) || each.facts.timeline > record_.timeline)
+            continue;
+        const auto* const sender = sender_of(record_, seen_, each);
+        const bool is_cascaded =
+            sender && sender->is_standby() && !lacks_synchronous_standbys(primary()->facts);
+        if (streams_from(record_, seen_, each, *primary()) &&
+            (is_cascaded || !sender || sender == primary())) {
+            if (each.progress.is_steady) record_.edit(each.id()).must_move = false;
+            poll(each, timers(each.id()).changed_at);
+        } else if ((!is_cascaded || has_passed(timers(each.id()).changed_at + cascade_patience)) &&
+                   may_retry(each)) {
+            give({.what = failover_order::kind::follow,
+                  .node = each.id(),
+                  .other = record_.primary});
+        }
+    }
+}
+
+/// As in Pgpool-II: for every other node, one at a time, in the order of their ids.
+void failover_machine::run_follow_commands()
+{
+    if (record_.plan.holds_clients() || condition() != primary_condition::fit ||
+        is_busy(-1, "follow_primary_command") ||
+        is_busy(record_.previous_primary, "failover_command"))
+        return;
+    for (int id = 0; id < std::ssize(record_.nodes); ++id) {
+        if (!record_.node(id).must_follow) continue;
+        if (seen_.find(id) && run_command("follow_primary_command", rules().follow_primary_command,
+                                          id, record_.primary, record_.previous_primary, true) != 0)
+            return;
+        record_.edit(id).must_follow = false;
+    }
+}
+
+void failover_machine::end_command(const running_order& ended)
+{
+    const auto& order = ended.order;
+    const auto& result = *ended.result;
+    if (ended.parameter == "follow_primary_command" && order.other == record_.primary)
+        record_.edit(order.node).must_follow = false;
+    timers(order.node).changed_at = when_.now;
+    for (const auto& each : seen_.servers) is_fresh(each, when_.now);
+    auto* event = find_event(ended.event);
+    if (!event && !result.is_done)
+        event = &add_event("script", order.node, ended.parameter + " was run.");
+    if (event)
+        event->outcome = result.is_done
+                             ? "done"
+                             : fmt::format("{} has failed: {}", ended.parameter, result.cause);
+}
+
+/// An order has ended that no step waits for.
+void failover_machine::end_order(const running_order& ended)
+{
+    using enum failover_order::kind;
+    const auto& order = ended.order;
+    const auto& result = *ended.result;
+    if (order.what == command) return end_command(ended);
+    if (order.what != follow && order.what != restore && order.what != unfence) return;
+    auto& times = timers(order.node);
+    times.failure_count = result.is_done ? 0 : times.failure_count + 1;
+    times.retry_at =
+        when_.now + (result.is_done ? 0s : 1s * (1 << std::min(times.failure_count - 1, 5)));
+    if (order.what == unfence) times.is_unfenced = result.is_done && order.node == record_.primary;
+    if (order.what == restore && (result.is_done || times.failure_count >= restore_count_max))
+        std::erase_if(record_.moved, [&](const auto& each) { return each.node == order.node; });
+    if (order.what == follow && result.is_done) {
+        times.changed_at = when_.now;
+        times.retry_at += cascade_patience;
+        say(message_level::log, fmt::format("node {} follows node {}", order.node, order.other));
+    }
+    if (times.failure_count != 1) return;
+    const auto message = order.what == follow
+                             ? fmt::format("node {} does not follow the new primary", order.node)
+                             : fmt::format("could not undo a change on node {}", order.node);
+    auto& event = add_event(order.what == follow ? "follow" : "undo", order.node, result.cause);
+    event.outcome = message;
+    event.hint = order.what == unfence
+                     ? "Run ALTER SYSTEM RESET default_transaction_read_only there, and reload."
+                     : fmt::format("Point its primary_conninfo at node {}. If its WAL has "
+                                   "diverged, use pg_rewind or pcp_recovery_node.",
+                                   record_.primary);
+    say(message_level::warning, message, result.cause, event.hint);
+}
+
+}  // namespace pgtorii::ha

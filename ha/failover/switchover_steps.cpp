@@ -1,0 +1,164 @@
+// A switchover up to the promotion: checking, leaving, (closing,) catching up, gathering.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+#include "ha/record/standby_names.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::chrono::seconds catch_up_limit{10};
+/// Patroni may answer before its new leader is writable.
+constexpr std::chrono::seconds delegation_limit{30};
+
+}  // namespace
+
+/// The standbys that stream directly from the old primary. A cascaded one follows its sender.
+std::vector<const server_evidence*> failover_machine::standbys_to_move() const
+{
+    std::vector<const server_evidence*> found;
+    for (const auto& each : seen_.servers) {
+        const auto* const sender = sender_of(record_, seen_, each);
+        if (each.id() != record_.plan.candidate && is_current_standby(record_, each) &&
+            each.facts.is_receiving && !each.is_lost && (!sender || sender == primary()))
+            found.push_back(&each);
+    }
+    return found;
+}
+
+/// Returns why the candidate would not be able to commit; empty if it would.
+std::string failover_machine::objection_to_switchover() const
+{
+    const auto& next = *planned();
+    if (!primary()->answers)
+        return fmt::format("the primary does not answer; pcp_detach_node -n {} starts a failover",
+                           record_.primary);
+    if (!next.answers) return fmt::format("node {} was lost", next.id());
+    if (seen_.manager) return {};
+    if (std::ranges::any_of(record_.nodes, &node_record::must_follow))
+        return "follow_primary_command is still running";
+    const auto moved = standbys_to_move();
+    for (const auto* each : moved) {
+        if (rules().moves_standbys() && !each->facts.may_alter_system)
+            return fmt::format("sr_check_user can't run ALTER SYSTEM on node {}: it needs a "
+                               "superuser, and allow_alter_system",
+                               each->id());
+    }
+    const auto setting = next.facts.synchronous_names.value_or("");
+    const auto listed = parse_standby_names(setting);
+    const auto count = std::ranges::count_if(seen_.servers, [&](const server_evidence& each) {
+        const auto name = standby_name_of(record_, each);
+        const bool will_follow =
+            rules().follow_primary_command.empty()
+                ? std::ranges::count(moved, &each) > 0 || sender_of(record_, seen_, each) == &next
+                : each.answers && &each != &next;
+        return will_follow && (name.empty() || listed.matches(name));
+    });
+    if (count >= listed.count) return {};
+    return fmt::format("node {} could not commit: its synchronous_standby_names is '{}', and only "
+                       "{} of those standbys would stream from it",
+                       next.id(), setting, count);
+}
+
+bool failover_machine::has_replayed_target()
+{
+    const auto& next = *planned();
+    poll(next, step_.begun);
+    const bool is_replayed =
+        next.facts.lsn >= step_.target_lsn || (next.facts.received_lsn >= step_.target_lsn &&
+                                               next.facts.replay == replay_activity::waits_for_wal);
+    return next.answers && is_replayed;
+}
+
+bool failover_machine::call_off_if_late()
+{
+    if (!has_passed(std::max(step_.begun, step_.ended) + catch_up_limit)) return false;
+    const bool has_it = planned()->facts.received_lsn >= step_.target_lsn;
+    return call_off(fmt::format("node {} did not {} the last of the WAL", planned()->id(),
+                                has_it ? "replay" : "get"));
+}
+
+/// Changes nothing, and holds no client.
+bool failover_machine::check()
+{
+    if (!are_all_fresh(step_.begun) || !step_.awaited.empty()) return false;
+    // What an earlier plan has changed is being undone.
+    if (record_.is_fenced || is_busy(-1))
+        return has_passed(step_.begun + catch_up_limit) &&
+               call_off("servers are still being changed for the previous primary");
+    if (const auto why = objection_to_switchover(); !why.empty()) return call_off(why);
+    if (step_.target_lsn == 0) step_.target_lsn = primary()->facts.lsn;
+    if (!has_replayed_target()) return call_off_if_late();
+    if (!step_.result && rules().moves_standbys()) {
+        failover_order order{.what = failover_order::kind::check,
+                             .node = record_.primary,
+                             .other = record_.plan.candidate};
+        for (const auto* each : standbys_to_move())
+            order.names.push_back(standby_name_of(record_, *each));
+        await(std::move(order));
+        return false;
+    }
+    if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});
+    enter(plan_step::leaving);
+    await({.what = failover_order::kind::leave,
+           .node = record_.primary,
+           .limit = named_->asked.until_left});
+    return true;
+}
+
+bool failover_machine::leave()
+{
+    if (!step_.result) return false;
+    if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+    enter(rules().asks_patroni ? plan_step::delegating : plan_step::closing);
+    return true;
+}
+
+/// follow_manager() ends the plan when Patroni's new leader is writable.
+bool failover_machine::delegate()
+{
+    if (!step_.awaited.empty()) return false;
+    if (!step_.result) {
+        await({.what = failover_order::kind::delegate, .node = record_.plan.candidate});
+        return false;
+    }
+    if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+    return has_passed(step_.ended + delegation_limit) &&
+           call_off("Patroni has not changed its leader");
+}
+
+bool failover_machine::catch_up()
+{
+    if (!step_.awaited.empty()) return false;
+    if (!step_.result) {
+        await({.what = failover_order::kind::position, .node = record_.primary});
+        return false;
+    }
+    if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+    step_.target_lsn = step_.result->lsn;
+    if (!has_replayed_target()) return call_off_if_late();
+    enter(plan_step::gathering);
+    if (!rules().moves_standbys()) return true;
+    for (const auto* each : standbys_to_move()) {
+        record_.moved.push_back({.node = each->id(),
+                                 .candidate = planned()->id(),
+                                 .host = each->facts.sender_host,
+                                 .port = each->facts.sender_port});
+        await({.what = failover_order::kind::follow, .node = each->id(), .other = planned()->id()});
+    }
+    return true;
+}
+
+/// The standbys move after the last commit and before the promotion. The old primary keeps writing
+/// WAL, such as checkpoints, and a standby that received any past the fork would need pg_rewind.
+bool failover_machine::gather()
+{
+    if (!step_.awaited.empty()) return false;
+    if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});
+    return take_candidate(*planned());
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,130 @@
+// What successive probes of a server show together.
+
+#include "ha/monitor/cluster_state.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// At the start the first server that is not in recovery waits this long for the others to be seen.
+constexpr clock::duration settle_time = 900ms;
+/// An ordinary restart refuses connections for less than this.
+constexpr clock::duration restart_time = 10s;
+
+}  // namespace
+
+/// One server never tells a start time again that it has told before its last one.
+void cluster_state::note_start(record& node)
+{
+    constexpr std::size_t remembered_max = 16;
+    auto& known = node.start_times;
+    const auto& told = node.facts.start_time;
+    if (told.empty() || node.is_several || (!known.empty() && known.back() == told)) return;
+    node.is_several = std::ranges::find(known, told) != known.end();
+    if (node.is_several) tell(cluster_event::kind::several_found, node);
+    if (known.size() == remembered_max) known.erase(known.begin());
+    known.push_back(told);
+}
+
+void cluster_state::note_addresses(record& node, const observation& seen)
+{
+    if (seen.addresses.empty() || seen.addresses == node.addresses) return;
+    if (!node.addresses.empty() && !std::ranges::is_permutation(seen.addresses, node.addresses)) {
+        // A reader endpoint changes its address all the time.
+        if (!node.is_several) tell(cluster_event::kind::node_renamed, node);
+        ++node.generation;
+        node.has_moved = true;
+    }
+    node.addresses = seen.addresses;
+}
+
+/// Connections go where probes go: if another server answers at the primary's address, those to the
+/// previous one must not write again. That server may still be running.
+void cluster_state::note_identity(record& node, const server_facts& facts) const
+{
+    const auto& before = node.facts;
+    const bool has_moved = std::exchange(node.has_moved, false);
+    node.was_writable = node.was_writable || !facts.in_recovery;
+    if (!node.has_facts || facts.start_time == before.start_time) return;
+    // A plain restart has ended the old connections by itself, and newer ones are good.
+    const bool is_other = has_moved || facts.timeline != before.timeline ||
+                          facts.system_identifier != before.system_identifier ||
+                          facts.in_recovery != before.in_recovery;
+    if (is_other && node.config.id == primary_ && !is_raw())
+        node.generation_min = ++node.generation;
+}
+
+void cluster_state::note_progress(record& node, const server_facts& facts)
+{
+    const auto& before = node.facts;
+    auto& progress = node.progress;
+    const bool is_same_run = node.has_facts && facts.start_time == before.start_time;
+    progress.answered_at = node.look.begun;
+    progress.failing_since = {};
+    if (!is_same_run || facts.lsn != before.lsn) progress.replayed_at = node.look.begun;
+    progress.has_received = is_same_run && facts.received_lsn > before.received_lsn;
+    progress.keeps_up = is_same_run && facts.lsn > before.lsn && facts.lsn >= before.received_lsn;
+    progress.is_steady = facts.receiver_pid == before.receiver_pid || node.is_several;
+    if (facts.in_recovery) {
+        progress.standby_at = node.look.begun;
+        return;
+    }
+    if (!node.has_facts || before.in_recovery) progress.writable_since = now_;
+    if (!first_claim_) first_claim_ = now_;
+    if (node.config.id != decided_.primary) return;
+    for (auto& each : records_)
+        each.progress.streamed_to_end =
+            each.look.found == verdict::answered && each.facts.is_receiving;
+}
+
+bool cluster_state::is_seen_by_all() const
+{
+    return std::ranges::all_of(records_, [](const record& node) {
+        return node.look.number > 0 || !node.config.is_configured;
+    });
+}
+
+/// Only a later answer of the primary shows that another writable server is a false primary.
+bool cluster_state::wants_second_look(const record& node) const
+{
+    if (!compares_histories() || node.config.id != primary_) return false;
+    return std::ranges::any_of(records_, [&node](const record& other) {
+        return &other != &node && other.look.found == verdict::answered &&
+               !other.facts.in_recovery && other.progress.writable_since >= node.look.begun;
+    });
+}
+
+cluster_evidence cluster_state::evidence() const
+{
+    cluster_evidence seen{.servers = {},
+                          .primary = primary_,
+                          .started = started_,
+                          .had_primary = had_primary_,
+                          .manager = manager_};
+    seen.is_complete =
+        had_primary_ || is_seen_by_all() || (first_claim_ && now_ >= *first_claim_ + settle_time);
+    for (const auto& node : records_) {
+        server_evidence out{.config = node.config, .facts = node.facts, .progress = node.progress};
+        out.looked_at = node.look.begun;
+        out.has_facts = node.has_facts;
+        out.answers = node.look.found == verdict::answered;
+        out.is_absent = node.look.number > 0 && node.look.found == verdict::absent;
+        out.is_closed = lets_nobody_in(node);
+        const auto patience = std::max<clock::duration>(
+            restart_time, node.config.retry_delay * node.config.failure_count_max);
+        out.stays_closed =
+            out.is_closed && node.closed_since && now_ >= *node.closed_since + patience;
+        out.has_failed = has_failed(node);
+        out.is_detached = decided_.node(node.config.id).state == node_state::detached;
+        out.is_lost = node.is_down || out.is_detached;
+        out.cause = node.cause;
+        seen.servers.push_back(std::move(out));
+    }
+    return seen;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,92 @@
+#include "ha/patroni/patroni_api.hpp"
+
+#include "config/text.hpp"
+#include "ha/view/number_text.hpp"
+
+#include <boost/json/parse.hpp>
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+const boost::json::value& value_at(const boost::json::value& from, std::string_view pointer)
+{
+    static const boost::json::value none;
+    error_code missing;
+    const auto* const found = from.find_pointer(pointer, missing);
+    return found ? *found : none;
+}
+
+std::string text_at(const boost::json::value& from, std::string_view pointer)
+{
+    const auto* const text = value_at(from, pointer).if_string();
+    return text ? std::string{std::string_view{*text}} : std::string{};
+}
+
+}  // namespace
+
+std::optional<patroni_url> parse_patroni_url(std::string_view text)
+{
+    patroni_url url{.uses_tls = text.starts_with("https://")};
+    if (url.uses_tls || text.starts_with("http://")) text.remove_prefix(text.find("//") + 2);
+    if (text.ends_with('/')) text.remove_suffix(1);
+    if (const auto colon = text.rfind(':'); colon != text.npos && !text.ends_with(']')) {
+        url.port = number_from<int>(text.substr(colon + 1), 10).value_or(0);
+        text = text.substr(0, colon);
+    }
+    const bool is_bracketed = text.starts_with('[') && text.ends_with(']');
+    url.host = is_bracketed ? text.substr(1, text.size() - 2) : text;
+    const bool is_host = !url.host.empty() && std::ranges::all_of(url.host, [&](unsigned char c) {
+        return std::isalnum(c) != 0 || c == '.' || c == '-' || c == '_' ||
+               (is_bracketed && c == ':');
+    });
+    if (!is_host || url.port < 1 || url.port > 65535) return std::nullopt;
+    return url;
+}
+
+std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_view body)
+{
+    error_code malformed;
+    const auto cluster = boost::json::parse(body, malformed);
+    const auto* const list = value_at(cluster, "/members").if_array();
+    if (!list || list->empty()) return std::nullopt;
+    std::vector<patroni_member> members;
+    for (const auto& each : *list) {
+        // Patroni takes any value but false, zero and the empty text for true.
+        const auto& tag = value_at(each, "/tags/noloadbalance");
+        const auto role = text_at(each, "/role");
+        members.push_back(
+            {.name = text_at(each, "/name"),
+             .host = text_at(each, "/host"),
+             .port = value_at(each, "/port").to_number<int>(malformed),
+             .is_leader = role == "leader" || role == "standby_leader",
+             .has_no_load_balance = !tag.is_null() && tag != false && tag != 0 && tag != ""});
+    }
+    return members;
+}
+
+manager_report match_members(std::vector<patroni_member>& members,
+                             const std::vector<node_config>& nodes, const address_test& has_address)
+{
+    manager_report report;
+    for (auto& member : members) {
+        auto found = std::ranges::find_if(nodes, [&](const node_config& node) {
+            return node.is_configured && node.port == member.port &&
+                   (config::lower_case(node.hostname) == config::lower_case(member.host) ||
+                    has_address(node.id, member));
+        });
+        if (found == nodes.end() && !member.name.empty())
+            found = std::ranges::find(nodes, member.name, &node_config::application_name);
+        member.node = found == nodes.end() ? -1 : found->id;
+        if (member.is_leader) {
+            report.has_leader = true;
+            report.leader = member.node;
+        }
+        if (member.has_no_load_balance && member.node >= 0)
+            report.no_load_balance.push_back(member.node);
+    }
+    return report;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,43 @@
+#pragma once
+
+#include "ha/view/evidence.hpp"
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+/// Patroni's REST API without I/O. Source: Patroni's manual, "Patroni REST API".
+namespace pgtorii::ha {
+
+struct patroni_url {
+    bool uses_tls = false;
+    std::string host{};
+    int port = 8008;
+};
+
+/// Parses [http[s]://]host[:port][/]. Returns nullopt for anything else.
+std::optional<patroni_url> parse_patroni_url(std::string_view text);
+
+struct patroni_member {
+    std::string name;
+    std::string host;
+    int port = 0;
+    bool is_leader = false;
+    bool has_no_load_balance = false;
+    int node = -1;  ///< The backend that it is.
+};
+
+/// Parses the answer to GET /cluster. Returns nullopt if it is malformed or lists no member.
+std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_view body);
+
+/// Whether a backend's host name resolves to the member's address.
+using address_test = std::function<bool(int node, const patroni_member& member)>;
+
+/// Sets patroni_member::node: by host and port, by address, or by backend_application_name.
+manager_report match_members(std::vector<patroni_member>& members,
+                             const std::vector<node_config>& nodes,
+                             const address_test& has_address);
+
+}  // namespace pgtorii::ha

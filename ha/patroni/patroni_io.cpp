@@ -1,0 +1,197 @@
+#include "ha/patroni/patroni_io.hpp"
+
+#include "config/text.hpp"
+#include "core/runtime/log.hpp"
+#include "ha/client/probe_io.hpp"
+#include "protocol/base64.hpp"
+#include "protocol/byte_reader.hpp"
+
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
+#include <boost/beast/http/write.hpp>
+#include <boost/json/serialize.hpp>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <sstream>
+
+namespace pgtorii::ha {
+namespace {
+
+namespace http = boost::beast::http;
+using namespace std::chrono_literals;
+using runtime::awaitable;
+
+constexpr clock::duration cluster_period = 1s;
+constexpr clock::duration cluster_period_without_primary = 200ms;
+constexpr std::chrono::milliseconds cluster_limit = 2s;
+/// Patroni answers a switchover within twice its loop_wait, and at least 20 s.
+constexpr std::chrono::milliseconds switchover_limit = 60s;
+constexpr std::size_t response_bytes_max = 1024 * 1024;
+
+using http_request = http::request<http::string_body>;
+
+struct http_result {
+    std::string body{};
+    std::string failure{};  // empty: status 200
+};
+
+awaitable<error_code> read_response(probe_connection& from,
+                                    http::response_parser<http::string_body>& parser)
+{
+    parser.eager(true);
+    std::string input;
+    std::array<std::byte, 4096> buffer;
+    error_code failure;
+    for (std::size_t total = 0; !failure && !parser.is_done();) {
+        const auto got = co_await from.receive(buffer);
+        if (!got) {
+            // Patroni speaks HTTP/1.0: the end of the connection ends the body.
+            if (!parser.is_header_done() || from.is_late()) co_return got.error();
+            parser.put_eof(failure);
+            break;
+        }
+        total += *got;
+        if (total > response_bytes_max) co_return errc::reply_too_big;
+        input += protocol::as_text(std::span(buffer).first(*got));
+        input.erase(0, parser.put(boost::asio::buffer(input), failure));
+        if (failure == http::error::need_more) failure = {};
+    }
+    co_return failure;
+}
+
+awaitable<http_result> send_request(runtime::executor home, std::string address,
+                                    runtime::tls_context_ptr tls, http_request request,
+                                    std::chrono::milliseconds limit)
+{
+    const auto url = parse_patroni_url(address);
+    if (!url)
+        co_return http_result{.failure =
+                                  "an entry of patroni_urls is not of the form http://host:port"};
+    const auto fail = [&](const std::string& why) {
+        return http_result{.failure = address + ": " + why};
+    };
+    if (url->uses_tls && !tls) co_return fail("the certificates are not loaded");
+    const auto deadline = clock::now() + limit;
+    address_source names(home, url->host, url->port);
+    const auto addresses = co_await names.resolve(clock::now() + cluster_limit);
+    if (!addresses) co_return fail(addresses.error().message());
+
+    const bool is_ipv6 = url->host.find(':') != std::string::npos;
+    request.set(http::field::host,
+                fmt::format("{}:{}", is_ipv6 ? "[" + url->host + "]" : url->host, url->port));
+    request.keep_alive(false);
+    request.prepare_payload();
+    std::ostringstream text;
+    text << request;
+    http::response_parser<http::string_body> parser;
+    const auto connection = std::make_shared<probe_connection>(home);
+    auto failure =
+        co_await connect(*connection, *addresses, url->host, nullptr, cluster_limit, deadline);
+    if (!failure && url->uses_tls) failure = co_await connection->shake_hands(*tls, url->host);
+    if (!failure) failure = co_await connection->send(protocol::as_byte_span(text.view()));
+    if (!failure) failure = co_await read_response(*connection, parser);
+    if (failure) co_return fail(connection->is_late() ? "timeout" : failure.message());
+    auto& response = parser.get();
+    if (response.result() == http::status::ok)
+        co_return http_result{.body = std::move(response.body())};
+    co_return fail(fmt::format("HTTP status {}: {}", response.result_int(),
+                               config::printable(response.body().substr(0, 200))));
+}
+
+}  // namespace
+
+awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
+                                      runtime::tls_context_ptr tls)
+{
+    const http_request request{http::verb::get, "/cluster", 11};
+    const auto got = co_await send_request(home, url, tls, request, cluster_limit);
+    if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
+    auto members = parse_patroni_cluster(got.body);
+    if (!members) co_return patroni_answer{.failure = url + ": the answer lists no members"};
+    co_return patroni_answer{.members = std::move(*members)};
+}
+
+void patroni::configure(const config::settings& settings)
+{
+    urls_.clear();
+    if (settings.cluster_manager == config::failover_manager::patroni)
+        urls_ = settings.patroni_urls.items;
+    const auto login = settings.patroni_user + ":" + plain_password(settings.patroni_password);
+    authorization_ = settings.patroni_user.empty()
+                         ? ""
+                         : "Basic " + protocol::to_base64(
+                                          std::vector<unsigned char>(login.begin(), login.end()));
+    wake_.cancel();
+}
+
+awaitable<void> patroni::watch()
+{
+    for (;;) {
+        co_await refresh();
+        wake_.expires_after(servers_.view()->primary < 0 ? cluster_period_without_primary
+                                                         : cluster_period);
+        if (urls_.empty() && members_.empty()) wake_.expires_at(clock::time_point::max());
+        static_cast<void>(co_await wake_.async_wait(runtime::tuple_token));
+    }
+}
+
+awaitable<void> patroni::refresh()
+{
+    patroni_answer answer;
+    for (std::size_t tried = 0; tried < urls_.size(); ++tried) {
+        answer = co_await ask_patroni(home_, urls_.front(), tls_);
+        if (answer.failure.empty() || urls_.empty()) break;
+        std::ranges::rotate(urls_, urls_.begin() + 1);
+    }
+    members_ = std::move(answer.members);
+    if (members_.empty()) {
+        if (!urls_.empty())
+            warn("Patroni does not answer", answer.failure,
+                 "Check patroni_urls. Meanwhile pgtorii acts as with cluster_manager = none.");
+        co_return servers_.take_report(std::nullopt);
+    }
+    const auto has_address = [this](int node, const patroni_member& member) {
+        const auto address = literal_address(member.host, member.port);
+        return address &&
+               std::ranges::count(servers_.view()->nodes[static_cast<std::size_t>(node)].addresses,
+                                  *address) > 0;
+    };
+    const auto report = match_members(members_, servers_.state().config().nodes, has_address);
+    if (report.has_leader && report.leader < 0 && servers_.state().evidence().is_complete) {
+        const auto& leader = *std::ranges::find_if(members_, &patroni_member::is_leader);
+        warn(
+            fmt::format("Patroni's leader \"{}\" is not a backend", config::printable(leader.name)),
+            fmt::format("Its address is {}:{}.", config::printable(leader.host), leader.port),
+            "Add it, or set backend_application_nameN to its name.");
+    } else {
+        warning_.clear();
+    }
+    servers_.take_report(report);
+}
+
+void patroni::warn(const std::string& message, const std::string& detail, const std::string& hint)
+{
+    if (std::exchange(warning_, message) != message)
+        runtime::log::write(config::message_level::warning, {},
+                            {.message = message, .detail = detail, .hint = hint});
+}
+
+awaitable<std::string> patroni::switch_over(int node)
+{
+    const auto candidate = std::ranges::find(members_, node, &patroni_member::node);
+    if (candidate == members_.end() || urls_.empty())
+        co_return fmt::format("node {} is not a member of Patroni's cluster", node);
+    const auto leader = std::ranges::find_if(members_, &patroni_member::is_leader);
+    boost::json::object body{{"candidate", candidate->name}};
+    if (leader != members_.end()) body["leader"] = leader->name;
+    http_request request{http::verb::post, leader == members_.end() ? "/failover" : "/switchover",
+                         11};
+    request.set(http::field::content_type, "application/json");
+    if (!authorization_.empty()) request.set(http::field::authorization, authorization_);
+    request.body() = boost::json::serialize(body);
+    const auto got = co_await send_request(home_, urls_.front(), tls_, request, switchover_limit);
+    co_return got.failure.empty() ? "" : "Patroni at " + got.failure;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,53 @@
+#pragma once
+
+#include "config/settings.hpp"
+#include "core/runtime/executor.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/monitor/monitor_io.hpp"
+#include "ha/patroni/patroni_api.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+struct patroni_answer {
+    std::vector<patroni_member> members{};
+    std::string failure{};  ///< Empty: it has answered.
+};
+
+/// GET /cluster at one of patroni_urls, within a few seconds.
+runtime::awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
+                                               runtime::tls_context_ptr tls);
+
+/// Reports Patroni's leader and tags to the monitor, and passes switchovers on. Control thread
+/// only.
+class patroni {
+public:
+    patroni(runtime::executor home, monitor& servers) : home_(home), servers_(servers), wake_(home)
+    {
+    }
+
+    void configure(const config::settings& settings);
+    void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+
+    /// Runs until it is cancelled.
+    runtime::awaitable<void> watch();
+    /// Returns why Patroni has not made the node its leader; empty if it has.
+    runtime::awaitable<std::string> switch_over(int node);
+
+private:
+    runtime::awaitable<void> refresh();
+    void warn(const std::string& message, const std::string& detail, const std::string& hint);
+
+    runtime::executor home_;
+    monitor& servers_;
+    runtime::tls_context_ptr tls_;
+    std::vector<std::string> urls_;  // the one that answered last comes first
+    std::string authorization_;
+    std::vector<patroni_member> members_;
+    std::string warning_;  // the last one in the log
+    runtime::timer wake_;
+};
+
+}  // namespace pgtorii::ha

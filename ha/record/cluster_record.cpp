@@ -1,0 +1,65 @@
+#include "ha/record/cluster_record.hpp"
+
+#include "core/base/always_assert.hpp"
+
+namespace pgtorii::ha {
+namespace {
+
+const node_record new_node{.state = node_state::rejoining};
+
+node_state state_by_status(node_state recorded, remembered_status status, bool has_history)
+{
+    using enum node_state;
+    if (status == remembered_status::detached) return detached;
+    if (status == remembered_status::usable)
+        return recorded == down || recorded == detached ? rejoining : recorded;
+    if (recorded != serving && recorded != detached) return recorded;
+    // Without a history, a server that is down for an unknown reason may have been replaced.
+    return status == remembered_status::down && !has_history ? former_primary : rejoining;
+}
+
+}  // namespace
+
+const node_record& cluster_record::node(int id) const
+{
+    const auto index = static_cast<std::size_t>(id);
+    return index < nodes.size() ? nodes[index] : new_node;
+}
+
+node_record& cluster_record::edit(int id)
+{
+    always_assert(id >= 0);
+    const auto index = static_cast<std::size_t>(id);
+    if (index >= nodes.size()) nodes.resize(index + 1, new_node);
+    return nodes[index];
+}
+
+void take_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
+                   const cluster_config& config)
+{
+    // The status file is all that these modes go by, unless a script replaced ALWAYS_PRIMARY.
+    const bool is_replaced = !record.has_history && record.primary >= 0 &&
+                             config.flagged_primary() >= 0 &&
+                             record.previous_primary == config.flagged_primary();
+    if (!config.compares_histories() && !is_replaced) {
+        record = {.term = record.term,
+                  .serial = record.serial,
+                  .epoch = record.epoch,
+                  .events = std::move(record.events),
+                  .event_count = record.event_count};
+    }
+    record.nodes.resize(config.nodes.size());
+    for (const auto& node : config.nodes) {
+        const auto id = static_cast<std::size_t>(node.id);
+        auto status = id < statuses.size() ? statuses[id] : remembered_status::usable;
+        const bool stays_up =
+            node.disallow_failover || (node.always_primary && status == remembered_status::down);
+        if (stays_up && status != remembered_status::detached) status = remembered_status::usable;
+        auto& state = record.nodes[id].state;
+        state = state_by_status(state, status, record.has_history);
+        if (record.has_history && node.id == record.primary && state != node_state::detached)
+            state = node_state::serving;
+    }
+}
+
+}  // namespace pgtorii::ha

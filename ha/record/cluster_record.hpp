@@ -1,0 +1,142 @@
+#pragma once
+
+#include "ha/view/cluster_config.hpp"
+#include "ha/view/failover_history.hpp"
+#include "ha/view/status_file.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+// Enumerators are stored by number: add new ones at the end.
+
+enum class node_state : std::uint8_t {
+    serving,
+    down,       ///< It failed, and waits for pcp_attach_node or auto_failback.
+    detached,   ///< By an administrator.
+    rejoining,  ///< It failed or is being moved, and serves when it streams from the primary.
+    former_primary,
+    false_primary,  ///< It was promoted while the primary was serving.
+};
+
+/// Whether a node's WAL is that of the primary. Timeline numbers alone don't show it: two standbys
+/// that are promoted independently choose the same number.
+enum class node_history : std::uint8_t {
+    unknown,   ///< Not verified since the primary's timeline began.
+    current,   ///< It is on the primary's timeline.
+    diverged,  ///< It was promoted beside the primary, or streamed from such a server.
+};
+
+enum class sync_role : std::uint8_t {
+    none,    ///< synchronous_standby_names does not match it.
+    member,  ///< It may have confirmed a commit.
+    left,    ///< It is gone, and other standbys have all commits that it confirmed.
+};
+
+struct node_record {
+    node_state state = node_state::serving;
+    node_history history = node_history::unknown;
+    sync_role sync = sync_role::none;
+    std::uint64_t gone_lsn = 0;  ///< The primary's position when it reported this member gone.
+    std::string name{};        ///< Its name as a standby, if that is not backend_application_name.
+    bool must_follow = false;  ///< follow_primary_command has yet to finish for it.
+    bool must_move = false;    ///< auto_promote has yet to point it at the primary.
+    friend bool operator==(const node_record&, const node_record&) = default;
+};
+
+/// A synchronous standby that is no backend, so that pgtorii can't ask it for its position.
+struct external_standby {
+    std::string name;
+    std::uint64_t gone_lsn = 0;
+    friend bool operator==(const external_standby&, const external_standby&) = default;
+};
+
+/// The primary's synchronous replication; node_record::sync names the backends that take part.
+struct synchronous_set {
+    std::string setting{};  ///< synchronous_standby_names
+    int count = 0;          ///< Confirmations that a commit needs. Zero: asynchronous.
+    std::vector<external_standby> externals{};
+    std::uint64_t confirmed_lsn = 0;  ///< No server with less WAL is promoted automatically.
+    friend bool operator==(const synchronous_set&, const synchronous_set&) = default;
+};
+
+enum class plan_step : std::uint8_t {
+    none,
+    checking,     ///< Switchover: nothing is changed yet.
+    leaving,      ///< Switchover: new transactions wait, open ones end.
+    delegating,   ///< Switchover: Patroni does the rest.
+    closing,      ///< No session writes any more; a reachable old primary is made read-only.
+    catching_up,  ///< Switchover: the candidate replays the last WAL.
+    gathering,    ///< Switchover: the other standbys move to the candidate.
+    choosing,     ///< Failover: waits for a safe candidate.
+    fencing,      ///< fence_command runs.
+    promoting,    ///< The candidate may be a primary already.
+};
+
+/// The change of primary that is under way.
+struct change_plan {
+    plan_step step = plan_step::none;
+    bool is_switchover = false;
+    int candidate = -1;
+    std::string candidate_start{};  ///< Its start time: a restart cancels a pending promotion.
+    /// The values of %m for which failover_command has finished.
+    std::vector<int> commands_run{};
+    std::string loss{};       ///< What the promotion of the candidate costs, in words.
+    std::uint64_t event = 0;  ///< failover_record::number
+
+    bool is_active() const { return step != plan_step::none; }
+    bool holds_clients() const { return step >= plan_step::leaving; }
+    bool forbids_writes() const { return step >= plan_step::closing; }
+    friend bool operator==(const change_plan&, const change_plan&) = default;
+};
+
+/// How to undo the move of a standby to the candidate of a switchover.
+struct moved_standby {
+    int node = -1;
+    int candidate = -1;
+    std::string host{};  ///< Its previous sender. Empty: only its slot on the candidate is dropped.
+    int port = 0;
+    friend bool operator==(const moved_standby&, const moved_standby&) = default;
+};
+
+/// What has been decided about the cluster. It is stored before it is acted on: in pgtorii_ha by
+/// one pgtorii, by the quorum in a watchdog. Only failover_machine changes it.
+struct cluster_record {
+    static constexpr std::size_t event_count_max = 16;
+
+    std::uint64_t term = 0;    ///< Of the watchdog's leader that wrote it.
+    std::uint64_t serial = 0;  ///< Grows with each write.
+    std::uint64_t epoch = 0;   ///< Grows whenever another server is named as the primary.
+    int primary = -1;
+    /// The fields below describe `primary`. Otherwise that comes from an older file, if it is set.
+    bool has_history = false;
+    std::string address{};  ///< Host and port of the primary.
+    std::uint64_t system_identifier = 0;
+    std::uint32_t timeline = 0;
+    std::uint64_t fork_lsn = 0;  ///< Where the timeline began, if known.
+    std::uint64_t lsn = 0;       ///< A recent position of the primary. Zero: not known.
+    int failover_slot_count = 0;
+    int previous_primary = -1;
+    synchronous_set sync{};
+    std::vector<node_record> nodes{};  ///< Index is the node id.
+    change_plan plan{};
+    bool is_fenced = false;  ///< A plan may have made `primary` read-only.
+    std::vector<moved_standby> moved{};
+    std::vector<failover_record> events{};  ///< The oldest first.
+    std::uint64_t event_count = 0;
+
+    /// A node that the record does not know yet is `rejoining`.
+    const node_record& node(int id) const;
+    node_record& edit(int id);
+    friend bool operator==(const cluster_record&, const cluster_record&) = default;
+};
+
+/// Takes up and down from pgpool_status, which Pgpool-II or an administrator may have changed.
+/// Empty `statuses` discard up and down, as -D does. The history stays.
+void take_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
+                   const cluster_config& config);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,177 @@
+#include "ha/record/replication.hpp"
+
+#include "ha/record/standby_names.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::uint64_t wal_page_bytes = 8192;
+/// Without pg_monitor, replay that stands still this long counts as finished.
+constexpr std::chrono::seconds standstill_time{1};
+
+bool stands_still(const server_evidence& standby)
+{
+    return standby.facts.replay == replay_activity::unknown &&
+           standby.progress.answered_at >= standby.progress.replayed_at + standstill_time;
+}
+
+/// Returns the writable server at the head of the standby's cascade; null if it is not known.
+const server_evidence* origin_of(const cluster_record& record, const cluster_evidence& seen,
+                                 const server_evidence& standby)
+{
+    const auto* at = &standby;
+    for (std::size_t hops = 0; at && hops < seen.servers.size(); ++hops) {
+        if (at->is_writable()) return at;
+        at = sender_of(record, seen, *at);
+    }
+    return nullptr;
+}
+
+/// Whether a writable server other than `origin` may be the one that sends the standby its WAL.
+bool has_other_source(const cluster_evidence& seen, const server_evidence& standby, int origin)
+{
+    return std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+        return each.id() != origin && each.is_writable() && !each.facts.receivers.empty() &&
+               (standby.facts.is_timeline_minimum || each.facts.timeline == standby.facts.timeline);
+    });
+}
+
+}  // namespace
+
+std::string standby_name_of(const cluster_record& record, const server_evidence& server)
+{
+    if (!server.facts.standby_name.empty()) return normalized_name(server.facts.standby_name);
+    const auto& recorded = record.node(server.id()).name;
+    return recorded.empty() ? normalized_name(server.config.application_name) : recorded;
+}
+
+bool is_foreign(const cluster_record& record, const server_facts& facts)
+{
+    return record.system_identifier != 0 && facts.system_identifier != 0 &&
+           facts.system_identifier != record.system_identifier;
+}
+
+const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& seen,
+                                 const server_evidence& standby)
+{
+    if (!standby.is_standby() || !standby.facts.is_receiving) return nullptr;
+    for (const auto& each : seen.servers) {
+        if (each.config.is_configured && each.config.hostname == standby.facts.sender_host &&
+            each.config.port == standby.facts.sender_port)
+            return &each;
+    }
+    // Replication may use other addresses than pgtorii does.
+    const auto name = standby_name_of(record, standby);
+    const server_evidence* found = nullptr;
+    for (const auto& each : seen.servers) {
+        const bool lists_it = std::ranges::any_of(each.facts.receivers, [&](const auto& row) {
+            return normalized_name(row.application_name) == name;
+        });
+        if (!each.answers || each.id() == standby.id() || !lists_it) continue;
+        if (found) return nullptr;
+        found = &each;
+    }
+    return found;
+}
+
+bool streams_from(const cluster_record& record, const cluster_evidence& seen,
+                  const server_evidence& standby, const server_evidence& origin)
+{
+    const auto& facts = standby.facts;
+    if (!standby.is_standby() || !facts.is_receiving || !origin.is_writable()) return false;
+    if (facts.system_identifier != origin.facts.system_identifier) return false;
+    const auto* const head = origin_of(record, seen, standby);
+    if (head && head->id() != origin.id()) return false;
+    const bool is_level = facts.received_lsn == origin.facts.lsn && !origin.facts.receivers.empty();
+    if (!head && !is_level && has_other_source(seen, standby, origin.id())) return false;
+    if (!facts.is_timeline_minimum) return facts.timeline == origin.facts.timeline;
+    if (origin.facts.receivers.empty() || facts.timeline > origin.facts.timeline) return false;
+    if (facts.timeline == origin.facts.timeline) return true;
+    // A standby that is past the fork on an older timeline stays connected, and receives nothing.
+    const auto fork = origin.id() == record.primary ? record.fork_lsn : origin.facts.fork_lsn;
+    const bool advances = standby.progress.is_steady && standby.progress.has_received;
+    return facts.received_lsn > fork && (is_level || advances);
+}
+
+bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
+                  const server_evidence& origin)
+{
+    return std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+        return streams_from(record, seen, each, origin);
+    });
+}
+
+node_history history_of(const cluster_record& record, const cluster_evidence& seen,
+                        const server_evidence& standby)
+{
+    using enum node_history;
+    const auto& facts = standby.facts;
+    const auto before = record.node(standby.id()).history;
+    if (is_foreign(record, facts)) return unknown;
+    if (record.timeline == 0) return current;  // the servers have no WAL functions
+    if (facts.timeline == 0) return before;
+    if (facts.timeline > record.timeline) return diverged;
+    const auto* const primary = seen.find(record.primary);
+    if (primary && primary->facts.timeline == record.timeline &&
+        streams_from(record, seen, standby, *primary)) {
+        // A server with other WAL under the same timeline number streams, but can't replay.
+        const bool replays = standby.progress.replayed_at == standby.progress.answered_at ||
+                             facts.lsn == primary->facts.lsn;
+        return before != diverged || (standby.progress.is_steady && replays) ? current : before;
+    }
+    if (!facts.is_timeline_minimum && facts.timeline < record.timeline) return unknown;
+    if (const auto* const head = origin_of(record, seen, standby); head && head != primary)
+        return head->facts.timeline < record.timeline ? unknown : diverged;
+    if (facts.is_receiving && has_other_source(seen, standby, record.primary) &&
+        !sender_of(record, seen, standby))
+        return diverged;
+    const bool is_number_unique =
+        std::ranges::count(record.nodes, diverged, &node_record::history) == 0;
+    return facts.timeline == record.timeline && is_number_unique ? current : before;
+}
+
+bool is_current_standby(const cluster_record& record, const server_evidence& server)
+{
+    return server.is_standby() && server.id() != record.primary &&
+           record.node(server.id()).history == node_history::current;
+}
+
+std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evidence& seen)
+{
+    auto end = record.lsn;
+    for (const auto& each : seen.servers) {
+        const auto& facts = each.facts;
+        if (!each.has_facts || is_foreign(record, facts)) continue;
+        if (each.id() == record.primary) {
+            if (!facts.in_recovery && facts.timeline == record.timeline)
+                end = std::max(end, facts.lsn);
+        } else if (facts.in_recovery && record.node(each.id()).history == node_history::current) {
+            end = std::max(end, facts.received_lsn);
+        }
+    }
+    return end;
+}
+
+bool is_position_known(const server_evidence& standby)
+{
+    if (standby.facts.received_lsn == 0) return false;
+    if (!standby.facts.may_have_more_wal) return true;
+    // The wait event is read after the position, so that the position must be seen twice.
+    const bool is_repeated = standby.progress.answered_at > standby.progress.replayed_at;
+    return stands_still(standby) ||
+           (is_repeated && standby.facts.replay == replay_activity::waits_for_wal);
+}
+
+bool has_replayed_all(const server_evidence& standby)
+{
+    const auto& facts = standby.facts;
+    if (facts.lsn >= facts.received_lsn || facts.replay == replay_activity::waits_for_wal)
+        return true;
+    if (facts.is_receiving && standby.progress.keeps_up) return true;
+    // WAL that ends within a record ends at a page boundary, and is never replayed to its end.
+    return facts.received_lsn % wal_page_bytes == 0 && stands_still(standby);
+}
+
+}  // namespace pgtorii::ha

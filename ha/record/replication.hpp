@@ -1,0 +1,46 @@
+#pragma once
+
+#include "ha/record/cluster_record.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <cstdint>
+#include <string>
+
+/// Which server streams from which, and how much WAL each has. With pg_monitor a standby reports
+/// its sender and timeline; without it, names and positions are all the evidence there is.
+namespace pgtorii::ha {
+
+/// Returns the node's normalized name as a standby; empty if it is not known.
+std::string standby_name_of(const cluster_record& record, const server_evidence& server);
+
+bool is_foreign(const cluster_record& record, const server_facts& facts);
+
+/// Returns the backend that a standby streams from; null if there is none or it is not known.
+const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& seen,
+                                 const server_evidence& standby);
+
+/// Whether the standby streams the timeline of `origin` from it, directly or in a cascade.
+bool streams_from(const cluster_record& record, const cluster_evidence& seen,
+                  const server_evidence& standby, const server_evidence& origin);
+
+/// Whether any backend streams_from() the server.
+bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
+                  const server_evidence& origin);
+
+/// Returns what the evidence makes of a standby's node_record::history.
+node_history history_of(const cluster_record& record, const cluster_evidence& seen,
+                        const server_evidence& standby);
+
+/// Whether the server answers as a standby on the recorded timeline.
+bool is_current_standby(const cluster_record& record, const server_evidence& server);
+
+/// Returns the highest position on the recorded timeline that any server has reported.
+std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evidence& seen);
+
+/// Whether facts.received_lsn is the end of the standby's WAL.
+bool is_position_known(const server_evidence& standby);
+
+/// Whether a promotion would not have to wait for replay.
+bool has_replayed_all(const server_evidence& standby);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,105 @@
+#include "ha/consensus/agreed_record.hpp"
+#include "ha/consensus/consensus_file.hpp"
+#include "ha/record/record_text.hpp"
+#include "ha/record/standby_names.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii::ha;
+
+namespace {
+
+/// No field has its default value.
+cluster_record full_record()
+{
+    const failover_record event{1,
+                                "failover",
+                                0,
+                                1,
+                                std::chrono::system_clock::time_point{std::chrono::hours{9}},
+                                {{"closing", std::chrono::milliseconds{3}}},
+                                "done",
+                                "two\nlines \"\xe4\"",
+                                "a detail",
+                                "a hint",
+                                4,
+                                true,
+                                5};
+    return {1,
+            2,
+            3,
+            0,
+            true,
+            "db 0(5432)",
+            ~0ULL,
+            4,
+            5,
+            6,
+            7,
+            1,
+            {"ANY 1 (*)", 1, {{"far away", 8}}, 9},
+            {{node_state::false_primary, node_history::diverged, sync_role::left, 10, "name", true,
+              true}},
+            {plan_step::promoting, true, 2, "11.5", {-1, 2}, "a loss", 5},
+            true,
+            {{1, 2, "db0", 5432}},
+            {event},
+            5};
+}
+
+}  // namespace
+
+TEST_CASE("A record survives the file and the watchdog's messages")
+{
+    const auto record = full_record();
+    const consensus_memory memory{.state = with_record({}, record)};
+    const auto file = text_of(memory);
+    CHECK(file.starts_with("version 3\n"));
+    CHECK(read_consensus_memory(file) == memory);
+    const auto message = text_of(memory.state);
+    std::string_view rest = message;
+    CHECK(record_of(take_agreed_state(rest).value()) == record);
+    CHECK(memory.state.memory == failover_memory{3, 0, 2});
+    CHECK(is_promoting(memory.state));
+}
+
+TEST_CASE("The largest record keeps all that safety depends on")
+{
+    auto record = full_record();
+    record.nodes.resize(128, record.nodes.front());
+    record.sync.externals.resize(32, {std::string(63, 'x'), ~0ULL});
+    record.sync.setting = record.events.front().detail = std::string(60'000, 'x');
+    record.moved.resize(128, record.moved.front());
+    const auto read = record_of(with_record({}, record));
+    CHECK(read.nodes.at(127).state == node_state::false_primary);
+    CHECK(read.sync.externals.size() == 32);
+    CHECK(read.plan.candidate == 2);
+}
+
+TEST_CASE("A malformed record is refused")
+{
+    for (const auto* text :
+         {"", "[]", "{", R"({"primary":128})", R"({"primary":-2})", R"({"lsn":-1})",
+          R"({"plan":{"step":10}})", R"({"nodes":[{"state":6}]})", R"({"nodes":7})"})
+        CHECK_FALSE(read_cluster_record(text));
+    CHECK(read_cluster_record(R"({"primary":1,"later":true})").value().primary == 1);
+}
+
+TEST_CASE("synchronous_standby_names is parsed as PostgreSQL does")
+{
+    const auto check = [](const char* text, int count, const std::vector<std::string>& names) {
+        INFO(text);
+        CHECK(parse_standby_names(text).count == count);
+        CHECK(parse_standby_names(text).names == names);
+    };
+    check("", 0, {});
+    check(" ", 0, {});
+    check("*", 1, {"*"});
+    check("Server2, 3", 1, {"server2", "3"});
+    check("2(a,b)", 2, {"a", "b"});
+    check("first 12 (a)", 12, {"a"});
+    check(R"x(ANY 2 ("db-1, (x)", "a""b", *))x", 2, {"db-1, (x)", "a\"b", "*"});
+    check(R"x("2 (a)")x", 1, {"2 (a)"});
+    CHECK(parse_standby_names("\"Ab\"").matches("aB"));
+    CHECK_FALSE(parse_standby_names("ab").matches("a"));
+}
