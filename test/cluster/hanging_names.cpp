@@ -1,10 +1,13 @@
 // A resolver that hangs, for tests: preloaded, it never answers about names that end in ".hangs",
 // nor about the name of 127.0.0.2. Names that end in ".fades" are this machine's, and it answers
-// about them once. All else is the system's.
+// about them once. A name that ends in ".moves" has the address that the file of that name in the
+// directory PGTORII_NAMES holds. All else is the system's.
 
 #include <atomic>
+#include <cstdlib>
 #include <cstring>
 #include <dlfcn.h>
+#include <fstream>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <string_view>
@@ -27,6 +30,11 @@ extern "C" int getaddrinfo(const char* name, const char* service, const addrinfo
     if (name && std::string_view{name}.ends_with(".fades")) {
         if (has_faded.exchange(true)) hang();
         name = "127.0.0.1";
+    }
+    std::string address;
+    if (name && std::string_view{name}.ends_with(".moves")) {
+        std::ifstream{std::string{std::getenv("PGTORII_NAMES")} + "/" + name} >> address;
+        name = address.c_str();
     }
     static const auto next =
         reinterpret_cast<decltype(&::getaddrinfo)>(::dlsym(RTLD_NEXT, "getaddrinfo"));

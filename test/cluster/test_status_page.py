@@ -86,3 +86,16 @@ def test_it_fits_a_telephone():
         harness.wait_until(lambda: len(roles(page)) == 2, "the servers are shown")
         script = "return document.documentElement.scrollWidth <= document.documentElement.clientWidth"
         assert page.execute_script(script), "the page is wider than the screen"
+
+
+def test_a_blocked_failover_is_shown_while_it_lasts():
+    with harness.Cluster(1) as cluster, Gate(cluster, fence_command="false", **{**web.ACCESS, **FAST}) as gate, \
+            browser() as page:
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        log_in(page, pcp.PASSWORD)
+        cluster.primary.stop()
+        banner = page.find_element(By.ID, "blocked")
+        harness.wait_until(lambda: "fence_command has failed" in banner.text and "pcp_promote_node -n 1" in banner.text,
+                           "the page gives the cause and the way out")
+        assert web.Web(gate).post("/api/servers/1/promote").status == 200
+        harness.wait_until(lambda: roles(page)[1] == "primary" and not banner.text, "the failover has ended")

@@ -1,0 +1,182 @@
+"""No standby is promoted that may lack a synchronous commit, and asynchronous loss is bounded and reported."""
+
+import os
+import subprocess
+
+import harness
+import pcp
+from scenario import (PROMOTES, Operated, blocked_replay, cut, is_standby, kill, point, prepared, row_count, scenario,
+                      wait_for_sender)
+from web import Web
+
+UNCHECKED = "synchronous standbys"
+
+
+def run_program(gate: Operated, name: str, *arguments: str) -> str:
+    gate.write_files({"pcppass": f"*:*:{pcp.USER}:{pcp.PASSWORD}\n"})
+    return subprocess.run([name, "-w", "-h", "127.0.0.1", "-p", str(gate.pcp_port), "-U", pcp.USER, *arguments],
+                          executable=gate.program, env={**os.environ, "PCPPASSFILE": str(gate.directory / "pcppass")},
+                          check=True, capture_output=True, text=True, timeout=harness.WAIT_LIMIT).stdout
+
+
+def test_a_power_cut_does_not_forget_synchronous_replication():
+    with scenario(synchronous="standby1") as (servers, gate):
+        servers[2].stop()
+        gate.write(20)
+        gate.crash()
+        kill(*servers)
+        servers[2].start()
+        for how in ("", "-D"):
+            gate.restart(how)
+            gate.until_probed(servers[2])
+            assert is_standby(servers[2])
+            gate.until_blocked(UNCHECKED)
+        servers[0].start()
+        servers[1].start()
+        assert gate.write() == servers[0].port and row_count(servers[0]) == 21
+
+
+def test_a_primary_that_boots_late_has_a_grace_period():
+    with scenario() as (servers, gate):
+        gate.stop()
+        servers[0].stop()
+        gate.restart()
+        gate.until_probed(servers[1])
+        assert is_standby(servers[1])
+        gate.until_blocked("failover_startup_grace")
+        gate.reload(failover_startup_grace=1)
+        assert gate.write() == servers[1].port
+
+
+def test_a_detached_synchronous_standby_is_not_passed_over():
+    with scenario(synchronous="standby1") as (servers, gate):
+        gate.ask("D", 1)
+        cut(servers[2])
+        gate.write(20)
+        kill(servers[0])
+        gate.until_probed(servers[2])
+        assert is_standby(servers[2])
+        assert "pcp_promote_node -n 1" in gate.until_blocked("Node 1 is detached")["hint"]
+        assert gate.ask("J", 1)[0] == "d"
+        assert gate.primary() == 1 and row_count(servers[1]) == 20
+
+
+def test_a_synchronous_standby_that_waits_to_be_attached_is_promoted():
+    with scenario(synchronous="standby1", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+        servers[1].stop()
+        gate.until_down(1)
+        servers[1].start()
+        cut(servers[2])
+        gate.write(20)
+        kill(servers[0])
+        assert gate.until(gate.primary, "a standby is the primary") == 1
+
+
+def test_a_synchronous_standby_that_is_no_backend_counts():
+    for names in ("ANY 1 (standby1, standby2)", "ANY 1 (*)"):
+        with prepared(harness.Cluster(2), names) as cluster:
+            unknown = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
+            with Operated(cluster, **unknown) as gate:
+                cut(cluster.servers[1])
+                gate.write()
+                kill(cluster.primary)
+                gate.until_probed(cluster.servers[1])
+                assert is_standby(cluster.servers[1])
+                gate.until_blocked('"standby2" (not a backend)')
+
+
+def test_a_potential_standby_counts_and_an_administrator_can_override():
+    with scenario(synchronous="standby1, standby2", sr_check_period=100) as (servers, gate):
+        cut(servers[1])
+        gate.write()
+        kill(servers[2], servers[0])
+        gate.until_probed(servers[1], 1)
+        assert "pcp_promote_node -n 1" in gate.until_blocked(UNCHECKED)["hint"]
+        assert is_standby(servers[1])
+        assert "\npgtorii_failover_blocked 1\n" in Web(gate).get("/metrics").text
+        assert UNCHECKED in run_program(gate, "pcp_failover_history")
+        assert "Synchronous commits may be lost" in run_program(gate, "pcp_promote_node", "-n", "1")
+        assert gate.primary() == 1
+
+
+def test_a_standby_that_has_long_been_down_blocks_no_failover():
+    nameless = {f"backend_application_name{node}": None for node in range(3)}
+    for settings in ({}, {**nameless, "sr_check_user": "plain", "auto_promote": "off", "failover_command": PROMOTES}):
+        with scenario(synchronous="ANY 1 (*)", **settings) as (servers, gate):
+            kill(servers[1])
+            gate.until_down(1)
+            gate.write()
+            gate.until_probed(servers[0])
+            gate.until_probed(servers[2])
+            kill(servers[0])
+            gate.until_primary(2)
+            assert "No acknowledged commit is lost" in gate.log.since()
+
+
+def test_a_standby_that_missed_a_failover_is_not_promoted_after_a_restart():
+    with scenario() as (servers, gate):
+        kill(servers[2], servers[0])
+        gate.until_primary(1)
+        gate.write()
+        kill(servers[1])
+        servers[2].start()
+        gate.restart()
+        gate.until_probed(servers[2])
+        assert is_standby(servers[2])
+        gate.until_blocked("timeline")
+
+
+def test_lag_is_bounded_and_loss_is_reported():
+    with scenario(1) as (servers, gate):
+        cut(servers[1])
+        servers[0].run("INSERT INTO t SELECT generate_series(1, 100000)")
+        gate.until_probed(servers[0])
+        servers[0].stop()
+        gate.until_probed(servers[1])
+        assert is_standby(servers[1])
+        gate.until_blocked("failover_max_lag")
+        gate.restart()
+        gate.reload(failover_max_lag="1GB", failover_startup_grace=0)
+        gate.until_primary(1)
+        lost = gate.events()[-1]["lost_bytes"]
+        assert lost > 5_000_000 and f"At least {lost} bytes of WAL are known to be lost" in gate.log.since()
+        assert f"\npgtorii_failover_lost_bytes_total {lost}\n" in Web(gate).get("/metrics").text
+
+
+def test_a_standby_whose_replay_is_held_up_is_passed_over():
+    with scenario() as (servers, gate), blocked_replay(servers[0], servers[1]):
+        gate.write(5)
+        servers[0].stop()
+        gate.until_primary(2)
+        assert "promote request" not in servers[1].log.since() and row_count(servers[2]) == 5
+
+
+def test_a_second_failover_does_not_wait_for_the_replication_check():
+    with scenario(sr_check_period=100) as (servers, gate):
+        servers[0].stop()
+        gate.log.wait_for("node 2 follows node 1", alive=gate.process)
+        gate.write()
+        servers[1].stop()
+        gate.until_primary(2)
+        assert row_count(servers[2]) == 1
+
+
+def test_a_monitor_user_without_rights_sees_a_standby_follow():
+    with scenario(sr_check_user="plain", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+        servers[0].stop()
+        gate.until_primary(1)
+        assert gate.read_ports() == {servers[1].port}
+        point(servers[2], servers[1].port)
+        gate.until(lambda: servers[2].port in gate.read_ports(), "node 2 gets reads")
+        servers[1].stop()
+        gate.until_primary(2)
+
+
+def test_commits_that_wait_after_a_failover_are_reported():
+    with scenario(1, synchronous="*") as (servers, gate):
+        kill(servers[0])
+        gate.until_blocked("synchronous_standby_names")
+        gate.log.wait_for("commits on node 1 wait for synchronous standbys")
+        servers[0].rejoin(servers[1])
+        wait_for_sender(servers[0], servers[1].port)
+        gate.until(lambda: all(each["outcome"] == "done" for each in gate.events()), "nothing is blocked")

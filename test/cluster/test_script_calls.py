@@ -1,0 +1,178 @@
+"""When, how often and with which arguments scripts run: Pgpool-II and pgtorii get the same events."""
+
+import harness
+import pcp
+import sample_scripts
+from pgpool import Pgpool
+from run import Skip
+from scenario import DONE, PROMOTES, Operated, is_standby, prepared, scenario, wait_for_sender
+
+TEST_LIMIT = 240  # seconds
+PLACEHOLDERS = '%d %h %p "%D" %m %H %r "%R" %M %P %N %S'
+
+
+class Run:
+    """One of the two programs in front of a cluster of its own."""
+
+    def __init__(self, cluster: harness.Cluster):
+        self.servers = cluster.servers
+        self.pcp_port = harness.hold_port()
+        self.log = harness.LogFile(cluster.directory / "calls")
+        self.proxy = None
+
+    def settings(self, promotes: str) -> dict:
+        values = {f"{name}_command": f'echo $(printf "[%%s]" {name} {PLACEHOLDERS}) >> {self.log.path}'
+                  for name in ("failover", "failback", "follow_primary")}
+        values["failover_command"] += "; " + promotes.replace("'", '"')
+        for node, server in enumerate(self.servers):
+            values |= {f"backend_data_directory{node}": f"/data {node}", f"backend_flag{node}": "ALLOW_TO_FAILOVER",
+                       f"backend_application_name{node}": server.name}
+        return {**values, "pcp_port": self.pcp_port, "files": {"pcp.conf": pcp.CONF}, "health_check_period": 1,
+                "health_check_user": "postgres", "sr_check_period": 1, "search_primary_node_timeout": 2}
+
+    def calls(self) -> list[str]:
+        text = self.log.since()
+        for server in self.servers:
+            text = text.replace(str(server.port), server.name)
+        return text.splitlines()
+
+    def until_calls(self, count: int) -> None:
+        harness.wait_until(lambda: len(self.calls()) >= count, f"scripts have run {count} times")
+
+    def ask(self, letter: str, *texts: str) -> None:
+        """Pgpool-II restarts its PCP process after each failover."""
+        def is_done():
+            try:
+                with pcp.Pcp(self.pcp_port) as administrator:
+                    return administrator.log_in().ask(letter, *texts)[1][:1] == ["CommandComplete"]
+            except (OSError, AssertionError):
+                return False
+        harness.wait_until(is_done, f"the command {letter} has succeeded")
+
+
+class AnyPgpool(Pgpool):
+    def _accepts(self) -> bool:
+        return "successfully started" in self.log.since()
+
+
+def compare(events, promotes: str = PROMOTES, **settings) -> None:
+    if not Pgpool.program():
+        raise Skip("Debian's pgpool2 is not installed; .packages names it")
+    with prepared(harness.Cluster(2)) as one, prepared(harness.Cluster(2)) as other:
+        ours, theirs = Run(one), Run(other)
+        with Operated(one, auto_promote="off", waits=False, **{**ours.settings(promotes), **settings}) as ours.proxy, \
+                AnyPgpool(other, **{**theirs.settings(promotes), **settings}) as theirs.proxy:
+            ours.proxy.until_primary(0)
+            try:
+                harness.run_in_parallel(lambda: events(ours), lambda: events(theirs))
+                for server in one.servers:  # time for a call too many
+                    if server.process.poll() is None:
+                        ours.proxy.until_probed(server, 2)
+            finally:
+                print("pgtorii:", *ours.calls(), "Pgpool-II:", *theirs.calls(), sep="\n")
+            assert ours.calls() == theirs.calls()
+
+
+def test_standbys_and_then_the_primary_are_lost():
+    def events(run: Run):
+        run.ask("D", "1")
+        run.until_calls(1)
+        run.ask("C", "1")
+        run.until_calls(2)
+        run.servers[2].stop()
+        run.until_calls(3)
+        run.servers[0].stop()
+        run.until_calls(6)
+        run.servers[0].rejoin(run.servers[1])
+        run.ask("C", "0")
+        run.until_calls(7)
+    compare(events)
+
+
+def test_the_primary_is_detached():
+    def events(run: Run):
+        run.ask("D", "0")
+        run.until_calls(3)
+    compare(events)
+
+
+def test_a_switchover():
+    def events(run: Run):
+        run.ask("J", "2 ", "s")
+        run.until_calls(3)
+    compare(events)
+
+
+def test_a_promoted_server_is_named():
+    def events(run: Run):
+        run.servers[1].promote()
+        run.ask("J", "1 ", "n")
+        run.until_calls(2)
+    compare(events)
+
+
+def test_no_server_is_left():
+    def events(run: Run):
+        for count, server in enumerate(reversed(run.servers), start=1):
+            server.stop()
+            run.until_calls(count)
+    compare(events)
+
+
+def test_a_false_primary_is_detached_and_fails_back():
+    def events(run: Run):
+        run.servers[2].promote()
+        run.until_calls(1)
+        run.servers[2].rejoin(run.servers[0])
+        run.until_calls(2)
+    compare(events, detach_false_primary="on", auto_failback="on")
+
+
+def test_raw_mode_and_always_primary():
+    def events(run: Run):
+        run.servers[0].stop()
+        run.until_calls(1)
+        if isinstance(run.proxy, Operated):
+            assert run.proxy.write() == run.servers[1].port
+    for settings in ({"backend_clustering_mode": "raw"}, {"backend_flag0": "ALWAYS_PRIMARY"}):
+        compare(events, PROMOTES.partition("|| ")[2], follow_primary_command="", **settings)
+
+
+def test_a_script_that_fails_runs_once_and_shows_in_the_history():
+    with scenario(auto_promote="off", failover_command="exit 7") as (servers, gate):
+        servers[2].stop()
+        gate.until(lambda: any("exit code 7" in each["outcome"] for each in gate.events()), "the failure shows")
+        servers[0].stop()
+        event = gate.until_blocked("exit code 7")
+        assert event["cause"] and "pg_ctl promote on node 1" in event["hint"]
+        gate.restart()
+        gate.until_probed(servers[1])
+        assert gate.log.since().count("execute command") == 2 and is_standby(servers[1])
+        servers[1].promote()
+        gate.until_primary(1)
+
+
+def test_a_detach_does_not_wait_for_the_next_check():
+    with scenario(auto_promote="off", failover_command=PROMOTES, sr_check_period=1000,
+                  health_check_period=1000) as (servers, gate):
+        gate.write()
+        gate.cluster.wait_for_replay()
+        assert gate.ask("D", 0) == DONE
+        assert gate.write() != servers[0].port
+
+
+def test_the_sample_scripts_bring_every_server_back():
+    """The follow script stops each standby for a while, which is no reason for failover_command."""
+    if not sample_scripts.are_installed():
+        raise Skip("Pgpool-II's sample scripts are not installed")
+    with prepared(harness.Cluster(2)) as cluster, \
+            sample_scripts.SampleScripts(cluster, slots=True, rewind_delay=2) as scripts, \
+            Operated(cluster, auto_promote="off", **scripts.settings()) as gate:
+        assert gate.ask("D", 0) == DONE
+        gate.until_primary(1)
+        gate.until(lambda: len(scripts.calls()) >= 3 and not scripts.running(), "the scripts have ended")
+        for node in (0, 2):
+            gate.until_down(node, False)
+            wait_for_sender(cluster.servers[node], cluster.servers[1].port)
+        assert [values["d"] for name, values in scripts.calls() if name == "failover"] == ["0"]
+        gate.until(lambda: cluster.primary.one("SHOW default_transaction_read_only") == "off", "node 0 is not fenced")

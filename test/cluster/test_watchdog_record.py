@@ -1,0 +1,134 @@
+"""The record of a watchdog holds on every node; and pgtorii_ha of earlier releases is read."""
+
+import os
+from pathlib import Path
+
+import harness
+from gate import Gate
+from run import Skip
+from scenario import DONE, PROMOTES, Operated, cut, is_standby, kill, point, prepared, scenario
+from test_watchdog import Trio, writes
+
+# As 6add227 wrote them after a failover from node 0 to node 1.
+EARLIER_FILES = Path(__file__).with_name("earlier_files")
+
+
+class OperatedTrio(Trio):
+    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> Operated:
+        return Operated(cluster, **settings)
+
+
+def test_a_power_cut_and_a_refusal_that_every_node_shows():
+    with prepared(harness.Cluster(2), "standby1") as cluster, OperatedTrio(cluster) as trio:
+        cluster.servers[2].stop()
+        writes(trio.wait_for_leader(), 1)
+        for gate in trio.gates:
+            gate.crash()
+        kill(*cluster.servers)
+        cluster.servers[2].start()
+        for gate in trio.gates:
+            gate.restart("-D")
+        follower = trio.others(trio.wait_for_leader())[0]
+        for gate in trio.gates:
+            assert "pcp_promote_node -n 2" in gate.until_blocked("synchronous standbys")["hint"]
+        assert is_standby(cluster.servers[2])
+        kind, texts = follower.ask("J", 2)
+        assert kind == "d" and "Synchronous commits may be lost" in texts[1]
+        for gate in trio.gates:
+            gate.until_primary(2)
+
+
+def test_a_lost_standby_waits_for_attach_or_auto_failback():
+    with prepared(harness.Cluster(1)) as cluster, \
+            OperatedTrio(cluster, auto_promote="off", failover_command=PROMOTES) as trio:
+        leader, standby = trio.wait_for_leader(), cluster.servers[1]
+        writes(leader, 1)
+        standby.stop()
+        leader.log.wait_for("execute command", alive=leader.process)
+        standby.start()
+        leader.until_probed(standby, 9)
+        assert all(gate.is_down(1) for gate in trio.gates)
+        cut(standby)
+        leader.until_probed(standby, 6)
+        leader.reload(auto_failback="on")
+        leader.until_probed(standby, 6)
+        assert all(gate.is_down(1) for gate in trio.gates)
+        point(standby, cluster.primary.port)
+        for gate in trio.gates:
+            gate.until_down(1, False)
+
+
+def test_a_detach_without_a_quorum_holds_here_and_later_for_all():
+    with prepared(harness.Cluster(2)) as cluster, OperatedTrio(cluster) as trio:
+        last = trio.wait_for_leader()
+        writes(last, 1)
+        others = trio.others(last)
+        for gate in others:
+            gate.crash()
+        assert last.ask("D", 1) == DONE and last.is_down(1)
+        cluster.primary.stop()
+        last.until_blocked("no leader")
+        cluster.primary.start()
+        others[0].restart()
+        others[0].until_down(1)
+
+
+def test_files_of_earlier_releases_name_the_primary():
+    with scenario(1) as (servers, gate):
+        gate.stop()
+        servers[1].promote()
+        for version in (1, 2):
+            gate.crash()
+            servers[1].stop()
+            file = gate.directory / "pgtorii_ha"
+            file.write_bytes((EARLIER_FILES / f"pgtorii_ha.{version}").read_bytes())
+            gate.restart("-D")
+            gate.until_blocked("Node 1 was the primary")
+            servers[1].start()
+            assert gate.write() == servers[1].port
+            assert file.read_text().startswith("version 3\n") and "\nepoch 1\n" in file.read_text()
+
+
+def test_a_watchdog_is_upgraded_one_node_after_the_other():
+    """With a failover under an old leader, and one under a new leader, while both versions run."""
+    if "PGTORII_PREVIOUS" not in os.environ:
+        raise Skip("PGTORII_PREVIOUS does not name the program of the previous release")
+
+    class Previous(Operated):
+        program = Path(os.environ["PGTORII_PREVIOUS"])
+
+    class PreviousTrio(Trio):
+        def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> Operated:
+            return Previous(cluster, **settings)
+
+    def upgrade(gate: Operated) -> None:
+        gate.stop()
+        gate.program = Gate.program
+        gate.write_conf(wd_priority=9)
+        gate.start(waits=False)
+        all_write()
+
+    def all_write() -> None:
+        trio.wait_for_leader()
+        for gate in trio.gates:
+            writes(gate, 1)
+            gate.until_down(3)
+        assert len({gate.write() for gate in trio.gates}) == 1
+
+    with prepared(harness.Cluster(3)) as cluster, PreviousTrio(cluster) as trio:
+        leader = trio.wait_for_leader()
+        first, last = trio.others(leader)
+        writes(leader, 1)
+        assert leader.ask("D", 3) == DONE
+        upgrade(first)
+        cluster.servers[0].stop()
+        all_write()
+        leader.log.wait_for("node 2 follows node 1")
+        upgrade(leader)
+        assert trio.wait_for_leader() is first
+        cluster.servers[1].stop()
+        all_write()
+        upgrade(last)
+        assert cluster.servers[2].one("SELECT count(*) FROM t") >= 31
+        last.until(lambda: last.write() and (last.directory / "pgtorii_ha").read_text().startswith("version 3"),
+                   "the file has the new version")
