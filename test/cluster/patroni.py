@@ -1,30 +1,49 @@
-"""Servers that Debian's Patroni manages. Its own Raft keeps who leads, so that no other program is needed."""
+"""Servers that Debian's Patroni manages, with Debian's etcd."""
 
+import contextlib
 import json
 import os
 import signal
+import ssl
 import urllib.request
 
 import harness
+from certificates import Authority
+from web import basic
 
 BIN = "/usr/bin"
 
 
 class Member:
-    """A Patroni and its PostgreSQL, or (without a name) one that only has a vote."""
+    """A Patroni and its PostgreSQL."""
     address = "127.0.0.1"
 
     def __init__(self, team: "Team", name: str):
         self.name = name
-        self.port, self.api_port, self.raft_port = (harness.hold_port() for _ in range(3))
-        self.directory = team.directory / (name or "vote")
-        self.log = harness.LogFile(team.directory / f"{name or 'vote'}.log")
+        self.port, self.api_port = harness.hold_port(), harness.hold_port()
+        self.directory = team.directory / name
+        self.file = self.directory / "patroni.yml"
+        self.log = harness.LogFile(team.directory / f"{name}.log")
         self.process = None
+        self._tls = team.authority and ssl.create_default_context(cafile=team.authority.root)
+
+    def ask(self, path: str, changes: dict | None = None) -> dict:
+        request = urllib.request.Request(f"{'https' if self._tls else 'http'}://127.0.0.1:{self.api_port}{path}",
+                                         changes and json.dumps(changes).encode(),
+                                         {"Authorization": basic("admin", "secret")}, method=changes and "PATCH")
+        with urllib.request.urlopen(request, timeout=5, context=self._tls) as answer:
+            return json.load(answer)
+
+    def session(self) -> harness.Session:
+        return harness.Session(host="127.0.0.1", port=self.port, user="postgres", dbname="postgres")
+
+    def set_tags(self, **tags) -> None:
+        self.file.write_text(json.dumps({**json.loads(self.file.read_text()), "tags": tags}))
+        self.process.send_signal(signal.SIGHUP)
 
     def role(self) -> str:
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.api_port}/patroni", timeout=5) as answer:
-                told = json.load(answer)
+            told = self.ask("/patroni")
         except OSError:
             return ""
         return told["role"] if told["state"] == "running" else ""
@@ -32,57 +51,72 @@ class Member:
     def kill_server(self) -> None:
         """PostgreSQL alone: Patroni sees that it is gone."""
         pid = int((self.directory / "data/postmaster.pid").read_text().split()[0])
-        harness.signal_each([pid, *harness.descendants_of(pid)], signal.SIGKILL)
+        if harness.program_of(pid) == "postgres":
+            harness.signal_each([pid, *harness.descendants_of(pid)], signal.SIGKILL)
 
 
 class Team:
-    """A leader and a replica; a third one votes. `servers` are as those of a Cluster."""
+    """A leader and a replica. `servers` are as those of a Cluster. With `authority` the REST API uses TLS."""
 
-    def __init__(self):
+    def __init__(self, authority: Authority | None = None):
+        self.authority = authority
         self.directory = harness.make_directory()
         self.servers = [Member(self, "one"), Member(self, "two")]
-        self._all = [*self.servers, Member(self, "")]
+        self._etcd_port = harness.hold_port()
+        self._etcd = None
 
     @property
     def standbys(self) -> list[Member]:
         return self.servers[1:]
 
     def __enter__(self):
-        for member in self._all:
-            program = "patroni" if member.name else "patroni_raft_controller"
+        clients, peers = f"http://127.0.0.1:{self._etcd_port}", f"http://127.0.0.1:{harness.hold_port()}"
+        self._etcd = harness.start_process(
+            [f"{BIN}/etcd", "--data-dir", self.directory / "etcd", "--listen-client-urls", clients,
+             "--advertise-client-urls", clients, "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
+             "--initial-cluster", f"default={peers}"], self.directory / "etcd.log", as_owner=True)
+        harness.wait_for_port(self._etcd_port)
+        for member in self.servers:
             member.directory.mkdir()
-            file = member.directory / "patroni.yml"
-            file.write_text(json.dumps(self._configuration_of(member)))
+            member.file.write_text(json.dumps(self._configuration_of(member)))
             if os.geteuid() == 0:
                 harness.shutil.chown(member.directory, harness.OWNER, harness.OWNER)
-            member.process = harness.start_process([f"{BIN}/{program}", file], member.log.path, as_owner=True)
+            member.process = harness.start_process([f"{BIN}/patroni", member.file], member.log.path, as_owner=True)
         pairs = {"master", "replica"}, {"primary", "replica"}
         harness.wait_until(lambda: {member.role() for member in self.servers} in pairs,
                            "a leader and a replica run", alive=self.servers[0].process)
         return self
 
     def __exit__(self, *_):
-        for member in self._all:
+        for member in self.servers:
             if member.process:
                 harness.kill_tree(member.process)
+            with contextlib.suppress(FileNotFoundError):  # Patroni detaches PostgreSQL from itself
+                member.kill_server()
+        harness.kill_tree(self._etcd)
+
+    def pause(self) -> None:
+        self.servers[0].ask("/config", {"pause": True})
+        harness.wait_until(lambda: all(each.ask("/patroni").get("pause") for each in self.servers), "Patroni pauses")
 
     def leader(self) -> int:
         return next((number for number, each in enumerate(self.servers) if each.role() in ("master", "primary")), -1)
 
     def session(self, number: int) -> harness.Session:
         """With a server itself."""
-        return harness.Session(host="127.0.0.1", port=self.servers[number].port, user="postgres", dbname="postgres")
+        return self.servers[number].session()
 
     def _configuration_of(self, member: Member) -> dict:
         """JSON is YAML."""
-        raft = {"data_dir": str(member.directory), "self_addr": f"127.0.0.1:{member.raft_port}",
-                "partner_addrs": [f"127.0.0.1:{each.raft_port}" for each in self._all if each is not member]}
-        if not member.name:
-            return {"raft": raft}
+        api = {"listen": f"127.0.0.1:{member.api_port}", "connect_address": f"127.0.0.1:{member.api_port}",
+               "authentication": {"username": "admin", "password": "secret"}}
+        if self.authority:
+            issued = self.authority.issue(member.name, "IP:127.0.0.1")
+            api |= {"certfile": str(issued.certificate), "keyfile": str(issued.key),
+                    "cafile": str(self.authority.root)}
         user = {"username": "postgres", "password": "none"}
         return {
-            "scope": "team", "name": member.name, "raft": raft,
-            "restapi": {"listen": f"127.0.0.1:{member.api_port}", "connect_address": f"127.0.0.1:{member.api_port}"},
+            "scope": "team", "name": member.name, "etcd3": {"host": f"127.0.0.1:{self._etcd_port}"}, "restapi": api,
             "bootstrap": {
                 "dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 3, "primary_start_timeout": 0,
                         "master_start_timeout": 0, "postgresql": {"parameters": {"max_connections": 50}}},

@@ -1,8 +1,11 @@
 """Another manager promotes: pgtorii sees it, and its sessions go on."""
 
 import harness
+from certificates import Authority
 from gate import Gate
+from ledger import SCHEMA, Load
 from patroni import Team
+from scenario import DONE, Operated
 
 TEST_LIMIT = 180  # seconds
 
@@ -21,3 +24,39 @@ def test_sessions_follow_patroni():
             assert own.one("SHOW work_mem") == "5MB"
         assert team.leader() == 1 - old
         assert "degeneration" not in gate.log.since() and "promoting" not in gate.log.since()
+
+
+def test_the_rest_api_names_the_leader_and_takes_a_switchover():
+    """By TLS, with a password, and with one address at which nothing listens."""
+    authority = Authority()
+    with Team(authority) as team:
+        old = team.leader()
+        new = 1 - old
+        urls = ",".join(f"https://127.0.0.1:{port}"
+                        for port in (harness.hold_port(), *(each.api_port for each in team.servers)))
+        with Operated(team, weights=(1, 1), cluster_manager="patroni", patroni_urls=urls, patroni_user="admin",
+                      patroni_password="wrong", patroni_ssl_ca_cert=authority.root) as gate:
+            with gate.session() as own:
+                own.run(SCHEMA)
+            ports = [each.port for each in team.servers]
+            gate.until(lambda: gate.read_ports() == set(ports), "both servers get reads")
+            team.servers[new].set_tags(noloadbalance=True)
+            gate.until(lambda: gate.read_ports() == {ports[old]}, "the replica gets none")
+            with Load(gate.port, 4) as load:
+                assert "401" in gate.refusal("J", new)
+                gate.reload(patroni_password="secret")
+                assert gate.ask("J", new) == DONE
+                assert gate.primary() == new
+                load.wait_for_writes()
+            assert load.errors == {}
+            load.balance(team.servers[new])
+            gate.until_down(old, False)
+
+            # A server that is promoted behind Patroni's back becomes the primary only with the leader lock.
+            team.pause()
+            team.servers[new].kill_server()
+            gate.until_blocked("Patroni")
+            with team.session(old) as replica:
+                assert replica.one("SELECT pg_promote()")
+            gate.until_primary(old)
+            assert team.servers[old].ask("/cluster")["members"][old]["role"] == "leader"
