@@ -187,9 +187,10 @@ private:
     void attach(int node)
     {
         const auto before = cluster_.state.view();
-        if (cluster_.ask(admin_request::kind::attach, node)) return;
-        detached_.erase(node);
-        if (vacated_ == node) vacated_ = -1;
+        if (!cluster_.ask(admin_request::kind::attach, node)) {
+            detached_.erase(node);
+            if (vacated_ == node) vacated_ = -1;
+        }
         note(cluster_.state.view() == before ? nullptr : cluster_.state.view());
     }
 
