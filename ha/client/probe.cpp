@@ -49,7 +49,8 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.current_setting('is_superuser'),"
     " pg_catalog.current_setting('allow_alter_system', true),"
     " pg_catalog.current_setting('default_transaction_read_only'),"
-    " pg_catalog.current_setting('pgtorii.fenced', true), pg_catalog.pg_is_in_recovery();"
+    " pg_catalog.current_setting('pgtorii.fenced', true), pg_catalog.pg_is_in_recovery(),"
+    " pg_catalog.current_setting('synchronous_commit');"
     "SELECT (SELECT COALESCE(a.wait_event, '') FROM pg_catalog.pg_stat_get_activity(NULL) a"
     " WHERE pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) '{\"backend_type\": \"startup\"}'"
     " AND a.datid IS NULL),"
@@ -70,7 +71,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 10};
+constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 11};
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -226,7 +227,7 @@ void probe::ask()
 
 void probe::on_row(std::span<const std::byte> body)
 {
-    std::array<reply_column, 10> row;
+    std::array<reply_column, 11> row;
     if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
         return fail(failure);
     take_columns(row);
@@ -257,10 +258,11 @@ void probe::take_position(std::span<const reply_column> row)
     facts.received_lsn = std::max(facts.lsn, lsn_from(row[1].text).value_or(0));
     facts.may_have_more_wal = facts.in_recovery && row[1].is_null;
     // If the server never asked for WAL, its replay position may be the end of a crash recovery.
-    if (!facts.in_recovery && !row[1].is_null) facts.fork_lsn = lsn_from(row[2].text).value_or(0);
+    if (!facts.in_recovery) facts.recovery_end = lsn_from(row[2].text).value_or(0);
+    if (!row[1].is_null) facts.fork_lsn = facts.recovery_end;
     facts.last_commit = row[3].text;
-    const bool is_delayed = !row[5].is_null && row[5].text != "0";
-    if (row[4].text == "t" || is_delayed) facts.replay = replay_activity::paused;
+    facts.has_apply_delay = !row[5].is_null && row[5].text != "0";
+    if (row[4].text == "t" || facts.has_apply_delay) facts.replay = replay_activity::paused;
 }
 
 void probe::take_activity(std::span<const reply_column> row)
@@ -318,6 +320,7 @@ void probe::take_limits(std::span<const reply_column> row)
     facts.may_alter_system = row[5].text == "on" && row[6].text != "off";
     if (row[7].text == "on")
         facts.fenced_timeline = number_from<std::uint32_t>(row[8].text, 10).value_or(0);
+    facts.commits_locally = row[10].text == "local" || row[10].text == "off";
     role_has_changed_ = facts.in_recovery && row[9].text == "f";
 }
 

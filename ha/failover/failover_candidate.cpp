@@ -1,5 +1,6 @@
 #include "ha/failover/failover_candidate.hpp"
 
+#include "ha/record/primary_condition.hpp"
 #include "ha/record/replication.hpp"
 #include "ha/record/synchronous.hpp"
 
@@ -45,7 +46,8 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
     if (standby.config.disallow_failover)
         return fmt::format("Node {} has DISALLOW_TO_FAILOVER.", id);
     if (standby.is_lost) return fmt::format("Node {} fails its health check.", id);
-    const auto loss = loss_with(record, seen, standby);
+    auto loss = loss_with(record, seen, standby);
+    loss.bytes = known_end_of_wal(record, seen) - standby.facts.received_lsn;  // at most
     if (!loss.synchronous_risk.empty()) return loss.synchronous_risk;
     if (loss.bytes <= lag_limit(config, state)) return {};
     return fmt::format("Node {} lacks {} bytes of WAL, and failover_max_lag allows {}.", id,
@@ -174,6 +176,8 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
     const auto& facts = successor.facts;
     const auto end = known_end_of_wal(record, seen);
     auto position = facts.in_recovery ? facts.received_lsn : facts.fork_lsn;
+    if (successor.id() == record.primary && !facts.in_recovery)
+        position = retained_position(record, facts);
     const bool is_on_timeline =
         facts.in_recovery || record.node(successor.id()).history == node_history::current
             ? record.node(successor.id()).history == node_history::current
@@ -191,7 +195,8 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
     auto risk = synchronous_risk(record, seen, checked, position);
     if (!is_on_timeline && record.sync.count > 0)
         risk = fmt::format("Node {} is not on the primary's timeline.", successor.id());
-    return {.bytes = position == 0 ? 0 : end - std::min(end, position),
+    const bool is_exact = position != 0 && (!facts.in_recovery || is_position_known(successor));
+    return {.bytes = !is_exact ? 0 : end - std::min(end, position),
             .synchronous_risk = std::move(risk),
             .is_known = position != 0};
 }
@@ -232,6 +237,14 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
         }
         if (reasons.find(reason) == std::string::npos)
             reasons += (reasons.empty() ? "" : " ") + reason;
+    }
+    for (const auto* each : standbys) {
+        if (is_position_known(*each) || !each->facts.may_have_more_wal) continue;
+        return {.reason = fmt::format(
+                    "Node {} was restarted, and may have more WAL than it reports: let it finish "
+                    "its replay, without a pause or recovery_min_apply_delay.",
+                    each->id()),
+                .next_best = each->id()};
     }
     return {.reason = reasons, .next_best = newest.id()};
 }

@@ -93,7 +93,7 @@ std::string failover_machine::hint_to_promote(int node) const
     std::string hint;
     if (old && record_.node(old->id()).state == node_state::detached && old->is_writable() &&
         !is_foreign(record_, old->facts) && old->facts.timeline >= record_.timeline &&
-        record_.plan.step != plan_step::promoting)
+        !record_.is_restored && record_.plan.step != plan_step::promoting)
         hint = fmt::format("Run pcp_attach_node -n {} to use the primary again.", old->id());
     else if (!old || !old->answers)
         hint = "Start the servers that are down.";
@@ -115,7 +115,8 @@ void failover_machine::report_loss(const server_evidence& successor)
     const auto& plan = record_.plan;
     const bool is_clean = plan.is_switchover && plan.candidate == successor.id() &&
                           (successor.facts.in_recovery || (loss.is_known && loss.bytes == 0));
-    const bool is_synchronous = record_.sync.count > 0 && record_.lsn != 0;
+    const bool is_synchronous =
+        record_.sync.count > 0 && record_.lsn != 0 && !record_.sync.is_optional;
     const bool is_safe = is_clean || (is_synchronous && loss.synchronous_risk.empty());
     auto& event = plan_event();
     event.outcome = failover_record::in_progress;
@@ -124,12 +125,14 @@ void failover_machine::report_loss(const server_evidence& successor)
     event.lost_bytes = is_clean ? 0 : loss.bytes;
     event.was_forced = named_ && !is_safe;
     event.hint.clear();
-    event.detail = fmt::format(
-        "At least {} bytes of WAL are known to be lost. {}", event.lost_bytes,
-        is_safe                          ? "No acknowledged commit is lost."
-        : !loss.synchronous_risk.empty() ? "Synchronous commits may be lost."
-        : record_.lsn == 0 ? "The old primary was never seen: later commits may be lost, too."
-                           : "Replication was asynchronous: later commits may be lost, too.");
+    const auto* verdict = "Replication was asynchronous: later commits may be lost, too.";
+    if (record_.lsn == 0)
+        verdict = "The old primary was never seen: later commits may be lost, too.";
+    if (!loss.synchronous_risk.empty()) verdict = "Synchronous commits may be lost.";
+    if (is_safe)
+        verdict = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";
+    event.detail = fmt::format("{}{} bytes of WAL are known to be lost. {}",
+                               is_safe ? "" : "At least ", event.lost_bytes, verdict);
     const int slots = record_.failover_slot_count - successor.facts.failover_slot_count;
     if (slots > 0)
         event.detail +=

@@ -282,7 +282,8 @@ awaitable<order_result> failover::result_of(failover_order order)
             const auto id = static_cast<std::size_t>(node);
             return id < nodes.size() ? nodes[id] : node_config{};
         };
-        const order_target target{home_, tls_, config_of(order.node), config_of(order.other)};
+        const order_target target{home_, tls_, config_of(order.node), config_of(order.other),
+                                  config_of(order.sender)};
         co_return co_await run_sql_order(target, order);
     }
     co_return order_result{.is_done = failure.empty(), .cause = failure};

@@ -29,6 +29,7 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
     if (std::exchange(is_new_, false) && !is_observer_) resume();
     take_results();
     if (config_.compares_histories()) {
+        check_restart();
         forget_other_cluster();
         if (!is_observer_) follow_manager();
         find_first_primary();
@@ -87,6 +88,7 @@ void failover_machine::take_results()
         }
         const auto ended = std::move(at->second);
         at = running_.erase(at);
+        if (!ended.result->conninfo.empty()) conninfos_[ended.order.node] = ended.result->conninfo;
         if (std::erase(step_.awaited, ended.order.id) == 0) {
             end_order(ended);
             continue;

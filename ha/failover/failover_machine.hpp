@@ -138,7 +138,10 @@ private:
     void track_primary();
     void watch_commits();
     void follow_manager();
-    primary_condition condition() const;
+    void check_restart();
+    bool accepts_restore() const;
+    void take_new_timeline(const server_evidence& server);
+    primary_condition condition() const { return condition_of_primary(record_, seen_); }
 
     // node_states.cpp
     void set_state(int node, node_state next);
@@ -223,6 +226,7 @@ private:
     std::map<std::uint64_t, running_order> running_;
     std::uint64_t order_count_ = 0;
     std::map<int, node_timers> timers_;
+    std::map<int, std::string> conninfos_;  // of moved standbys; not stored, for their passwords
     step_progress step_;
     clock::time_point plan_begun_{};
     bool has_run_fence_command_ = false;  // in this plan

@@ -28,8 +28,11 @@ struct failover_order {
     std::string text{};
     int port = 0;
     std::chrono::milliseconds limit{};
-    std::vector<std::string> names{};  ///< `check`: the standbys concerned.
-    bool is_queued = false;            ///< Queued commands run one after the other.
+    std::vector<std::string> names{};  ///< The standbys concerned.
+    int sender = -1;  ///< `follow`: a running primary whose stream to `names` has to be ended.
+    std::uint64_t fork_lsn = 0;  ///< `follow`: where the timeline of `other` began, if known.
+    std::string conninfo{};      ///< `restore`: the whole previous value, if it is still known.
+    bool is_queued = false;      ///< Queued commands run one after the other.
     std::uint64_t id = 0;
 };
 
@@ -38,6 +41,7 @@ struct order_result {
     std::string cause{};         ///< When not.
     std::uint64_t lsn = 0;       ///< Of `position`.
     bool had_no_effect = false;  ///< Of `promote`: the server has certainly not begun it.
+    std::string conninfo{};      ///< Of `follow`: the previous primary_conninfo.
 };
 
 /// An administrator's command.

@@ -201,6 +201,7 @@ bool failover_machine::choose()
 {
     if (!are_all_fresh(step_.begun) || are_standbys_moving()) return false;
     if (named_) return choose_named();
+    if (accepts_restore()) return adopt(*primary());
     auto promoted = choose_promoted(record_, seen_, rules(), lost_at());
     if (condition() == primary_condition::contested) {
         const int rival = rival_at_start(record_, seen_)->id();
@@ -242,6 +243,9 @@ std::string failover_machine::reason_to_wait(int node)
     if (!may_replace_primary())
         return fmt::format("Node {} has not failed. {}", record_.primary,
                            cause_of(condition(), *primary()));
+    if (record_.is_restored && primary()->is_writable() &&
+        seen_.find(node)->facts.received_lsn < record_.replicated_lsn)
+        return fmt::format("Node {} lacks WAL that another standby had.", node);
     const auto& commands = record_.plan.commands_run;
     if (std::ranges::any_of(commands, [](int each) { return each >= 0; }))
         return fmt::format("failover_command has promoted no server{}.",
@@ -310,8 +314,23 @@ bool failover_machine::wait_for_candidate(const candidate& standby, const candid
         detail += fmt::format(" Node {} belongs to another cluster; if all servers were made again "
                               "or upgraded, start pgtorii with -D.",
                               old->id());
-    block(plan_event(), "no standby can take the place of the primary", detail,
-          hint_to_promote(named));
+    auto hint = hint_to_promote(named);
+    if (record_.is_restored && old && old->is_writable()) {
+        detail = fmt::format("Node {} has come back with less WAL than its standbys had. {}",
+                             old->id(), detail);
+        if (named != old->id())
+            hint += fmt::format(" If it was restored on purpose, run pcp_promote_node -n {}.",
+                                old->id());
+    }
+    const auto refusing = std::ranges::find_if(seen_.servers, [](const server_evidence& each) {
+        return each.is_refusing && !each.is_closed;
+    });
+    if (refusing != seen_.servers.end()) {
+        detail +=
+            fmt::format(" Node {} refuses sr_check_user: {}.", refusing->id(), refusing->cause);
+        hint = "Correct the login of sr_check_user, and reload. " + hint;
+    }
+    block(plan_event(), "no standby can take the place of the primary", detail, hint);
     return false;
 }
 
@@ -319,7 +338,7 @@ bool failover_machine::adopt(const server_evidence& server)
 {
     const bool has_run_command =
         !record_.plan.commands_run.empty() || record_.plan.step == plan_step::promoting;
-    if (!has_run_command && !named_ && may_replace_primary())
+    if (!has_run_command && !named_ && server.id() != record_.primary && may_replace_primary())
         run_command("failover_command", rules().failover_command, record_.primary, server.id(),
                     main_node(record_.primary), true);
     ++record_.epoch;

@@ -22,15 +22,42 @@ constexpr clock::duration commit_patience = 3s;
 
 }  // namespace
 
-primary_condition failover_machine::condition() const
+/// A primary sends only WAL that it has flushed. If it has less after a restart than a standby has
+/// replayed, it was restored from a backup, or its name leads to another server.
+void failover_machine::check_restart()
 {
-    const auto found = condition_of_primary(record_, seen_);
-    if (found != primary_condition::fit) return found;
-    // It was restored from a backup or a snapshot.
-    const auto& facts = primary()->facts;
-    const bool is_rewound = facts.timeline == record_.timeline && facts.lsn != 0 &&
-                            facts.lsn < record_.sync.confirmed_lsn;
-    return is_rewound ? primary_condition::other_history : found;
+    const auto* const server = record_.has_history ? primary() : nullptr;
+    if (!server) return;
+    if (server->progress.failing_since != clock::time_point{}) {
+        for (const auto& each : seen_.servers) is_fresh(each, server->progress.failing_since);
+    }
+    const auto& facts = server->facts;
+    if (!server->is_writable() || !seen_.is_complete || facts.start_time == record_.start_time ||
+        facts.lsn == 0 || is_foreign(record_, facts) || facts.timeline < record_.timeline)
+        return;
+    record_.is_restored = retained_position(record_, facts) < record_.replicated_lsn ||
+                          is_behind_standby(record_, seen_, true);
+    if (record_.is_restored || !is_behind_standby(record_, seen_, false))
+        record_.start_time = facts.start_time;
+    else
+        is_fresh(*server, when_.now);
+}
+
+/// Whether a restored primary stays: a manager has moved its name, or no server has what it lacks.
+bool failover_machine::accepts_restore() const
+{
+    if (!record_.is_restored || !primary()->is_writable() || primary()->is_lost ||
+        is_foreign(record_, primary()->facts))
+        return false;
+    if (rules().has_manager && primary()->facts.timeline > record_.timeline) return true;
+    return std::ranges::all_of(seen_.servers, [this](const server_evidence& each) {
+        if (!each.config.is_configured || &each == primary()) return true;
+        const bool has_followed = each.facts.timeline > record_.timeline;
+        return each.is_standby() && is_position_known(each) &&
+               streams_from(record_, seen_, each, *primary()) &&
+               (has_followed ||
+                (each.progress.is_steady && each.facts.lsn == primary()->facts.lsn));
+    });
 }
 
 /// Drops a history that the configured servers have nothing to do with.
@@ -60,7 +87,7 @@ void failover_machine::forget_other_cluster()
     if (record_.plan.is_active()) call_off("the cluster was made again");
     say(message_level::log, "the recorded primary is discarded",
         "The configured servers are not those of pgtorii_ha.");
-    record_.has_history = record_.is_fenced = false;
+    record_.has_history = record_.is_fenced = record_.is_restored = false;
     record_.primary = -1;
     record_.system_identifier = record_.lsn = record_.timeline = 0;
     record_.sync = {};
@@ -127,6 +154,9 @@ void failover_machine::start_history(const server_evidence& server)
     record_.timeline = facts.timeline;
     record_.fork_lsn = facts.fork_lsn;
     record_.lsn = facts.lsn;
+    record_.replicated_lsn = 0;
+    record_.start_time = facts.start_time;
+    record_.is_restored = false;
     record_.sync = {};
     for (const auto& each : seen_.servers) {
         auto& node = record_.edit(each.id());
@@ -164,14 +194,29 @@ void failover_machine::set_primary(const server_evidence& server)
     for (auto& each : record_.moved) each.host.clear();
     record_.is_fenced = server.facts.fenced_timeline != 0;
     record_.edit(server.id()).state = node_state::serving;
+    const bool was_restored = record_.is_restored && old == server.id();
     start_history(server);
     for (const auto& each : seen_.servers) {
-        if (each.is_writable() && each.id() != server.id() &&
-            each.facts.timeline >= record_.timeline)
+        if ((each.is_writable() || was_restored) && each.id() != server.id() &&
+            (!each.has_facts || each.facts.timeline >= record_.timeline))
             record_.edit(each.id()).history = node_history::diverged;
     }
     clear_alert("commits wait");
     commits_wait_since_.reset();
+}
+
+/// The primary's name has moved to a promoted standby, or it has gone through an archive recovery.
+void failover_machine::take_new_timeline(const server_evidence& server)
+{
+    const auto message =
+        fmt::format("node {} is on timeline {}", server.id(), server.facts.timeline);
+    auto& event = add_event("new timeline", server.id(), message);
+    event.outcome = "done";
+    event.lost_bytes =
+        record_.lsn - std::min(record_.lsn, retained_position(record_, server.facts));
+    event.detail = fmt::format("At least {} bytes of WAL are known to be lost.", event.lost_bytes);
+    say(event.lost_bytes > 0 ? message_level::warning : message_level::log, message, event.detail);
+    start_history(server);
 }
 
 void failover_machine::track_primary()
@@ -183,8 +228,9 @@ void failover_machine::track_primary()
          primary()->facts.timeline == record_.timeline);
     if (!is_own || !primary()->is_writable()) return;
     const auto& server = *primary();
-    // Its name has moved to a promoted standby, or it has gone through an archive recovery.
-    if (server.facts.timeline > record_.timeline) start_history(server);
+    if (server.facts.lsn != 0 && server.facts.start_time != record_.start_time)
+        return;  // see check_restart()
+    if (server.facts.timeline > record_.timeline) take_new_timeline(server);
     record_.address = place_of(server.id());
     record_.failover_slot_count = server.facts.failover_slot_count;
     const auto before = record_.sync;
@@ -204,6 +250,11 @@ void failover_machine::track_primary()
         position_stored_at_ = when_.now;
         record_.lsn = server.facts.lsn;
         record_.sync.confirmed_lsn = confirmed_position(record_, seen_, server);
+        for (const auto& each : seen_.servers) {
+            if (is_current_standby(record_, each))
+                record_.replicated_lsn =
+                    std::max(record_.replicated_lsn, std::min(each.facts.lsn, record_.lsn));
+        }
     }
     // Until a lost member has left the set, a failover is refused: don't wait for sr_check_period.
     for (const auto& lost : seen_.servers) {

@@ -29,6 +29,15 @@ bool failover_machine::take_candidate(const server_evidence& next)
     ++record_.epoch;
     plan.candidate_start = next.facts.start_time;
     report_loss(next);
+    if (const auto* const sender = sender_of(record_, seen_, next);
+        sender && sender->is_standby()) {
+        say(message_level::warning,
+            fmt::format("node {} stops streaming from the standby node {}", next.id(),
+                        sender->id()),
+            {},
+            fmt::format("Drop its replication slot on node {}, if it has one: it would retain WAL.",
+                        sender->id()));
+    }
     plan.loss = plan_event().detail;
     return true;
 }

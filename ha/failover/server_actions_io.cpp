@@ -91,10 +91,8 @@ awaitable<order_result> promote_server(const order_target& target)
 }
 
 /// Gives a standby another sender without a restart (PostgreSQL 13 and later).
-awaitable<void> point_at(action& standby, std::string host, int port)
+awaitable<void> set_conninfo(action& standby, std::string conninfo)
 {
-    const auto before = co_await standby.ask("SELECT current_setting('primary_conninfo')");
-    if (before.empty()) standby.fail("primary_conninfo is empty");
     // The value may hold a password, which must reach neither the log nor pg_stat_statements.
     co_await standby.run("SELECT set_config(name, quiet, false) FROM pg_settings JOIN (VALUES"
                          " ('log_statement', 'none'), ('log_min_duration_statement', '-1'),"
@@ -102,54 +100,92 @@ awaitable<void> point_at(action& standby, std::string host, int port)
                          " ('log_min_error_statement', 'panic'), ('log_min_messages', 'panic'),"
                          " ('track_activities', 'off'), ('pg_stat_statements.track', 'none')) q "
                          "(name, quiet) USING (name)");
-    co_await standby.run("ALTER SYSTEM SET primary_conninfo = " +
-                         sql_text(conninfo_to(before, host, port)));
+    co_await standby.run("ALTER SYSTEM SET primary_conninfo = " + sql_text(conninfo));
     co_await standby.run("SELECT pg_reload_conf()");
 }
 
-std::string streams_from_address(const std::string& host, int port)
+/// An SQL condition: the standby streams from this server, on this timeline or a later one.
+std::string streams_from_server(const node_config& sender, std::uint32_t timeline)
 {
     return fmt::format("EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND"
-                       " sender_host = {} AND sender_port = {})",
-                       sql_text(host), port);
+                       " sender_host = {} AND sender_port = {} AND received_tli >= {})",
+                       sql_text(sender.hostname), sender.port, timeline);
 }
 
-awaitable<order_result> follow_server(const order_target& target)
+/// Waits until the standby can't get ahead of the candidate of a switchover. One whose replay is
+/// paused or delayed, or that connects only to a primary, streams later.
+awaitable<void> await_candidate(const order_target& target, action& standby, action& candidate)
+{
+    const auto condition =
+        streams_from_server(target.other, 0) +
+        " OR NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AND"
+        " current_setting('primary_conninfo') ~ 'target_session_attrs[^a-z]+(read-write|primary)'"
+        " OR NOT EXISTS (SELECT FROM pg_stat_wal_receiver) AND EXISTS (SELECT FROM "
+        "pg_stat_activity WHERE backend_type = 'startup' AND"
+        " wait_event ~ '^(RecoveryApplyDelay|RecoveryPause)')";
+    if (!co_await standby.wait_for(condition, stream_limit))
+        standby.fail(fmt::format("it does not stream from node {}; its server log gives the cause",
+                                 target.other.id));
+    const auto end = co_await standby.ask("SELECT pg_last_wal_receive_lsn()");
+    if (standby.has_failed()) co_return;
+    if (!co_await candidate.wait_for("pg_last_wal_receive_lsn() >= " + sql_text(end), stream_limit))
+        candidate.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
+}
+
+awaitable<order_result> follow_server(const order_target& target, const failover_order& order)
 {
     const auto& to = target.other;
     action standby{target, target.node};
     action sender{target, to};
-    const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name') WHERE "
-                                           "current_setting('primary_conninfo') <> ''");
+    const auto before = co_await standby.ask("SELECT current_setting('primary_conninfo')");
+    if (before.empty()) standby.fail("primary_conninfo is empty");
+    const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
+    const auto slot_row = "FROM pg_replication_slots WHERE slot_name = " + sql_text(slot);
+    std::string created;
     if (!slot.empty()) {
-        co_await sender.run(
-            fmt::format("SELECT pg_create_physical_replication_slot({0}, true) WHERE NOT EXISTS"
-                        " (SELECT FROM pg_replication_slots WHERE slot_name = {0})",
-                        sql_text(slot)));
+        created = co_await sender.ask(fmt::format(
+            "SELECT pg_create_physical_replication_slot({}, true) WHERE NOT EXISTS (SELECT {})",
+            sql_text(slot), slot_row));
     }
-    // A standby that is past the fork connects, too, and stays on its own timeline.
     const auto file = co_await sender.ask(
         "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()");
     if (sender.has_failed()) co_return sender.result();
-    co_await point_at(standby, to.hostname, to.port);
-    const auto condition =
-        fmt::format("{} AND (SELECT received_tli FROM pg_stat_wal_receiver) >= {}",
-                    streams_from_address(to.hostname, to.port), timeline_from(file).value_or(0));
-    if (!co_await standby.wait_for(condition, stream_limit))
-        standby.fail(fmt::format("it does not stream from node {}", to.id));
-    const auto end = co_await standby.ask("SELECT pg_last_wal_receive_lsn()");
-    if (standby.has_failed() || !file.empty()) co_return standby.result();
-    // The candidate of a switchover must have all that this standby got from the old primary.
-    if (!co_await sender.wait_for("pg_last_wal_receive_lsn() >= " + sql_text(end), stream_limit))
-        sender.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
-    co_return sender.result();
+    co_await set_conninfo(standby, conninfo_to(before, to.hostname, to.port));
+    if (order.sender >= 0 && !standby.has_failed()) {
+        // Until it has replayed all it has, a standby keeps its WAL receiver on the old sender.
+        action old{target, target.sender};
+        co_await old.run("SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE "
+                         "lower(application_name) = " +
+                         sql_text(order.names.at(0)));
+    }
+    const auto timeline = timeline_from(file);
+    if (!timeline) {
+        co_await await_candidate(target, standby, sender);
+    } else if (!co_await standby.wait_for(streams_from_server(to, *timeline), stream_limit)) {
+        const auto replayed = co_await standby.ask("SELECT pg_last_wal_replay_lsn()");
+        // A standby that is past the fork will never use its slot.
+        const bool is_useless =
+            standby.has_failed() || (order.fork_lsn != 0 && lsn_from(replayed) > order.fork_lsn);
+        const bool drops = is_useless && !created.empty();
+        if (drops) co_await sender.run("SELECT pg_drop_replication_slot(slot_name) " + slot_row);
+        const bool stays = !slot.empty() && (!drops || sender.has_failed());
+        standby.fail(
+            fmt::format("it does not stream from node {}{}", to.id,
+                        stays ? fmt::format(", where its slot \"{}\" retains WAL", slot) : ""));
+    }
+    auto result = standby.has_failed() ? standby.result() : sender.result();
+    if (!timeline) result.conninfo = before;
+    co_return result;
 }
 
 awaitable<order_result> restore_sender(const order_target& target, const failover_order& order)
 {
     action standby{target, target.node};
     const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
-    if (!order.text.empty()) co_await point_at(standby, order.text, order.port);
+    const auto present = co_await standby.ask("SELECT current_setting('primary_conninfo')");
+    const auto previous =
+        order.conninfo.empty() ? conninfo_to(present, order.text, order.port) : order.conninfo;
+    if (!order.text.empty() && !present.empty()) co_await set_conninfo(standby, previous);
     if (standby.has_failed() || slot.empty()) co_return standby.result();
     action candidate{target, target.other};
     const auto rows = "FROM pg_replication_slots WHERE slot_name = " + sql_text(slot);
@@ -257,7 +293,7 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
     case unfence: co_return co_await unfence_server(target);
     case position: co_return co_await flush_position(target);
     case promote: co_return co_await promote_server(target);
-    case follow: co_return co_await follow_server(target);
+    case follow: co_return co_await follow_server(target, order);
     case restore: co_return co_await restore_sender(target, order);
     case command:
     case leave:

@@ -7,12 +7,13 @@
 
 namespace pgtorii::ha {
 
-/// The servers of an order, as failover_order::node and failover_order::other name them.
+/// The servers of an order, as failover_order names them.
 struct order_target {
     runtime::executor home;
     runtime::tls_context_ptr tls;
     node_config node;
     node_config other;
+    node_config sender;
 };
 
 /// Carries out an order that consists of SQL. Each one is bounded in time and can be repeated.

@@ -50,7 +50,8 @@ void failover_machine::undo_changes()
                   .node = each.node,
                   .other = each.candidate,
                   .text = each.host,
-                  .port = each.port});
+                  .port = each.port,
+                  .conninfo = conninfos_[each.node]});
     }
     const bool is_undoing = std::ranges::any_of(running_, [](const auto& each) {
         return each.second.order.what == unfence || each.second.order.what == restore;
@@ -81,7 +82,8 @@ void failover_machine::move_standbys()
                    may_retry(each)) {
             give({.what = failover_order::kind::follow,
                   .node = each.id(),
-                  .other = record_.primary});
+                  .other = record_.primary,
+                  .fork_lsn = record_.fork_lsn});
         }
     }
 }
@@ -127,6 +129,7 @@ void failover_machine::end_order(const running_order& ended)
     const auto& result = *ended.result;
     if (order.what == command) return end_command(ended);
     if (order.what != follow && order.what != restore && order.what != unfence) return;
+    if (order.what == follow && order.other != record_.primary) return;  // its plan was called off
     auto& times = timers(order.node);
     times.failure_count = result.is_done ? 0 : times.failure_count + 1;
     times.retry_at =

@@ -14,6 +14,12 @@ constexpr std::chrono::seconds catch_up_limit{10};
 /// Patroni may answer before its new leader is writable.
 constexpr std::chrono::seconds delegation_limit{30};
 
+/// After a move, such a standby streams only when it has replayed what it had.
+bool replays_late(const server_evidence& standby)
+{
+    return standby.facts.has_apply_delay || standby.facts.replay == replay_activity::paused;
+}
+
 }  // namespace
 
 /// The standbys that stream directly from the old primary. A cascaded one follows its sender.
@@ -23,7 +29,8 @@ std::vector<const server_evidence*> failover_machine::standbys_to_move() const
     for (const auto& each : seen_.servers) {
         const auto* const sender = sender_of(record_, seen_, each);
         if (each.id() != record_.plan.candidate && is_current_standby(record_, each) &&
-            each.facts.is_receiving && !each.is_lost && (!sender || sender == primary()))
+            each.facts.is_receiving && (!each.is_lost || each.is_detached) &&
+            (!sender || sender == primary()))
             found.push_back(&each);
     }
     return found;
@@ -55,9 +62,9 @@ std::string failover_machine::objection_to_switchover() const
             rules().follow_primary_command.empty()
                 ? std::ranges::count(moved, &each) > 0 || sender_of(record_, seen_, each) == &next
                 : each.answers && &each != &next;
-        return will_follow && (name.empty() || listed.matches(name));
+        return will_follow && !replays_late(each) && (name.empty() || listed.matches(name));
     });
-    if (count >= listed.count) return {};
+    if (count >= listed.count || next.facts.commits_locally) return {};
     return fmt::format("node {} could not commit: its synchronous_standby_names is '{}', and only "
                        "{} of those standbys would stream from it",
                        next.id(), setting, count);
@@ -93,6 +100,16 @@ bool failover_machine::check()
     if (step_.target_lsn == 0) step_.target_lsn = primary()->facts.lsn;
     if (!has_replayed_target()) return call_off_if_late();
     if (!step_.result && rules().moves_standbys()) {
+        // A startup process that waits for a query does not act on a new primary_conninfo.
+        for (const auto* each : standbys_to_move()) {
+            if (each->facts.replay != replay_activity::busy || each->facts.lsn >= step_.target_lsn)
+                continue;
+            poll(*each, step_.begun);
+            return has_passed(step_.begun + catch_up_limit) &&
+                   call_off(fmt::format(
+                       "node {} can't be moved while its replay lags or a query holds it up",
+                       each->id()));
+        }
         failover_order order{.what = failover_order::kind::check,
                              .node = record_.primary,
                              .other = record_.plan.candidate};
@@ -142,12 +159,24 @@ bool failover_machine::catch_up()
     if (!has_replayed_target()) return call_off_if_late();
     enter(plan_step::gathering);
     if (!rules().moves_standbys()) return true;
+    for (const auto& each : seen_.servers) {
+        if (each.answers || record_.node(each.id()).history != node_history::current) continue;
+        say(config::message_level::warning,
+            fmt::format("node {} is down, and can't be moved", each.id()),
+            "It diverges if it streams from the old primary again.",
+            fmt::format("Stop node {} before you start it.", record_.primary));
+    }
+    conninfos_.clear();
     for (const auto* each : standbys_to_move()) {
         record_.moved.push_back({.node = each->id(),
                                  .candidate = planned()->id(),
                                  .host = each->facts.sender_host,
                                  .port = each->facts.sender_port});
-        await({.what = failover_order::kind::follow, .node = each->id(), .other = planned()->id()});
+        await({.what = failover_order::kind::follow,
+               .node = each->id(),
+               .other = planned()->id(),
+               .names = {standby_name_of(record_, *each)},
+               .sender = replays_late(*each) ? record_.primary : -1});
     }
     return true;
 }

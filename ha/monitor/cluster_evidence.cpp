@@ -64,6 +64,7 @@ void cluster_state::note_progress(record& node, const server_facts& facts)
     auto& progress = node.progress;
     const bool is_same_run = node.has_facts && facts.start_time == before.start_time;
     progress.answered_at = node.look.begun;
+    progress.answer_ended = now_;
     progress.failing_since = {};
     if (!is_same_run || facts.lsn != before.lsn) progress.replayed_at = node.look.begun;
     progress.has_received = is_same_run && facts.received_lsn > before.received_lsn;
@@ -113,6 +114,7 @@ cluster_evidence cluster_state::evidence() const
         out.has_facts = node.has_facts;
         out.answers = node.look.found == verdict::answered;
         out.is_absent = node.look.number > 0 && node.look.found == verdict::absent;
+        out.is_refusing = node.look.found == verdict::refused;
         out.is_closed = lets_nobody_in(node);
         const auto patience = std::max<clock::duration>(
             restart_time, node.config.retry_delay * node.config.failure_count_max);

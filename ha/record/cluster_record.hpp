@@ -60,6 +60,8 @@ struct synchronous_set {
     int count = 0;          ///< Confirmations that a commit needs. Zero: asynchronous.
     std::vector<external_standby> externals{};
     std::uint64_t confirmed_lsn = 0;  ///< No server with less WAL is promoted automatically.
+    bool is_optional =
+        false;  ///< By default commits don't wait: see server_facts::commits_locally.
     friend bool operator==(const synchronous_set&, const synchronous_set&) = default;
 };
 
@@ -127,6 +129,9 @@ struct cluster_record {
     std::vector<moved_standby> moved{};
     std::vector<failover_record> events{};  ///< The oldest first.
     std::uint64_t event_count = 0;
+    std::uint64_t replicated_lsn = 0;  ///< A recent position that some standby has replayed.
+    std::string start_time{};  ///< Of the primary, when its WAL was last checked after a restart.
+    bool is_restored = false;  ///< That check found WAL missing, as after a restore from a backup.
 
     /// A node that the record does not know yet is `rejoining`.
     const node_record& node(int id) const;

@@ -2,7 +2,29 @@
 
 #include "ha/record/replication.hpp"
 
+#include <algorithm>
+
 namespace pgtorii::ha {
+
+std::uint64_t retained_position(const cluster_record& record, const server_facts& primary)
+{
+    const bool has_forked = primary.timeline > record.timeline && primary.recovery_end != 0;
+    return has_forked ? primary.recovery_end : primary.lsn;
+}
+
+bool is_behind_standby(const cluster_record& record, const cluster_evidence& seen, bool needs_proof)
+{
+    const auto& primary = *seen.find(record.primary);
+    const bool has_forked = primary.facts.timeline > record.timeline;
+    return std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+        const bool may_have_followed =
+            has_forked && (each.facts.timeline > record.timeline ||
+                           (each.facts.is_receiving && each.facts.is_timeline_minimum));
+        return is_current_standby(record, each) && !may_have_followed &&
+               each.facts.lsn > retained_position(record, primary.facts) &&
+               (!needs_proof || each.progress.answer_ended <= primary.progress.answered_at);
+    });
+}
 
 const server_evidence* rival_at_start(const cluster_record& record, const cluster_evidence& seen)
 {
@@ -31,6 +53,7 @@ primary_condition condition_of_primary(const cluster_record& record, const clust
     const auto& facts = primary->facts;
     if (is_foreign(record, facts)) return other_history;
     if (facts.in_recovery) return in_recovery;
+    if (record.is_restored) return other_history;
     if (facts.timeline != 0 && facts.timeline < record.timeline) return other_history;
     if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline && !record.is_fenced)
         return fenced;

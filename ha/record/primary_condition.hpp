@@ -14,13 +14,21 @@ enum class primary_condition : std::uint8_t {
     detached,
     down,
     in_recovery,
-    other_history,  ///< It has another system identifier or an older timeline.
+    other_history,  ///< It has another system identifier, an older timeline, or lost WAL.
     fenced,         ///< Another pgtorii has made it read-only for a switchover.
     contested,      ///< See rival_at_start().
     deposed,        ///< Patroni names another leader.
 };
 
 primary_condition condition_of_primary(const cluster_record& record, const cluster_evidence& seen);
+
+/// Returns how far the WAL of the recorded primary is at most that of the recorded timeline.
+std::uint64_t retained_position(const cluster_record& record, const server_facts& primary);
+
+/// Whether a standby has replayed more than retained_position(). With `needs_proof` only a standby
+/// counts that answered before the primary was probed, since the primary may be writing.
+bool is_behind_standby(const cluster_record& record, const cluster_evidence& seen,
+                       bool needs_proof);
 
 /// Returns a newer primary that has the standbys, while the recorded one has none, and this process
 /// has not sent any write yet. A failover may have happened while pgtorii was not running.

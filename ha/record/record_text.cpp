@@ -38,7 +38,8 @@ auto fields_of(const synchronous_set&)
 {
     using T = synchronous_set;
     return std::tuple{pair{"setting", &T::setting}, pair{"count", &T::count},
-                      pair{"externals", &T::externals}, pair{"confirmed", &T::confirmed_lsn}};
+                      pair{"externals", &T::externals}, pair{"confirmed", &T::confirmed_lsn},
+                      pair{"optional", &T::is_optional}};
 }
 
 auto fields_of(const change_plan&)
@@ -105,7 +106,10 @@ auto fields_of(const cluster_record&)
                       pair{"fenced", &T::is_fenced},
                       pair{"moved", &T::moved},
                       pair{"events", &T::events},
-                      pair{"event_count", &T::event_count}};
+                      pair{"event_count", &T::event_count},
+                      pair{"replicated", &T::replicated_lsn},
+                      pair{"start", &T::start_time},
+                      pair{"restored", &T::is_restored}};
 }
 
 template <class T>
@@ -192,6 +196,7 @@ void shorten(cluster_record& record)
     for (auto& external : record.sync.externals) external = {};
     record.sync.setting.clear();
     record.address.clear();
+    record.start_time.resize(std::min<std::size_t>(record.start_time.size(), 32));
     record.plan.candidate_start.clear();
     record.plan.loss.clear();
     if (!record.moved.empty()) record.moved.pop_back();

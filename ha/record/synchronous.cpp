@@ -169,6 +169,7 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
         const auto confirmed = sync.count > 0 ? primary.facts.lsn : sync.confirmed_lsn;
         sync = {.setting = setting, .count = listed.count, .confirmed_lsn = confirmed};
     }
+    sync.is_optional = primary.facts.commits_locally;
     track_members(record, seen, primary, listed);
     track_externals(record, seen, primary, listed);
 }
@@ -209,7 +210,9 @@ std::string synchronous_risk(const cluster_record& record, const cluster_evidenc
         if (has_position && is_current_standby(record, *each))
             return fmt::format("Node {} lacks WAL that the synchronous standby node {} has.", node,
                                id);
-        missing.push_back(fmt::format("node {}", id));
+        const bool was_unwatched = role == sync_role::left && !seen.had_primary;
+        missing.push_back(fmt::format(
+            "node {}{}", id, was_unwatched ? " (it may have run while pgtorii did not)" : ""));
     }
     if (std::ssize(missing) < record.sync.count) return {};
     return fmt::format(
@@ -219,6 +222,7 @@ std::string synchronous_risk(const cluster_record& record, const cluster_evidenc
 
 bool lacks_synchronous_standbys(const server_facts& primary)
 {
+    if (primary.commits_locally) return false;
     const auto listed = parse_standby_names(primary.synchronous_names.value_or(""));
     return listed.count > std::ranges::count_if(primary.receivers, [&](const replication_row& row) {
                return listed.matches(row.application_name) &&

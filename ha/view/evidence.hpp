@@ -21,6 +21,7 @@ struct moment {
 /// clock's epoch stands for never.
 struct server_progress {
     clock::time_point answered_at{};
+    clock::time_point answer_ended{};
     clock::time_point standby_at{};      ///< The last probe that found it in recovery.
     clock::time_point writable_since{};  ///< The end of the first probe that found it writable.
     clock::time_point failing_since{};   ///< The first unanswered probe since the last answer.
@@ -38,9 +39,10 @@ struct server_evidence {
     server_progress progress{};
     clock::time_point looked_at{};  ///< The last probe, answered or not.
     bool has_facts = false;
-    bool answers = false;    ///< The last probe was answered.
-    bool is_absent = false;  ///< The last probe found no PostgreSQL.
-    bool is_closed = false;  ///< It is starting up or shutting down.
+    bool answers = false;      ///< The last probe was answered.
+    bool is_absent = false;    ///< The last probe found no PostgreSQL.
+    bool is_refusing = false;  ///< The last probe was refused.
+    bool is_closed = false;    ///< It is starting up or shutting down.
     /// It has been closed for longer than a restart or the health check's retries take.
     bool stays_closed = false;
     /// Its health check has failed, retries included; also with DISALLOW_TO_FAILOVER.

@@ -50,9 +50,12 @@ struct server_facts {
     int receiver_pid = 0;
     std::string sender_host;
     int sender_port = 0;
-    std::string standby_name;    ///< The application_name of its WAL receiver.
-    std::uint64_t fork_lsn = 0;  ///< Where it was promoted, if it has not been restarted since.
-    std::string last_commit;     ///< The time stamp of the last transaction that it replayed.
+    std::string standby_name;        ///< The application_name of its WAL receiver.
+    std::uint64_t fork_lsn = 0;      ///< Where it was promoted, if it has not been restarted since.
+    std::uint64_t recovery_end = 0;  ///< Of any recovery in this run: the fork is not later.
+    bool has_apply_delay = false;
+    bool commits_locally = false;  ///< synchronous_commit is local or off by default.
+    std::string last_commit;       ///< The time stamp of the last transaction that it replayed.
     bool may_alter_system = false;
     /// A pgtorii made it read-only while it was the primary of this timeline.
     std::uint32_t fenced_timeline = 0;

@@ -110,7 +110,7 @@ def test_a_standby_that_has_long_been_down_blocks_no_failover():
             gate.until_probed(servers[2])
             kill(servers[0])
             gate.until_primary(2)
-            assert "No acknowledged commit is lost" in gate.log.since()
+            assert "No synchronous commit is lost" in gate.log.since()
 
 
 def test_a_standby_that_missed_a_failover_is_not_promoted_after_a_restart():
@@ -180,3 +180,63 @@ def test_commits_that_wait_after_a_failover_are_reported():
         servers[0].rejoin(servers[1])
         wait_for_sender(servers[0], servers[1].port)
         gate.until(lambda: all(each["outcome"] == "done" for each in gate.events()), "nothing is blocked")
+
+
+def test_a_primary_that_is_restored_from_a_backup_does_not_outrank_its_standbys():
+    """From a snapshot on the same timeline, and by archive recovery on a new one."""
+    for recovers, promotes in ((False, "off"), (True, "off"), (False, "on"), (True, "on")):
+        with scenario(1, auto_promote=promotes) as (servers, gate):
+            primary, backup = servers[0], gate.cluster.directory / "backup"
+            harness.copy_tree(primary.directory, backup)
+            gate.cluster.run("INSERT INTO t SELECT generate_series(1, 1000)")
+            gate.crash()
+            kill(primary)
+            harness.copy_tree(backup, primary.directory)
+            if recovers:
+                (primary.directory / "recovery.signal").touch()
+                (primary.directory / "postgresql.auto.conf").write_text("restore_command = 'false'\n")
+            primary.start()
+            harness.wait_until(lambda server=primary: not is_standby(server), "its recovery has ended")
+            gate.restart()
+            if promotes == "on":
+                gate.until_primary(1)
+                continue
+            assert "pcp_promote_node -n 0" in gate.until_blocked("less WAL")["hint"]
+            assert gate.ask("J", 0)[0] == "d" and gate.events()[-1]["lost_bytes"] > 50_000
+            gate.until_probed(servers[1])
+            assert gate.read_ports() == {primary.port}
+
+
+def test_the_hint_does_not_pass_over_a_standby_that_has_not_replayed_its_wal():
+    with scenario(synchronous="ANY 1 (*)") as (servers, gate):
+        servers[1].set("recovery_min_apply_delay", "1h")
+        gate.write()
+        kill(servers[2])
+        gate.write(5)
+        gate.crash()
+        kill(*servers)
+        for server in servers[1:]:
+            server.start()
+        gate.restart()
+        assert "-n 2" not in gate.until_blocked("let it finish its replay")["hint"]
+        servers[1].set("recovery_min_apply_delay", "0")
+        gate.reload(failover_startup_grace=0)
+        gate.until_primary(1)
+        assert row_count(servers[1]) == 6
+
+
+def test_commits_that_do_not_wait_are_not_called_safe():
+    with scenario(1, synchronous="*") as (servers, gate):
+        servers[0].set("synchronous_commit", "local")
+        gate.until_probed(servers[0], 2)
+        kill(servers[0])
+        gate.log.wait_for("Replication was asynchronous", alive=gate.process)
+
+
+def test_a_refused_login_is_named_as_the_cause():
+    with scenario(1, sr_check_user="monitor", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+        gate.cluster.run("ALTER ROLE monitor NOLOGIN")
+        kill(servers[0])
+        assert "sr_check_user" in gate.until_blocked("28000")["hint"]
+        gate.reload(sr_check_user="plain")
+        gate.until_primary(1)

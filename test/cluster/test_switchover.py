@@ -50,6 +50,7 @@ def test_a_candidate_whose_replay_is_held_up_is_not_told_to_promote():
     with scenario() as (servers, gate):
         with blocked_replay(servers[0], servers[1]):
             assert "did not replay" in gate.refusal("J", 1)
+            assert "node 1 can't be moved" in gate.refusal("J", 2)
         assert gate.write() == servers[0].port
         gate.cluster.wait_for_replay()
         assert is_standby(servers[1])
@@ -74,6 +75,7 @@ def test_a_candidate_that_refuses_replication_on_the_same_port():
         _, candidate, other = cluster.servers
         point(other, port, "127.0.0.10")
         give_slot(other, cluster.primary)
+        conninfo = other.one("SHOW primary_conninfo")
         with Operated(cluster, **settings) as gate:
             # The first rule shows in pg_hba_file_rules, the second only in the attempt.
             for method, words in (("reject", "pg_hba.conf"), ("scram-sha-256", "does not stream")):
@@ -81,7 +83,37 @@ def test_a_candidate_that_refuses_replication_on_the_same_port():
                 assert words in gate.refusal("J", 1)
                 assert gate.write() == cluster.primary.port
                 cluster.wait_for_replay()
-                assert candidate.one(SLOT_COUNT) == 0
+                assert candidate.one(SLOT_COUNT) == 0 and other.one("SHOW primary_conninfo") == conninfo
+
+
+def test_standbys_that_are_delayed_detached_or_want_a_primary_follow():
+    with scenario(4) as (servers, gate):
+        servers[2].set("recovery_min_apply_delay", "1h")
+        servers[3].set("primary_conninfo",
+                       f"host=127.0.0.1 port={servers[0].port} user=postgres target_session_attrs=read-write")
+        wait_for_sender(servers[3], servers[0].port)
+        assert gate.ask("D", 4) == DONE
+        assert gate.ask("J", 1) == DONE
+        servers[0].run("CHECKPOINT")
+        servers[2].set("recovery_min_apply_delay", "0")
+        gate.write()
+        harness.wait_until(lambda: all(row_count(each) == 1 for each in servers[2:]), "all follow")
+
+
+def test_a_standby_that_has_diverged_keeps_no_slot():
+    with scenario() as (servers, gate):
+        give_slot(servers[2], servers[0])
+        servers[2].stop()
+        assert gate.ask("J", 1) == DONE
+        assert "node 2 is down, and can't be moved" in gate.log.since()
+        gate.stop()
+        servers[0].run("CHECKPOINT")
+        servers[2].start()
+        end = servers[0].one("SELECT pg_current_wal_flush_lsn()")
+        harness.wait_until(lambda: servers[2].one(f"SELECT pg_last_wal_replay_lsn() >= '{end}'"), "it has diverged")
+        gate.restart()
+        gate.log.wait_for("node 2 does not follow the new primary")
+        harness.wait_until(lambda: servers[1].one(SLOT_COUNT) == 0, "the slot is dropped")
 
 
 def test_the_old_primary_is_read_only_until_it_is_a_standby():

@@ -7,7 +7,7 @@ from typing import NamedTuple
 ACKNOWLEDGED, ROLLED_BACK, UNKNOWN = "acknowledged", "rolled back", "unknown"
 MARKER = -1  # the ID of rows that are written directly to a server that is not the primary
 
-NO_LOSS = "No acknowledged commit is lost."
+NO_LOSS = "commit is lost."  # after "No acknowledged" or "No synchronous"
 ASYNCHRONOUS_LOSS = "Replication was asynchronous: later commits may be lost, too."
 SYNCHRONOUS_LOSS = "Synchronous commits may be lost."
 

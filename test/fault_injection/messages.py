@@ -35,7 +35,7 @@ def reports_in(messages: list[Message]) -> list[Report]:
     reports = []
     for message in messages:
         if change := re.search(r"node (\d+) replaces node (\d+) as the primary", message.text):
-            size = re.search(r"At least (\d+) bytes of WAL are known to be lost\.", message.detail)
+            size = re.search(r"(\d+) bytes of WAL are known to be lost\.", message.detail)
             claims = (NO_LOSS, SYNCHRONOUS_LOSS, ASYNCHRONOUS_LOSS) if size else (NO_LOSS,)
             claim = next((each for each in claims if each in message.detail), "")
             reports.append(Report(message.time, int(change[1]), int(change[2]), claim, int(size[1]) if size else 0))

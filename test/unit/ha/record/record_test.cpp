@@ -37,14 +37,17 @@ cluster_record full_record()
             6,
             7,
             1,
-            {"ANY 1 (*)", 1, {{"far away", 8}}, 9},
+            {"ANY 1 (*)", 1, {{"far away", 8}}, 9, true},
             {{node_state::false_primary, node_history::diverged, sync_role::left, 10, "name", true,
               true}},
             {plan_step::promoting, true, 2, "11.5", {-1, 2}, "a loss", 5},
             true,
             {{1, 2, "db0", 5432}},
             {event},
-            5};
+            5,
+            12,
+            "13.5",
+            true};
 }
 
 }  // namespace
