@@ -115,6 +115,13 @@ outcome failover_machine::refuses_promotion(const server_evidence& server) const
     if (!config_.compares_histories()) return not_promotable("ALWAYS_PRIMARY names the primary");
     if (is_at_work() && (named_ || plan.is_switchover || plan.step > plan_step::choosing))
         return not_promotable("promote node operation is in progress");
+    // A slip of the node id must not discard the commits of a cluster that works.
+    const bool is_past =
+        is_foreign(record_, server.facts) || server.facts.timeline < record_.timeline;
+    if (server.is_writable() && is_past && (!plan.is_active() || is_at_work()))
+        return not_promotable(fmt::format("node id {} is no standby that could take over: it is a "
+                                          "former primary, or of another cluster",
+                                          id));
     if (server.is_writable() && !seen_.manager) return std::nullopt;
     if (rules().has_manager && !seen_.manager) {
         return not_promotable(rules().asks_patroni

@@ -127,6 +127,9 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
     if (config.has_manager) return {};
     if (!loss.synchronous_risk.empty() && (loss.is_known || !is_followed))
         return loss.synchronous_risk;
+    if (!loss.is_known && !is_followed && record.lsn != 0)
+        return fmt::format(
+            "Node {} was promoted and restarted, and it is not known which commits it lacks.", id);
     if (loss.bytes == 0 || (is_followed && loss.bytes <= lag_limit(config, node.state))) return {};
     return fmt::format("Node {} was promoted, but lacks {} bytes of the primary's WAL.", id,
                        loss.bytes);

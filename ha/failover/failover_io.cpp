@@ -23,6 +23,11 @@ constexpr clock::duration votes_period = 100ms;
 /// In a switchover, transactions at the other nodes of a watchdog get this long to end.
 constexpr clock::duration leaving_pause = 500ms;
 
+bool needs_leader(const failover_config& config)
+{
+    return config.is_managed || !config.failover_command.empty();
+}
+
 }  // namespace
 
 failover::failover(runtime::executor home, const config::settings& settings, monitor& servers,
@@ -99,10 +104,10 @@ void failover::update_role()
     auto agreed = std::exchange(incoming_, std::nullopt);
     if (term != term_) agreed = members_->newest();
     if (agreed) is_agreed_current_ = record_of(*agreed).term == agreed->id.term;
-    const auto next = term != 0                                       ? role::deciding
-                      : is_agreed_current_ && members_->has_leader()  ? role::following
-                      : servers_.state().config().failover.is_managed ? role::observing
-                                                                      : role::independent;
+    const auto next = term != 0                                          ? role::deciding
+                      : is_agreed_current_ && members_->has_leader()     ? role::following
+                      : needs_leader(servers_.state().config().failover) ? role::observing
+                                                                         : role::independent;
     if (!agreed && next == role_) return;
     term_ = term;
     role_ = next;
@@ -128,7 +133,7 @@ cluster_record failover::merged_with(const agreed_state& agreed)
     const bool is_whole = record.serial != 0 && record.primary >= 0;
     // A leader goes by what was agreed, so that it runs the scripts for what it has only observed.
     const bool is_binding =
-        version > version_ || (role_ == role::deciding && config.failover.is_managed);
+        version > version_ || (role_ == role::deciding && needs_leader(config.failover));
     const bool differs = record.plan.is_active() || own.plan.is_active() ||
                          (record.primary >= 0 && record.primary != own.primary);
     version_ = std::max(version_, version);

@@ -164,7 +164,8 @@ bool failover_machine::close()
             ? named_->asked.node != record_.primary
             : may_replace_primary() && choose_candidate(record_, seen_, rules(), false).node >= 0;
     if (step_.attempt_count++ == 0 && is_replaced && rules().is_managed && old &&
-        old->is_writable() && old->facts.may_alter_system && !is_foreign(record_, old->facts)) {
+        old->is_writable() && old->facts.may_alter_system && !old->has_failed &&
+        !is_foreign(record_, old->facts)) {
         record_.is_fenced = true;
         await({.what = order_kind::fence,
                .node = old->id(),

@@ -56,12 +56,20 @@ void failover_machine::track_nodes()
 {
     const bool compares = config_.compares_histories();
     // While a server is promoted, the others may be on either timeline, or restarted by the script.
-    if (compares && (!record_.has_history || record_.plan.step == plan_step::promoting)) return;
+    if (record_.plan.step == plan_step::promoting) return;
     for (const auto& each : seen_.servers) {
         const int id = each.id();
         if (!each.config.is_configured || (compares && id == record_.primary)) continue;
         auto& node = record_.edit(id);
+        if (compares && !record_.has_history) {  // the backends may all be standbys
+            if (node.state == node_state::rejoining && each.is_standby() &&
+                each.facts.is_receiving && !each.is_lost && has_passed(since_ + probe_patience))
+                set_state(id, node_state::serving);
+            continue;
+        }
         if (compares && each.is_standby()) {
+            if (node.sync == sync_role::left) node.sync = sync_role::member;
+            node.gone_lsn = 0;
             const auto name = standby_name_of(record_, each);
             node.name = name == normalized_name(each.config.application_name) ? "" : name;
             node.history = history_of(record_, seen_, each);
@@ -183,7 +191,9 @@ void failover_machine::choose_fixed_primary()
     }
     if (old && serves(old->id()) && !(is_logical && old->is_standby())) return;
     if (old && is_busy(old->id(), "failover_command")) return;
-    if (flagged >= 0 && rules().failover_command.empty()) return;
+    if (old && is_observer_) return;  // the leader runs the script
+    const bool is_streaming = config_.mode == config::clustering_mode::streaming_replication;
+    if (flagged >= 0 && (rules().failover_command.empty() || !is_streaming)) return;
     // No subscriber is written to in the place of a publisher that an administrator has detached.
     if (is_logical && (!seen_.is_complete || (old && !old->is_standby() &&
                                               (old->is_detached || timers(old->id()).is_reserved))))

@@ -27,7 +27,7 @@ constexpr clock::duration commit_patience = 3s;
 void failover_machine::check_restart()
 {
     const auto* const server = record_.has_history ? primary() : nullptr;
-    if (!server) return;
+    if (!server || record_.is_restored) return;
     if (server->progress.failing_since != clock::time_point{}) {
         for (const auto& each : seen_.servers) is_fresh(each, server->progress.failing_since);
     }
@@ -63,7 +63,7 @@ bool failover_machine::accepts_restore() const
 /// Drops a history that the configured servers have nothing to do with.
 void failover_machine::forget_other_cluster()
 {
-    if (!record_.has_history || !seen_.is_complete || is_observer_) return;
+    if (!record_.has_history || is_observer_ || (primary() && !seen_.is_complete)) return;
     int count = 0;
     int foreign_count = 0;
     bool has_own = false;
@@ -194,11 +194,13 @@ void failover_machine::set_primary(const server_evidence& server)
     for (auto& each : record_.moved) each.host.clear();
     record_.is_fenced = server.facts.fenced_timeline != 0;
     record_.edit(server.id()).state = node_state::serving;
-    const bool was_restored = record_.is_restored && old == server.id();
+    // A timeline number that is used twice no longer shows which history a server has.
+    const bool reuses_number = record_.has_history && !is_foreign(record_, server.facts) &&
+                               server.facts.timeline <= record_.timeline && record_.timeline != 0;
     start_history(server);
     for (const auto& each : seen_.servers) {
-        if ((each.is_writable() || was_restored) && each.id() != server.id() &&
-            (!each.has_facts || each.facts.timeline >= record_.timeline))
+        const bool is_rival = each.is_writable() && each.facts.timeline >= record_.timeline;
+        if (each.config.is_configured && each.id() != server.id() && (reuses_number || is_rival))
             record_.edit(each.id()).history = node_history::diverged;
     }
     clear_alert("commits wait");

@@ -94,6 +94,12 @@ bool failover_machine::promote()
     auto& plan = record_.plan;
     const auto* const next = planned();
     if (!next) return give_up_candidate("the candidate is no longer configured");
+    if (!record_.has_history && step_.begun == since_) {
+        // Earlier versions of pgtorii_ha may name a candidate that was given up long ago.
+        if (!are_all_fresh(since_)) return false;
+        if (!next->is_writable() || (primary() && primary()->is_writable()))
+            return call_off("the promotion was not completed before the restart");
+    }
     if (next->is_writable() && !is_foreign(record_, next->facts)) return finish(*next);
     poll(*next, std::max(step_.begun, step_.ended));
     const bool is_by_script = !rules().failover_command.empty();

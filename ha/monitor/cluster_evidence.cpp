@@ -65,7 +65,6 @@ void cluster_state::note_progress(record& node, const server_facts& facts)
     const bool is_same_run = node.has_facts && facts.start_time == before.start_time;
     progress.answered_at = node.look.begun;
     progress.answer_ended = now_;
-    progress.failing_since = {};
     if (!is_same_run || facts.lsn != before.lsn) progress.replayed_at = node.look.begun;
     progress.has_received = is_same_run && facts.received_lsn > before.received_lsn;
     progress.keeps_up = is_same_run && facts.lsn > before.lsn && facts.lsn >= before.received_lsn;

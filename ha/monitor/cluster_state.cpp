@@ -96,7 +96,10 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     note_addresses(node, seen);
     const auto before =
         std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate, seen.begun});
-    if (seen.verdict != verdict::answered && node.progress.failing_since == clock::time_point{})
+    // A server that only refuses pgtorii's login may still be taking writes.
+    if (seen.verdict != verdict::absent && !is_closed(seen.verdict, seen.sqlstate))
+        node.progress.failing_since = {};
+    else if (node.progress.failing_since == clock::time_point{})
         node.progress.failing_since = seen.begun;
     if (!is_closed(seen.verdict, seen.sqlstate))
         node.closed_since.reset();

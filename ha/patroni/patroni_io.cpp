@@ -139,8 +139,13 @@ awaitable<void> patroni::watch()
 awaitable<void> patroni::refresh()
 {
     patroni_answer answer;
+    // One member's stale answer must not keep the cluster without a primary.
+    if (servers_.view()->primary < 0 && !urls_.empty())
+        std::ranges::rotate(urls_, urls_.begin() + 1);
     for (std::size_t tried = 0; tried < urls_.size(); ++tried) {
-        answer = co_await ask_patroni(home_, urls_.front(), tls_);
+        const auto url = urls_.front();
+        answer = co_await ask_patroni(home_, url, tls_);
+        if (answer.failure.empty()) answering_url_ = url;
         if (answer.failure.empty() || urls_.empty()) break;
         std::ranges::rotate(urls_, urls_.begin() + 1);
     }
@@ -190,7 +195,7 @@ awaitable<std::string> patroni::switch_over(int node)
     request.set(http::field::content_type, "application/json");
     if (!authorization_.empty()) request.set(http::field::authorization, authorization_);
     request.body() = boost::json::serialize(body);
-    const auto got = co_await send_request(home_, urls_.front(), tls_, request, switchover_limit);
+    const auto got = co_await send_request(home_, answering_url_, tls_, request, switchover_limit);
     co_return got.failure.empty() ? "" : "Patroni at " + got.failure;
 }
 

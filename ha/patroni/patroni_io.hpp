@@ -43,7 +43,8 @@ private:
     runtime::executor home_;
     monitor& servers_;
     runtime::tls_context_ptr tls_;
-    std::vector<std::string> urls_;  // the one that answered last comes first
+    std::vector<std::string> urls_;  // the first is asked next
+    std::string answering_url_;
     std::string authorization_;
     std::vector<patroni_member> members_;
     std::string warning_;  // the last one in the log

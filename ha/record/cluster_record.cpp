@@ -48,7 +48,8 @@ void take_statuses(cluster_record& record, const std::vector<remembered_status>&
                   .events = std::move(record.events),
                   .event_count = record.event_count};
     }
-    record.nodes.resize(config.nodes.size());
+    // A backend that was removed may still hold the only copy of a synchronous commit.
+    if (record.nodes.size() < config.nodes.size()) record.nodes.resize(config.nodes.size());
     for (const auto& node : config.nodes) {
         const auto id = static_cast<std::size_t>(node.id);
         auto status = id < statuses.size() ? statuses[id] : remembered_status::usable;

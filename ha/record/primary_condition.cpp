@@ -48,7 +48,12 @@ primary_condition condition_of_primary(const cluster_record& record, const clust
     if (record.node(record.primary).state == node_state::detached) return detached;
     if (primary->is_lost && primary->has_failed) return down;
     const bool is_named = seen.manager && seen.manager->has_leader;
-    if (is_named && seen.manager->leader != record.primary) return deposed;
+    if (is_named && seen.manager->leader != record.primary) {
+        // A member that is cut off from the others may report a leader of the past.
+        const auto* const leader = seen.find(seen.manager->leader);
+        if (!leader || !leader->is_writable() || leader->facts.timeline >= record.timeline)
+            return deposed;
+    }
     if (!primary->has_facts || !seen.is_complete) return unknown;
     const auto& facts = primary->facts;
     if (is_foreign(record, facts)) return other_history;

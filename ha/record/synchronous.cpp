@@ -169,6 +169,10 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
         const auto confirmed = sync.count > 0 ? primary.facts.lsn : sync.confirmed_lsn;
         sync = {.setting = setting, .count = listed.count, .confirmed_lsn = confirmed};
     }
+    if (record.nodes.size() > seen.servers.size()) {  // backends were removed
+        record.nodes.resize(seen.servers.size());
+        if (sync.count > 0) sync.confirmed_lsn = primary.facts.lsn;
+    }
     sync.is_optional = primary.facts.commits_locally;
     track_members(record, seen, primary, listed);
     track_externals(record, seen, primary, listed);

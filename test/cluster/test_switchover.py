@@ -120,6 +120,7 @@ def test_the_old_primary_is_read_only_until_it_is_a_standby():
     with scenario() as (servers, gate), Operated(gate.cluster) as second, servers[0].session() as direct:
         assert gate.ask("J", 1) == DONE
         direct.fails("25006", "INSERT INTO t VALUES (1)")
+        assert "former primary" in gate.refusal("J", 0)
         second.until_primary(1)
         assert second.write() == servers[1].port
         servers[0].stop()

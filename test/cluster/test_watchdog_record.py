@@ -73,6 +73,17 @@ def test_a_detach_without_a_quorum_holds_here_and_later_for_all():
         others[0].until_down(1)
 
 
+def test_raw_mode_runs_the_script_when_leader_and_main_node_die_together():
+    with prepared(harness.Cluster(1)) as cluster, \
+            OperatedTrio(cluster, backend_clustering_mode="raw", failover_command=PROMOTES.partition("|| ")[2]) as trio:
+        leader = trio.wait_for_leader()
+        leader.until_probed(cluster.primary, 6)
+        leader.crash()
+        kill(cluster.primary)
+        for gate in trio.alive():
+            assert gate.write() == cluster.servers[1].port
+
+
 def test_files_of_earlier_releases_name_the_primary():
     with scenario(1) as (servers, gate):
         gate.stop()

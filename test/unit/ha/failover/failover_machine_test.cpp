@@ -180,3 +180,123 @@ TEST_CASE_METHOD(running_world, "A restart in the middle of a switchover undoes 
     CHECK_FALSE(record().is_fenced);
     CHECK(record().moved.empty());
 }
+
+TEST_CASE_METHOD(running_world,
+                 "A mistaken promotion that the primary could not refute is not adopted")
+{
+    config.failover.auto_promote = false;
+    SECTION("the primary was full")
+    {
+        db[0].is_full = true;
+        run_for(5s);
+        db[2].is_promoting = true;
+    }
+    SECTION("the promoted server was stopped, and boots first")
+    {
+        db[2].is_promoting = true;
+        db.advance(2);
+        db[1].runs = db[2].runs = false;
+    }
+    run_for(10s);
+    db[0].runs = false;
+    db.start(2);
+    run_for(10s);
+    CHECK(view().primary == -1);
+}
+
+TEST_CASE_METHOD(running_world, "A candidate in a file of an earlier version is not promoted")
+{
+    store({.epoch = 1, .primary = 0, .plan = {.step = plan_step::promoting, .candidate = 1}});
+    start();
+    run_for(5s);
+    CHECK(orders.empty());
+    CHECK(view().primary == 0);
+}
+
+TEST_CASE("A timeline number that is used twice does not bring back the abandoned history")
+{
+    failover_world all{4};
+    all.start();
+    all.run_for(3s);
+    all.db[2].runs = all.db[0].runs = false;
+    all.run_for(10s);
+    const int standby = 4 - all.view().primary;
+    all.db[1].runs = all.db[3].runs = false;
+    all.db.start(2);
+    all.run_for(5s);
+    all.ask(admin_request::kind::promote, 2);
+    all.run_for(5s);
+    REQUIRE(all.view().primary == 2);
+    all.db[standby].control_timeline = 2;
+    all.db.start(standby);
+    all.run_for(5s);
+    CHECK(all.record().node(standby).history == node_history::diverged);
+}
+
+TEST_CASE_METHOD(running_world, "A restored primary stays unfit when it is restarted with more WAL")
+{
+    config.failover.auto_promote = false;
+    run_for(10s);
+    db[0].runs = false;
+    run_for(3s);
+    db[0].wal.resize(1);
+    for (const int count : {1, 1000}) {
+        for (int i = 0; i < count; ++i) db.append(0, false);
+        db[0].runs = false;
+        db.start(0);
+        run_for(5s);
+        CHECK(view().primary == -1);
+    }
+}
+
+TEST_CASE_METHOD(failover_world, "The synchronous set follows standbys that return or are removed")
+{
+    db.synchronous_names = "*";
+    db.synchronous_count = 1;
+    db.synchronous_nodes = {0, 1, 2};
+    start();
+    run_for(3s);
+    db[2].runs = false;
+    SECTION("one returns while the primary refuses probes")
+    {
+        run_for(10s);
+        REQUIRE(record().node(2).sync == sync_role::left);
+        db[0].is_full = true;
+        run_for(3s);
+        db.start(2);
+        run_for(3s);
+        CHECK(record().node(2).sync == sync_role::member);
+    }
+    SECTION("one is removed")
+    {
+        config.nodes.pop_back();
+        db.servers.pop_back();
+        db.synchronous_nodes.pop_back();
+        start();
+        run_for(3s);
+        db[0].runs = false;
+        run_for(5s);
+        CHECK(view().primary == 1);
+    }
+}
+
+TEST_CASE_METHOD(failover_world, "No subscriber replaces a publisher with ALWAYS_PRIMARY")
+{
+    config.mode = config::clustering_mode::logical_replication;
+    config.nodes[0].always_primary = true;
+    config.failover = {.failover_command = "mail"};
+    db[1].in_recovery = false;
+    start();
+    run_for(1s);
+    db[0].runs = false;
+    run_for(5s);
+    CHECK(view().primary == -1);
+}
+
+TEST_CASE("A plan whose primary is no longer configured ends before all servers are probed")
+{
+    failover_machine machine{
+        {.primary = 5, .has_history = true, .plan = {.step = plan_step::choosing}}, {}};
+    machine.step({.servers = {}, .is_complete = false}, {}, {});
+    CHECK_FALSE(machine.record().plan.is_active());
+}

@@ -67,6 +67,9 @@ public:
         probes_.assign(db.servers.size(), {});
     }
 
+    /// Replaces pgtorii_ha for the next start().
+    void store(cluster_record record) { stored_ = std::move(record); }
+
     void ask(admin_request::kind what, int node)
     {
         trace(fmt::format("request {} for node {}", static_cast<int>(what), node));
