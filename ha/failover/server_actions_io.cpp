@@ -132,6 +132,21 @@ awaitable<void> await_candidate(const order_target& target, action& standby, act
         candidate.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
 }
 
+/// Drops the slot of a standby that can't stream. Each of its attempts holds the slot for a moment.
+awaitable<bool> drop_unused_slot(const order_target& target, std::string slot_row)
+{
+    constexpr int attempt_count_max = 10;
+    for (int i = 0; i < attempt_count_max; ++i) {
+        action sender{target, target.other};
+        if (!co_await sender.wait_for("NOT EXISTS (SELECT " + slot_row + " AND active)",
+                                      stream_limit))
+            break;
+        co_await sender.run("SELECT pg_drop_replication_slot(slot_name) " + slot_row);
+        if (!sender.has_failed()) co_return true;
+    }
+    co_return false;
+}
+
 awaitable<order_result> follow_server(const order_target& target, const failover_order& order)
 {
     const auto& to = target.other;
@@ -166,9 +181,8 @@ awaitable<order_result> follow_server(const order_target& target, const failover
         // A standby that is past the fork will never use its slot.
         const bool is_useless =
             standby.has_failed() || (order.fork_lsn != 0 && lsn_from(replayed) > order.fork_lsn);
-        const bool drops = is_useless && !created.empty();
-        if (drops) co_await sender.run("SELECT pg_drop_replication_slot(slot_name) " + slot_row);
-        const bool stays = !slot.empty() && (!drops || sender.has_failed());
+        bool stays = !slot.empty();
+        if (is_useless && !created.empty()) stays = !co_await drop_unused_slot(target, slot_row);
         standby.fail(
             fmt::format("it does not stream from node {}{}", to.id,
                         stays ? fmt::format(", where its slot \"{}\" retains WAL", slot) : ""));
