@@ -17,7 +17,7 @@ link_opener::link_opener(link_home& home, server_link& link, const server_dial::
       dial_(link.transport, told, home.place_of(link.node()))
 {
     const auto id = static_cast<std::size_t>(link.node());
-    if (id < home.view->nodes.size()) link.node_generation = home.view->nodes[id].generation;
+    if (id < home.view->nodes.size()) link.node_generation = home.view->nodes[id].generation_max;
 }
 
 link_opener::step link_opener::go_on()

@@ -115,7 +115,7 @@ public:
     std::uint32_t replayed_timeline = 0;
 
     std::uint64_t generation = 0;  ///< See link_pool::renew.
-    /// ha::node_view::generation when it was opened.
+    /// ha::node_view::generation_max when it was opened.
     std::uint32_t node_generation = UINT32_MAX;
     clock::time_point connected_at{};
     clock::time_point leased_at{};  ///< When its session took it, or the last one did.

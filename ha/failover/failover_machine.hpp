@@ -171,6 +171,7 @@ private:
     bool end_if_primary_is_back();
     bool close();
     bool are_standbys_moving();
+    bool is_server_returning();
     bool choose();
     bool choose_named();
     std::string reason_to_wait(int node);

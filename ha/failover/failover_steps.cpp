@@ -198,9 +198,18 @@ bool failover_machine::are_standbys_moving()
     return is_moving && !has_passed(step_.begun + replay_patience);
 }
 
+/// Whether a server answers again, and is down only until its next health check.
+bool failover_machine::is_server_returning()
+{
+    return std::ranges::any_of(seen_.servers, [this](const server_evidence& each) {
+        return each.answers && each.has_failed && !each.is_detached &&
+               !has_passed(each.progress.returned_at + probe_patience);
+    });
+}
+
 bool failover_machine::choose()
 {
-    if (!are_all_fresh(step_.begun) || are_standbys_moving()) return false;
+    if (!are_all_fresh(step_.begun) || are_standbys_moving() || is_server_returning()) return false;
     if (named_) return choose_named();
     if (accepts_restore()) return adopt(*primary());
     auto promoted = choose_promoted(record_, seen_, rules(), lost_at());

@@ -36,10 +36,17 @@ void cluster_state::note_addresses(record& node, const observation& seen)
     if (!node.addresses.empty() && !std::ranges::is_permutation(seen.addresses, node.addresses)) {
         // A reader endpoint changes its address all the time.
         if (!node.is_several) tell(cluster_event::kind::node_renamed, node);
-        ++node.generation;
+        node.successor_generation = node.generation = ++node.generation_max;
         node.has_moved = true;
     }
     node.addresses = seen.addresses;
+}
+
+/// Once the primary accepts no connections, new ones lead to whichever server answers there next.
+void cluster_state::expect_successor(record& node) const
+{
+    if (node.config.id == primary_ && !is_raw() && !node.successor_generation)
+        node.successor_generation = ++node.generation_max;
 }
 
 /// Connections go where probes go: if another server answers at the primary's address, those to the
@@ -48,14 +55,16 @@ void cluster_state::note_identity(record& node, const server_facts& facts) const
 {
     const auto& before = node.facts;
     const bool has_moved = std::exchange(node.has_moved, false);
+    const auto successor = std::exchange(node.successor_generation, std::nullopt);
     node.was_writable = node.was_writable || !facts.in_recovery;
     if (!node.has_facts || facts.start_time == before.start_time) return;
     // A plain restart has ended the old connections by itself, and newer ones are good.
     const bool is_other = has_moved || facts.timeline != before.timeline ||
                           facts.system_identifier != before.system_identifier ||
                           facts.in_recovery != before.in_recovery;
-    if (is_other && node.config.id == primary_ && !is_raw())
-        node.generation_min = ++node.generation;
+    if (!is_other || node.config.id != primary_ || is_raw()) return;
+    node.generation = ++node.generation_max;
+    node.generation_min = successor && !facts.in_recovery ? *successor : node.generation;
 }
 
 void cluster_state::note_progress(record& node, const server_facts& facts)

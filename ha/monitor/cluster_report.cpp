@@ -153,6 +153,7 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
         node.restriction == local_restriction::draining || lets_nobody_in(node) || out.is_failing;
     out.generation = node.generation;
     out.generation_min = node.generation_min;
+    out.generation_max = node.generation_max;
     out.is_doubtful = out.is_valid() && !node.config.disallow_failover &&
                       (lets_nobody_in(node) || node.failure_count > 0);
     if (node.has_facts) {

@@ -40,9 +40,10 @@ bool cluster_state::is_astray(const record& node) const
     const int id = node.config.id;
     if (id == primary_) return false;
     if (manager_ && std::ranges::count(manager_->no_load_balance, id) > 0) return true;
+    if (node.look.number == 0) return true;  // not even its address is known
     if (!compares_histories()) return false;
     const auto& facts = node.facts;
-    if (node.has_facts ? !facts.in_recovery : node.look.number == 0) return true;
+    if (node.has_facts && !facts.in_recovery) return true;
     if (!decided_.has_history) {
         return std::ranges::any_of(records_, [&facts](const record& other) {
             return other.facts.timeline > facts.timeline;

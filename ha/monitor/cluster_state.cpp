@@ -46,6 +46,11 @@ bool is_closed(verdict found, const std::string& sqlstate)
     return found == verdict::refused && protocol::refusal_of(sqlstate) == protocol::refusal::closed;
 }
 
+bool is_unavailable(const observation& seen)
+{
+    return seen.verdict == verdict::absent || is_closed(seen.verdict, seen.sqlstate);
+}
+
 }  // namespace
 
 cluster_state::cluster_state(cluster_config config, moment start,
@@ -97,10 +102,14 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     const auto before =
         std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate, seen.begun});
     // A server that only refuses pgtorii's login may still be taking writes.
-    if (seen.verdict != verdict::absent && !is_closed(seen.verdict, seen.sqlstate))
+    const bool was_failing = node.progress.failing_since != clock::time_point{};
+    if (is_unavailable(seen)) {
+        if (!was_failing) node.progress.failing_since = seen.begun;
+        expect_successor(node);
+    } else if (was_failing) {
         node.progress.failing_since = {};
-    else if (node.progress.failing_since == clock::time_point{})
-        node.progress.failing_since = seen.begun;
+        node.progress.returned_at = now_;
+    }
     if (!is_closed(seen.verdict, seen.sqlstate))
         node.closed_since.reset();
     else if (!node.closed_since)
@@ -133,6 +142,7 @@ cluster_view_ptr cluster_state::on_check(const observation& seen, clock::time_po
         std::exchange(node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun});
     auto how = check_tally::outcome::success;
     now_ = when.now;
+    if (is_unavailable(seen)) expect_successor(node);
     const int failure_count = node.failure_count;
     switch (counts_as_failure(seen) ? verdict::absent : seen.verdict) {
     case verdict::absent:
@@ -248,6 +258,7 @@ std::optional<clock::duration> cluster_state::pause_until_next_look(int node) co
         at_most(is_tolerated(at) ? std::max<clock::duration>(at.config.retry_delay, pause_min)
                                  : pause_while_down);
     }
+    if (at.successor_generation && at.look.found == verdict::answered) at_most(pause_while_down);
     const bool refuses_writes =
         at.facts.fenced_timeline != 0 || (at.facts.in_recovery && !may_be_in_recovery(at));
     if (node == primary_ && refuses_writes) at_most(pause_while_starting);
@@ -321,7 +332,7 @@ void cluster_state::note_absent(record& node, const observation& seen)
     // A standby that can't be marked down must not keep reads waiting on its connections.
     if (node.config.disallow_failover && node.config.id != primary_ && has_failed(node) &&
         !had_failed)
-        node.generation_min = ++node.generation;
+        node.generation_min = node.generation = ++node.generation_max;
     const bool is_final = is_confirmed || node.failure_count > node.config.failure_count_max;
     if (was_down || (is_final && !node.config.disallow_failover)) {
         node.is_down = true;

@@ -119,6 +119,8 @@ private:
         bool was_writable = false;                        // at any answer
         std::uint32_t generation = 0;                     // see node_view
         std::uint32_t generation_min = 0;
+        std::uint32_t generation_max = 0;
+        std::optional<std::uint32_t> successor_generation{};  // see expect_successor()
         bool has_moved = false;  // to other addresses, since the last answer
         std::string cause{};     // of the last look that was not answered
         std::vector<socket_address> addresses{};
@@ -140,6 +142,7 @@ private:
 
     void remember(const std::vector<remembered_status>& statuses);
     void note_addresses(record& node, const observation& seen);
+    void expect_successor(record& node) const;
     void note_identity(record& node, const server_facts& facts) const;
     void note_progress(record& node, const server_facts& facts);
     bool counts_as_failure(const observation& seen) const;

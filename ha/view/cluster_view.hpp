@@ -87,7 +87,8 @@ struct node_view {
     std::uint32_t generation = 0;
     /// Connections of generations below this one lead to a former primary, and are closed at once.
     std::uint32_t generation_min = 0;
-    bool is_read_only = false;  ///< Its default_transaction_read_only.
+    std::uint32_t generation_max = 0;  ///< That of a new connection.
+    bool is_read_only = false;         ///< Its default_transaction_read_only.
     std::chrono::system_clock::time_point last_status_change{};
 
     /// Pgpool-II's "valid": a session may open links to it.

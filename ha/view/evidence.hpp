@@ -25,6 +25,7 @@ struct server_progress {
     clock::time_point standby_at{};      ///< The last probe that found it in recovery.
     clock::time_point writable_since{};  ///< The end of the first probe that found it writable.
     clock::time_point failing_since{};   ///< It has been absent or closed since this probe.
+    clock::time_point returned_at{};     ///< The end of the first probe after such a time.
     clock::time_point replayed_at{};     ///< The first probe that showed its replay position.
     bool has_received = false;           ///< It received WAL between its last two answers.
     bool keeps_up = false;         ///< It has replayed all that it had at the previous answer.

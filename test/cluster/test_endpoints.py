@@ -9,7 +9,7 @@ from pathlib import Path
 import harness
 import wire
 from relay import Relay
-from scenario import PORT, Operated, prepared, row_count
+from scenario import PORT, Operated, kill, prepared, row_count
 from test_names import hanging_names
 from web import Web
 
@@ -104,6 +104,24 @@ def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
         service.target = new.port
         harness.wait_for_end(old.process)
         assert own.one(WRITE) == new.port
+
+
+def test_a_transaction_that_reaches_the_new_primary_before_a_probe_goes_on():
+    with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
+            Operated(cluster, backend_port0=service.port, health_check_max_retries=100, health_check_retry_delay=1,
+                     sr_check_user="monitor", **shipped(KUBERNETES)) as gate, gate.session() as own:
+        old, new = cluster.servers
+        new.write_hba("host all monitor 127.0.0.0/8 reject")
+        kill(old)
+        gate.log.wait_for("health check failed on node 0", alive=gate.process)
+        new.promote()
+        service.target = new.port
+        own.run("BEGIN")
+        assert own.one(WRITE) == new.port
+        new.write_hba("host all monitor 127.0.0.0/8 trust")
+        gate.until_probed(new)
+        own.run("COMMIT")
+        assert row_count(new) == 1
 
 
 def test_a_reader_endpoint_serves_neither_causal_reads_nor_the_cache():

@@ -71,6 +71,21 @@ TEST_CASE_METHOD(running_world, "Who has lost its place serves again as a standb
     }
 }
 
+TEST_CASE("A primary that boots late is not replaced before its first health check")
+{
+    failover_world world{3, GENERATE(range(1U, 10U))};
+    for (auto& node : world.config.nodes) node.health_period = 1s;
+    world.start();
+    world.run_for(3s);
+    world.db[0].runs = false;
+    world.start();
+    world.run_for(2s);
+    world.db.start(0);
+    world.run_for(5s);
+    CHECK(world.orders.empty());
+    CHECK(world.view().primary == 0);
+}
+
 TEST_CASE_METHOD(failover_world, "Where no primary was ever seen an administrator may name one")
 {
     db[0].in_recovery = true;

@@ -29,7 +29,11 @@ public:
         db.is_privileged = config.failover.auto_promote || draw() < 0.5;
         if (db.size() > 2 && draw() < 0.3) db[db.size() - 1].sender = 1;
         const int retries = pick(3);
-        for (auto& node : config.nodes) node.failure_count_max = retries;
+        const auto health_period = pick(4) * 1s;
+        for (auto& node : config.nodes) {
+            node.failure_count_max = retries;
+            node.health_period = health_period;
+        }
         if (draw() < 0.6) make_synchronous();
         script_failure_rate = rate(0.5);
         script_hang_rate = rate(0.2);

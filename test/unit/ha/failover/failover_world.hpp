@@ -65,6 +65,7 @@ public:
                        read_cluster_record(text_of(stored_)).value());
         machine_.emplace(state_->decided(), now_);
         probes_.assign(db.servers.size(), {});
+        checks_ = probes_;
     }
 
     /// Replaces pgtorii_ha for the next start().
@@ -135,29 +136,35 @@ private:
         for (int id = 0; id < db.size(); ++id) {
             if (draw() < 0.8) db.advance(id);
             if (db[id].works() && !db[id].in_recovery && draw() < 0.02) db.append(id, false);
-            probe_if_due(id);
+            probe_if_due(id, false);
+            if (!state_->skips_check(id)) probe_if_due(id, true);
         }
         write();
         now_ += 1us;
         if (now_ >= wake_at_) decide();
     }
 
-    void probe_if_due(int id)
+    void probe_if_due(int id, bool is_check)
     {
-        auto& at = probes_[static_cast<std::size_t>(id)];
-        if (at.is_running || at.schedule.due(state_->pause_until_next_look(id)) > now_) return;
+        auto& at = (is_check ? checks_ : probes_)[static_cast<std::size_t>(id)];
+        const auto pause =
+            is_check ? state_->pause_until_next_check(id) : state_->pause_until_next_look(id);
+        if (at.is_running || (is_check && !pause) || at.schedule.due(pause) > now_) return;
         at.is_running = true;
         at.schedule.begin(now_);
         auto seen = db.probe(id);
         seen.begun = now_;
         seen.may_be_early = true;
         const auto length = db[id].runs && db[id].is_frozen ? 2s : draw() < 0.1 ? 200ms : 1ms;
-        events_.emplace(now_ + length, [this, id, seen, life = life_] {
+        events_.emplace(now_ + length, [this, id, is_check, seen, life = life_] {
             if (life != life_) return;
-            auto& ended = probes_[static_cast<std::size_t>(id)];
+            auto& ended = (is_check ? checks_ : probes_)[static_cast<std::size_t>(id)];
             ended.is_running = false;
             ended.schedule.end(now_);
-            state_->on(seen, present());
+            if (is_check)
+                state_->on_check(seen, seen.begun, present());
+            else
+                state_->on(seen, present());
             wake_at_ = now_;
         });
     }
@@ -301,6 +308,7 @@ private:
     std::optional<cluster_state> state_;
     std::optional<failover_machine> machine_;
     std::vector<prober> probes_;
+    std::vector<prober> checks_;
     cluster_record stored_;
     std::string status_;
     std::optional<commit> pending_;
