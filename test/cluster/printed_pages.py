@@ -210,7 +210,7 @@ def test_configuration(cluster):
 
 def test_pages_of_settings(cluster):
     machine = Machine(cluster)
-    for name in ("pooling.md", "reading-your-writes.md", "query-cache.md"):
+    for name in ("pooling.md", "reading-your-writes.md", "query-cache.md", "patroni.md"):
         for block in blocks_of(ROOT / "docs" / name):
             machine.play(block)
     machine.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout server.key -out server.crt -subj /CN=db1 2>&1 "
@@ -307,7 +307,8 @@ def test_servers_and_failover(cluster):
     """The last one: it changes the primary."""
     machine = Machine(cluster, "auto_promote = on")
     detach, = blocks_of(ROOT / "docs/servers.md")
-    promote, = blocks_of(ROOT / "docs/failover.md")
+    forced, promote = blocks_of(ROOT / "docs/failover.md")
+    assert promote.startswith(forced.strip())  # test_lost_writes.py runs it during a blocked failover
     with machine.served(warns=True):  # of the old primary
         machine.run(detach)
         # The attached server has to be looked at first.

@@ -114,6 +114,7 @@ def test_a_switchover_waits_for_nobody_for_ever():
 def test_two_faults_at_once():
     """Of two standbys one has each commit that was confirmed, and nobody knows which: both must be asked."""
     with at_work() as (cluster, gate, load):
+        cluster.primary.freeze()  # or it may report the standby gone, and then one standby is enough
         cluster.standbys[0].stop(signal.SIGKILL)
         cluster.primary.stop(signal.SIGKILL)
         gate.log.wait_for("no standby can take the place", alive=gate.process)

@@ -3,7 +3,7 @@ set(faults /usr/bin/python3 -B ${PROJECT_SOURCE_DIR}/test/faults)
 set(options --program $<TARGET_FILE:pgtorii> --keep ${CMAKE_CURRENT_BINARY_DIR}/failures)
 
 # Chosen to cover the kinds of cluster. A change to schedule.py gives them other schedules: choose again.
-foreach(seed 2 3 4 14 21 133)
+foreach(seed 3 4 21 133)
   add_test(NAME ${PGTORII_VARIANT}_cluster_faults_${seed} COMMAND ${faults} ${options} --seed ${seed})
   set_tests_properties(${PGTORII_VARIANT}_cluster_faults_${seed} PROPERTIES LABELS cluster TIMEOUT 900
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")

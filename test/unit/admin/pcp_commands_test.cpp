@@ -368,7 +368,7 @@ TEST_CASE("PCP commands act on the gate, and are answered as by Pgpool-II")
         CHECK(packets_of(gate.ask({.letter = 'Y'})) ==
               packets{"y:ArraySize|1",
                       "y:Failover|3|failover|0|1|1970-01-01 00:00:00|110|"
-                      "choosing 20 ms, promoting 90 ms|done",
+                      "choosing 20 ms, promoting 90 ms|done||0||",
                       "y:CommandComplete"});
     }
     SECTION("no watchdog and no query cache")
