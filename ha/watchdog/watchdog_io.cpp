@@ -318,7 +318,7 @@ void watchdog::tell_votes(clock::time_point now)
     const auto add = [&texts](const std::vector<log_text>& more) {
         texts.insert(texts.end(), more.begin(), more.end());
     };
-    const auto is_down = [this](int node) {
+    const auto is_down = [this](int node) -> bool {
         return consensus_.missed()[static_cast<std::size_t>(node)];
     };
     using finding = server_report::finding;
