@@ -142,6 +142,14 @@ void probe::refuse(error_code why)
     is_done_ = true;
 }
 
+void probe::ask_again()
+{
+    result_ = {};
+    input_bytes_ = 0;
+    is_done_ = role_is_known_ = false;
+    ask();
+}
+
 bool probe::on_message(char type, std::span<const std::byte> body)
 {
     if (is_logged_in_)
@@ -169,9 +177,9 @@ void probe::on_answer_message(char type, std::span<const std::byte> body)
     switch (type) {
     case 'N':
     case 'A':
-    case 'S':
     case 'T':
     case 'C': return;
+    case 'S': return on_login_step(login_.on_message(type, body));
     case 'E': return on_error(body);
     case 'D': return on_row(body);
     case 'Z': return on_ready();

@@ -51,6 +51,8 @@ public:
     bool is_done() const { return is_done_; }
     /// What was learnt; `node` and `addresses` are the driver's to fill in. Once, after is_done.
     observation take_result();
+    /// Repeats the questions on the same connection. Only after an answer.
+    void ask_again();
 
     static constexpr std::size_t message_bytes_max = reply_frames::message_bytes_max;
     static constexpr std::size_t input_bytes_max = 1024 * 1024;

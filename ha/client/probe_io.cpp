@@ -182,7 +182,9 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
     const auto connection = std::make_shared<probe_connection>(home);
     auto failure = co_await connect(*connection, *resolved, node.hostname, std::move(tls),
                                     node.connect_timeout, deadline);
-    probe talk(what == look_for::role ? node.login : node.health_login, what, skipped);
+    outcome.talk = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
+                                           what, skipped);
+    auto& talk = *outcome.talk;
     if (!failure) {
         failure = co_await converse(*connection, talk);
         if (connection->is_late()) failure = errc::check_late;
@@ -197,6 +199,22 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
         outcome.connection = connection;
     if (!outcome.connection) connection->close();
     co_return outcome;
+}
+
+runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_point deadline)
+{
+    auto& connection = *last.connection;
+    error_code failure;
+    connection.stream.cancel(failure);  // the wait for its end
+    connection.limit_to(deadline);
+    last.talk->ask_again();
+    if (!failure) failure = co_await converse(connection, *last.talk);
+    const bool has_result = !failure && !connection.is_late();
+    connection.limit_to(clock::time_point::max());
+    if (has_result) last.seen = last.talk->take_result();
+    if (has_result && last.seen.verdict == verdict::answered) co_return last;
+    connection.close();
+    co_return probe_outcome{};
 }
 
 }  // namespace pgtorii::ha

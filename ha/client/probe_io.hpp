@@ -112,6 +112,7 @@ struct probe_outcome {
     /// When the server answered: the connection, logged in and idle. Whatever comes on it, its end
     /// above all, means that the server should be looked at again.
     std::shared_ptr<probe_connection> connection;
+    std::shared_ptr<probe> talk;  ///< For probe_again().
 };
 
 /// Looks at a server once: resolves its name, connects to its addresses in order, logs in and asks.
@@ -120,5 +121,9 @@ struct probe_outcome {
 runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_config& node,
                                           look_for what, address_source& addresses,
                                           runtime::tls_context_ptr tls, unsigned skipped = 0);
+
+/// Repeats a probe on its connection, which saves the login. Without an answer by `deadline`, the
+/// outcome has no connection, and is no evidence about the server.
+runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_point deadline);
 
 }  // namespace pgtorii::ha

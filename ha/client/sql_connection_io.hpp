@@ -52,6 +52,8 @@ public:
     const std::string& cause() const { return cause_; }
     /// The connection has failed: every further query fails in the same way.
     bool is_broken() const { return failure_.failed(); }
+    /// Gives an idle connection a new time limit.
+    void renew(std::chrono::milliseconds limit) { connection_->limit_to(clock::now() + limit); }
 
 private:
     runtime::awaitable<error_code> arrive();

@@ -3,7 +3,6 @@
 #include "core/runtime/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/failover/script_io.hpp"
-#include "ha/failover/server_actions_io.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>
@@ -204,6 +203,10 @@ awaitable<bool> failover::store(cluster_record record)
 
 void failover::publish(const cluster_record& record)
 {
+    if (!record.plan.is_switchover)
+        idle_.reset();
+    else if (!idle_)
+        idle_ = std::make_shared<idle_connections>();
     servers_.apply(record);
     show_events();
 }
@@ -287,8 +290,13 @@ awaitable<order_result> failover::result_of(failover_order order)
             const auto id = static_cast<std::size_t>(node);
             return id < nodes.size() ? nodes[id] : node_config{};
         };
-        const order_target target{home_, tls_, config_of(order.node), config_of(order.other),
-                                  config_of(order.sender)};
+        // The session that has fenced a server overrides pgtorii.fenced.
+        const order_target target{home_,
+                                  tls_,
+                                  config_of(order.node),
+                                  config_of(order.other),
+                                  config_of(order.sender),
+                                  order.what == unfence ? nullptr : idle_};
         co_return co_await run_sql_order(target, order);
     }
     co_return order_result{.is_done = failure.empty(), .cause = failure};

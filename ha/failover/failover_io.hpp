@@ -6,6 +6,7 @@
 #include "core/runtime/tls_context.hpp"
 #include "ha/failover/failover_machine.hpp"
 #include "ha/failover/record_file_io.hpp"
+#include "ha/failover/server_actions_io.hpp"
 #include "ha/monitor/monitor_io.hpp"
 #include "ha/patroni/patroni_io.hpp"
 #include "ha/view/failover_history.hpp"
@@ -91,6 +92,7 @@ private:
     runtime::tls_context_ptr tls_;
     record_file file_;
     patroni patroni_;
+    std::shared_ptr<idle_connections> idle_;  // while a switchover lasts
 
     role role_ = role::deciding;
     std::uint64_t term_ = 0;  // in which this node leads

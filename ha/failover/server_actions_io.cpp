@@ -1,7 +1,6 @@
 #include "ha/failover/server_actions_io.hpp"
 
 #include "ha/client/conninfo.hpp"
-#include "ha/client/sql_connection_io.hpp"
 
 #include <fmt/format.h>
 
@@ -14,6 +13,8 @@ using namespace std::chrono_literals;
 using runtime::awaitable;
 
 constexpr std::chrono::milliseconds action_limit = 10s;
+/// A connection that was idle for longer may have been closed by its server.
+constexpr clock::duration idle_limit = 1s;
 /// A standby retries every wal_retrieve_retry_interval, 5 s by default.
 constexpr clock::duration stream_limit = 7s;
 /// Transactions of direct clients get this long to end on an old primary.
@@ -24,10 +25,24 @@ class action {
 public:
     action(const order_target& target, const node_config& node)
         : id_(node.id),
-          server_(target.home, node, target.tls, action_limit),
+          address_(node.hostname, node.port),
+          idle_(target.idle),
           pause_(target.home)
     {
+        auto found = idle_ ? std::move((*idle_)[address_]) : idle_connection{};
+        is_prepared_ = found.server && clock::now() < found.since + idle_limit;
+        server_ = is_prepared_ ? std::move(found.server)
+                               : std::make_unique<sql_connection>(target.home, node, target.tls,
+                                                                  action_limit);
+        if (is_prepared_) server_->renew(action_limit);
     }
+    ~action()
+    {
+        if (idle_ && is_prepared_ && !has_failed())
+            (*idle_)[address_] = {std::move(server_), clock::now()};
+    }
+    action(const action&) = delete;
+    action& operator=(const action&) = delete;
 
     /// Returns the first column of the answer; empty if there is none, or after a failure.
     awaitable<std::string> ask(std::string sql)
@@ -36,8 +51,8 @@ public:
         if (!std::exchange(is_prepared_, true))
             co_await run("SET search_path = pg_catalog; SET synchronous_commit = local");
         if (has_failed()) co_return std::string{};
-        auto answer = co_await server_.ask(std::move(sql));
-        failure_ = server_.cause();
+        auto answer = co_await server_->ask(std::move(sql));
+        failure_ = server_->cause();
         co_return answer;
     }
     awaitable<void> run(std::string sql) { static_cast<void>(co_await ask(std::move(sql))); }
@@ -60,7 +75,7 @@ public:
         if (!has_failed()) failure_ = std::move(why);
     }
     bool has_failed() const { return !failure_.empty(); }
-    bool is_broken() const { return server_.is_broken(); }
+    bool is_broken() const { return server_->is_broken(); }
     order_result result() const
     {
         if (!has_failed()) return {.is_done = true};
@@ -70,7 +85,9 @@ public:
 
 private:
     int id_;
-    sql_connection server_;
+    idle_connections::key_type address_;
+    std::shared_ptr<idle_connections> idle_;
+    std::unique_ptr<sql_connection> server_;
     runtime::timer pause_;
     bool is_prepared_ = false;
     std::string failure_;

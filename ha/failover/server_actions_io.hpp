@@ -2,10 +2,22 @@
 
 #include "core/runtime/executor.hpp"
 #include "core/runtime/tls_context.hpp"
+#include "ha/client/sql_connection_io.hpp"
 #include "ha/failover/failover_order.hpp"
 #include "ha/view/cluster_config.hpp"
 
+#include <map>
+#include <memory>
+
 namespace pgtorii::ha {
+
+struct idle_connection {
+    std::unique_ptr<sql_connection> server;
+    clock::time_point since;
+};
+/// By host and port. The orders of one switchover share them, so that clients wait for fewer
+/// logins.
+using idle_connections = std::map<std::pair<std::string, int>, idle_connection>;
 
 /// The servers of an order, as failover_order names them.
 struct order_target {
@@ -14,6 +26,7 @@ struct order_target {
     node_config node;
     node_config other;
     node_config sender;
+    std::shared_ptr<idle_connections> idle;  ///< Null: each order has its own connections.
 };
 
 /// Carries out an order that consists of SQL. Each one is bounded in time and can be repeated.

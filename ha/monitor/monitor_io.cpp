@@ -58,6 +58,8 @@ struct monitor::watcher {
     check_schedule schedule;
     runtime::timer wake;
     std::shared_ptr<probe_connection> kept;
+    std::shared_ptr<probe> kept_talk;
+    clock::time_point reusable_until{};
     bool session_failed = false;  // since the last probe began
     bool session_saw_shutdown = false;
     unsigned unsupported = 0;  // see observation
@@ -199,11 +201,7 @@ runtime::awaitable<void> monitor::watch(watcher* at)
             state_.on_check_skipped(node, present());
             checks_.put(node, state_.statistics(node));
         } else {
-            if (const auto kept = std::exchange(at->kept, nullptr)) kept->close();
-            const auto addresses =
-                watches_[static_cast<std::size_t>(node)]->addresses_of(at->config, home_);
-            auto outcome =
-                co_await look_at(home_, at->config, at->what, *addresses, tls_, at->unsupported);
+            auto outcome = co_await run_probe(*at);
             if (tasks_.is_stopped()) co_return;  // what ended the look was ours
             outcome.seen.was_reported = was_reported;
             outcome.seen.saw_shutdown = saw_shutdown;
@@ -219,6 +217,26 @@ runtime::awaitable<void> monitor::watch(watcher* at)
     }
 }
 
+/// A probe logs in, as a new client would. In a switchover, where probes follow each other closely
+/// and clients wait for them, a recent login is used again.
+runtime::awaitable<probe_outcome> monitor::run_probe(watcher& at)
+{
+    constexpr std::chrono::milliseconds reuse_time{500};
+    const auto now = clock::now();
+    const auto kept = std::exchange(at.kept, nullptr);
+    if (kept && now < at.reusable_until) {
+        auto outcome = co_await probe_again({.seen = {}, .connection = kept, .talk = at.kept_talk},
+                                            now + reuse_time);
+        outcome.seen.node = at.config.id;
+        if (outcome.connection || tasks_.is_stopped()) co_return outcome;
+    }
+    if (kept) kept->close();
+    at.reusable_until = state_.decided().plan.is_switchover ? now + reuse_time : now;
+    const auto addresses =
+        watches_[static_cast<std::size_t>(at.config.id)]->addresses_of(at.config, home_);
+    co_return co_await look_at(home_, at.config, at.what, *addresses, tls_, at.unsupported);
+}
+
 void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
 {
     auto& seen = outcome.seen;
@@ -226,6 +244,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
     const bool is_known = static_cast<std::size_t>(seen.node) < state_.config().nodes.size();
     if (at.what == look_for::role) {
         at.kept = std::move(outcome.connection);
+        at.kept_talk = std::move(outcome.talk);
         if (at.kept) keep_open(at);
         if (is_known) publish(state_.on(std::move(seen), present()));
         return;

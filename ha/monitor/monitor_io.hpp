@@ -95,6 +95,7 @@ private:
     struct node_watch;
 
     runtime::awaitable<void> watch(watcher* at);
+    runtime::awaitable<probe_outcome> run_probe(watcher& at);
     void take(watcher& at, probe_outcome outcome, clock::time_point begun);
     std::optional<clock::duration> pause_of(const watcher& at) const;
     runtime::awaitable<void> until_due(watcher& at);
