@@ -111,8 +111,14 @@ std::string failover_machine::hint_to_promote(int node) const
 
 void failover_machine::report_loss(const server_evidence& successor)
 {
-    const auto loss = loss_with(record_, seen_, successor);
+    auto loss = loss_with(record_, seen_, successor);
     const auto& plan = record_.plan;
+    // A restart hides where a candidate forked, but no client has written since it was checked.
+    auto& safe_in_plan = timers(successor.id()).safe_in_plan;
+    if (safe_in_plan == plan.event && !loss.is_known && !is_foreign(record_, successor.facts) &&
+        successor.facts.timeline > record_.timeline)
+        loss.synchronous_risk.clear();
+    safe_in_plan = loss.synchronous_risk.empty() ? plan.event : 0;
     const bool is_clean = plan.is_switchover && plan.candidate == successor.id() &&
                           (successor.facts.in_recovery || (loss.is_known && loss.bytes == 0));
     const bool is_synchronous =

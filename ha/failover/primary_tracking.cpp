@@ -197,10 +197,15 @@ void failover_machine::set_primary(const server_evidence& server)
     // A timeline number that is used twice no longer shows which history a server has.
     const bool reuses_number = record_.has_history && !is_foreign(record_, server.facts) &&
                                server.facts.timeline <= record_.timeline && record_.timeline != 0;
+    // An abandoned candidate may have taken the same number, and passed it on to its standbys.
+    const bool may_share_number = std::ranges::any_of(seen_.servers, [&](const auto& each) {
+        return each.id() != server.id() && timers(each.id()).was_abandoned && !each.is_standby();
+    });
     start_history(server);
     for (const auto& each : seen_.servers) {
         const bool is_rival = each.is_writable() && each.facts.timeline >= record_.timeline;
-        if (each.config.is_configured && each.id() != server.id() && (reuses_number || is_rival))
+        if (each.config.is_configured && each.id() != server.id() &&
+            (reuses_number || may_share_number || is_rival))
             record_.edit(each.id()).history = node_history::diverged;
     }
     clear_alert("commits wait");

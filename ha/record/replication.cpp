@@ -84,6 +84,8 @@ bool streams_from(const cluster_record& record, const cluster_evidence& seen,
     if (facts.system_identifier != origin.facts.system_identifier) return false;
     const auto* const head = origin_of(record, seen, standby);
     if (head && head->id() != origin.id()) return false;
+    const auto* const sender = head ? nullptr : sender_of(record, seen, standby);
+    if (sender && record.node(sender->id()).history == node_history::diverged) return false;
     const bool is_level = facts.received_lsn == origin.facts.lsn && !origin.facts.receivers.empty();
     if (!head && !is_level && has_other_source(seen, standby, origin.id())) return false;
     if (!facts.is_timeline_minimum) return facts.timeline == origin.facts.timeline;

@@ -168,6 +168,13 @@ constexpr unsigned default_count = 50;
 constexpr unsigned default_count = 500;
 #endif
 
+TEST_CASE("A candidate that is lost during its promotion turns out to be promoted")
+{
+    // It is adopted after a restart (two seeds), or shares its timeline number with the next one.
+    const auto seed = GENERATE(2930U, 8736U, 8663U);
+    CHECK_NOTHROW(fault_schedule{seed}.run());
+}
+
 TEST_CASE(
     "However servers, scripts and administrators fail: no commit is lost unreported, and no hang")
 {
