@@ -24,13 +24,7 @@ outcome refuse_promotion(const core::operations& gate, int node)
                            "not in streaming replication mode, can't promote node id {}", node),
                        .is_fatal = true};
     }
-    if (node == view->primary) {
-        return refusal{
-            .message = "invalid promote request",
-            .detail = fmt::format(
-                "specified node is already primary node, can't promote node id {}", node),
-            .is_fatal = true};
-    }
+    if (node == view->primary) return ha::already_primary(node);
     return std::nullopt;
 }
 

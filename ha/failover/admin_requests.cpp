@@ -30,7 +30,7 @@ bool failover_machine::take_request(const admin_request& asked, clock::time_poin
         result = attach(*server, since);
     } else if (asked.node == record_.primary && !record_.plan.is_active() &&
                condition() == primary_condition::fit) {
-        result.emplace();
+        result.emplace(already_primary(asked.node));  // the request has waited for another plan
     } else if (auto refused = refuses_promotion(*server)) {
         result.emplace(std::move(refused));
     } else {

@@ -33,4 +33,12 @@ inline refusal not_promotable(std::string detail)
     return {.message = "could not process promote request", .detail = std::move(detail)};
 }
 
+inline refusal already_primary(int node)
+{
+    return {.message = "invalid promote request",
+            .detail = fmt::format(
+                "specified node is already primary node, can't promote node id {}", node),
+            .is_fatal = true};
+}
+
 }  // namespace pgtorii::ha

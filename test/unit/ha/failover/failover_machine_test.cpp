@@ -181,6 +181,18 @@ TEST_CASE_METHOD(running_world, "A successor promotes the server that was named 
     CHECK(record().epoch == 1);
 }
 
+TEST_CASE_METHOD(running_world, "A promote request that has waited for an equal one is refused")
+{
+    ask(admin_request::kind::promote, 2);
+    run_for(5s);
+    REQUIRE(has_succeeded());
+    ask(admin_request::kind::promote, 2);
+    run_for(1s);
+    REQUIRE(was_refused());
+    CHECK_THAT((*answer)->detail, Catch::Contains("already primary"));
+    CHECK(record().epoch == 1);
+}
+
 TEST_CASE_METHOD(running_world, "A restart in the middle of a switchover undoes it")
 {
     ask(admin_request::kind::promote, 2);
