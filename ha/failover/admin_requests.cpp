@@ -156,8 +156,11 @@ void failover_machine::name_candidate(const admin_request& asked)
     if (!is_blocked) return;
     // The administrator answers for the old primary, and for a candidate that was told to promote.
     if (plan.step == plan_step::fencing) has_run_fence_command_ = true;
-    if (plan.step == plan_step::promoting && plan.candidate != asked.node && planned())
-        record_.edit(plan.candidate).history = node_history::diverged;
+    if (plan.step == plan_step::promoting && plan.candidate != asked.node && planned()) {
+        auto& abandoned = record_.edit(plan.candidate);
+        abandoned.history = node_history::diverged;
+        abandoned.was_abandoned = true;
+    }
     if (server.is_standby()) std::erase(plan.commands_run, asked.node);
     plan.is_switchover = false;
     enter(plan_step::choosing);

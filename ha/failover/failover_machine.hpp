@@ -78,7 +78,6 @@ private:
         int failure_count = 0;           // of those
         bool is_unfenced = false;        // and a probe has yet to confirm it
         bool is_reserved = false;        // a publisher that was detached, until it serves again
-        bool was_abandoned = false;      // as a candidate, after it was told to promote
         std::uint64_t safe_in_plan = 0;  // change_plan::event: it had all synchronous commits
         std::optional<clock::time_point> streaming_since{};
         std::optional<clock::time_point> failed_back_at{};

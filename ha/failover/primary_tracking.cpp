@@ -164,6 +164,7 @@ void failover_machine::start_history(const server_evidence& server)
         if (node.history == node_history::current || is_older) node.history = node_history::unknown;
         node.sync = sync_role::none;
         node.gone_lsn = 0;
+        node.was_abandoned = false;
         timers(each.id()) = {.changed_at = when_.now,
                              .failed_back_at = timers(each.id()).failed_back_at};
     }
@@ -199,7 +200,8 @@ void failover_machine::set_primary(const server_evidence& server)
                                server.facts.timeline <= record_.timeline && record_.timeline != 0;
     // An abandoned candidate may have taken the same number, and passed it on to its standbys.
     const bool may_share_number = std::ranges::any_of(seen_.servers, [&](const auto& each) {
-        return each.id() != server.id() && timers(each.id()).was_abandoned && !each.is_standby();
+        return each.id() != server.id() && record_.node(each.id()).was_abandoned &&
+               !each.is_standby();
     });
     start_history(server);
     for (const auto& each : seen_.servers) {

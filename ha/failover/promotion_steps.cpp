@@ -180,7 +180,7 @@ bool failover_machine::await_promotion(const server_evidence& next)
 /// server that others have promoted.
 bool failover_machine::give_up_candidate(const std::string& why)
 {
-    if (planned()) timers(planned()->id()).was_abandoned = true;
+    if (planned()) record_.edit(planned()->id()).was_abandoned = true;
     if (record_.plan.is_switchover) return call_off(why);
     say(message_level::warning,
         fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);

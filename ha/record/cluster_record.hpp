@@ -44,6 +44,8 @@ struct node_record {
     std::string name{};        ///< Its name as a standby, if that is not backend_application_name.
     bool must_follow = false;  ///< follow_primary_command has yet to finish for it.
     bool must_move = false;    ///< auto_promote has yet to point it at the primary.
+    /// It was told to promote, and no plan waits for the outcome any more.
+    bool was_abandoned = false;
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 

@@ -22,10 +22,10 @@ constexpr std::size_t list_length_max = config::backend_index_max + 2;
 auto fields_of(const node_record&)
 {
     using T = node_record;
-    return std::tuple{pair{"state", &T::state},   pair{"history", &T::history},
-                      pair{"sync", &T::sync},     pair{"gone", &T::gone_lsn},
-                      pair{"name", &T::name},     pair{"follow", &T::must_follow},
-                      pair{"move", &T::must_move}};
+    return std::tuple{pair{"state", &T::state},    pair{"history", &T::history},
+                      pair{"sync", &T::sync},      pair{"gone", &T::gone_lsn},
+                      pair{"name", &T::name},      pair{"follow", &T::must_follow},
+                      pair{"move", &T::must_move}, pair{"abandoned", &T::was_abandoned}};
 }
 
 auto fields_of(const external_standby&)
@@ -177,6 +177,7 @@ bool is_in_range(const cluster_record& record)
     };
     return record.nodes.size() < list_length_max && is_id(record.primary) &&
            is_id(record.plan.candidate) && record.sync.count >= 0 &&
+           std::ranges::all_of(record.plan.commands_run, is_id) &&
            record.plan.step <= plan_step::promoting && std::ranges::all_of(record.nodes, is_node);
 }
 

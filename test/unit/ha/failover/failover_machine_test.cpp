@@ -260,6 +260,46 @@ TEST_CASE("A timeline number that is used twice does not bring back the abandone
     CHECK(all.record().node(standby).history == node_history::diverged);
 }
 
+TEST_CASE("The standby of an abandoned candidate gets no reads")
+{
+    failover_world all{4};
+    all.db[3].sender = 1;
+    all.start();
+    all.run_for(3s);
+    for (int id = 1; id < 4; ++id) all.db.advance(id);
+    all.db[0].runs = false;
+    for (int i = 0; i < 200 && all.record().plan.step != plan_step::promoting; ++i)
+        all.run_for(1ms);
+    REQUIRE(all.record().plan.candidate == 1);
+    // Node 3 gets timeline 2 from node 1, and no probe sees either of them on it.
+    all.db[1].is_promoting = true;
+    all.db.advance(1);
+    all.db.advance(3);
+    all.db[3].control_timeline = 2;
+    all.db[3].runs = false;
+    SECTION("the candidate is lost, and pgtorii restarts before the next one is promoted")
+    {
+        all.db[1].runs = all.db[2].runs = false;
+        all.run_for(10s);
+        REQUIRE(all.record().plan.step == plan_step::choosing);
+        all.start();
+        all.db.start(2);
+    }
+    SECTION("the candidate does not answer, and an administrator names another one")
+    {
+        all.db[1].is_full = true;
+        all.run_for(15s);
+        REQUIRE(all.record().plan.step == plan_step::promoting);
+        all.ask(admin_request::kind::promote, 2);
+    }
+    all.run_for(15s);
+    REQUIRE(all.view().primary == 2);
+    all.db[1].runs = false;
+    all.db.start(3);
+    all.run_for(5s);
+    CHECK(all.record().node(3).history == node_history::diverged);
+}
+
 TEST_CASE_METHOD(running_world, "A restored primary stays unfit when it is restarted with more WAL")
 {
     config.failover.auto_promote = false;

@@ -39,7 +39,7 @@ cluster_record full_record()
             1,
             {"ANY 1 (*)", 1, {{"far away", 8}}, 9, true},
             {{node_state::false_primary, node_history::diverged, sync_role::left, 10, "name", true,
-              true}},
+              true, true}},
             {plan_step::promoting, true, 2, "11.5", {-1, 2}, "a loss", 5},
             true,
             {{1, 2, "db0", 5432}},
@@ -83,7 +83,8 @@ TEST_CASE("A malformed record is refused")
 {
     for (const auto* text :
          {"", "[]", "{", R"({"primary":128})", R"({"primary":-2})", R"({"lsn":-1})",
-          R"({"plan":{"step":10}})", R"({"nodes":[{"state":6}]})", R"({"nodes":7})"})
+          R"({"plan":{"step":10}})", R"({"nodes":[{"state":6}]})", R"({"nodes":7})",
+          R"({"plan":{"commands":[128]}})"})
         CHECK_FALSE(read_cluster_record(text));
     CHECK(read_cluster_record(R"({"primary":1,"later":true})").value().primary == 1);
 }
