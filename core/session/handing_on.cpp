@@ -134,8 +134,15 @@ bool must_leave(const session_state& session, const server_link& link)
 {
     const bool is_closed =
         session.lease.lets_nobody_in(link.node()) && link.node() != session.lease.main_node();
-    return (is_closed || !session.home.view->is_current(link.node(), link.node_generation)) &&
-           is_exchangeable(session, link);
+    const auto& view = *session.home.view;
+    if (view.is_current(link.node(), link.node_generation))
+        return is_closed && is_exchangeable(session, link);
+    // A standby at an old address is not watched any more: it is left as if it had been lost.
+    const bool is_idle_standby = view.primary >= 0 && link.node() != view.primary &&
+                                 link.node() != session.binding.state_node() &&
+                                 !session.lease.is_exclusive && session.status() == 'I' &&
+                                 link.ledger.is_idle();
+    return is_idle_standby || is_exchangeable(session, link);
 }
 
 bool has_link_to_leave(const session_state& session)

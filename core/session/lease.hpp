@@ -120,7 +120,8 @@ public:
     bool has_news() const
     {
         return std::ranges::any_of(links, [this](const auto& link) {
-            return link->transport.is_readable() || !link->output.is_empty() || is_dead(*link) ||
+            return link->transport.is_readable() || !link->output.is_empty() ||
+                   !home_.view->is_current(link->node(), link->node_generation) ||
                    lets_nobody_in(link->node());
         });
     }
