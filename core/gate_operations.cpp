@@ -76,13 +76,22 @@ awaitable<ha::outcome> gate::detach(int node, bool gracefully)
     co_return std::nullopt;
 }
 
-/// Ends when the record has the node as detached, or when it is attached again.
+/// Ends when the record has the node as detached, or when it is attached again or promoted.
 awaitable<> gate::detach_for_all(int node)
 {
     const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
+    const bool was_primary = failover_->may_be_primary(node);
     runtime::timer pause{control_.get_executor()};
     while (monitor_->state().restriction_of(node) == ha::local_restriction::detached) {
-        if (watchdog_->has_leader() && !co_await decide(wanted)) co_return;
+        const bool has_quorum = watchdog_->has_leader() && failover_->has_current_record();
+        if (has_quorum && !was_primary && failover_->may_be_primary(node)) {
+            log(config::message_level::warning, fmt::format("node {} is no longer detached", node),
+                "It was detached as a standby on this pgtorii only, and the other nodes of the "
+                "watchdog have made it the primary.");
+            monitor_->restrict(node, ha::local_restriction::none);
+            co_return;
+        }
+        if (has_quorum && !co_await decide(wanted)) co_return;
         pause.expires_after(10 * smart_look_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
@@ -208,6 +217,15 @@ awaitable<ha::outcome> gate::recover(int node)
 awaitable<ha::outcome> gate::promote(int node, std::chrono::milliseconds until_left)
 {
     co_await settle();
+    // Held back until a quorum returns, the request would change the primary unexpectedly.
+    const auto until = clock::now() + decision_limit;
+    runtime::timer pause{control_.get_executor()};
+    while (watchdog_ && !watchdog_->has_leader()) {
+        if (clock::now() >= until) co_return ha::not_promotable("the watchdog has no leader");
+        pause.expires_after(smart_look_period);
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
+    if (view_->primary == node) co_return ha::already_primary(node);  // while this request waited
     const ha::proposal wanted{
         .what = ha::proposal::kind::promote, .node = node, .is_forced = until_left == hasty_limit};
     co_return co_await decide(wanted);

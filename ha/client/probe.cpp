@@ -50,7 +50,11 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.current_setting('allow_alter_system', true),"
     " pg_catalog.current_setting('default_transaction_read_only'),"
     " pg_catalog.current_setting('pgtorii.fenced', true), pg_catalog.pg_is_in_recovery(),"
-    " pg_catalog.current_setting('synchronous_commit');"
+    " pg_catalog.current_setting('synchronous_commit'),"
+    " pg_catalog.current_setting('max_worker_processes', true),"
+    " pg_catalog.current_setting('max_wal_senders'),"
+    " pg_catalog.current_setting('max_prepared_transactions'),"
+    " pg_catalog.current_setting('max_locks_per_transaction');"
     "SELECT (SELECT COALESCE(a.wait_event, '') FROM pg_catalog.pg_stat_get_activity(NULL) a"
     " WHERE pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) '{\"backend_type\": \"startup\"}'"
     " AND a.datid IS NULL),"
@@ -71,7 +75,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 11};
+constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 15};
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -235,7 +239,7 @@ void probe::ask()
 
 void probe::on_row(std::span<const std::byte> body)
 {
-    std::array<reply_column, 11> row;
+    std::array<reply_column, std::ranges::max(column_counts)> row;
     if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
         return fail(failure);
     take_columns(row);
@@ -329,6 +333,9 @@ void probe::take_limits(std::span<const reply_column> row)
     if (row[7].text == "on")
         facts.fenced_timeline = number_from<std::uint32_t>(row[8].text, 10).value_or(0);
     facts.commits_locally = row[10].text == "local" || row[10].text == "off";
+    std::ranges::transform(
+        std::array{row[0], row[11], row[12], row[13], row[14]}, facts.hot_standby_settings.begin(),
+        [](const reply_column& each) { return number_from<int>(each.text, 10).value_or(0); });
     role_has_changed_ = facts.in_recovery && row[9].text == "f";
 }
 

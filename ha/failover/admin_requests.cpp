@@ -24,13 +24,14 @@ bool failover_machine::take_request(const admin_request& asked, clock::time_poin
     } else if (asked.what == admin_request::kind::detach) {
         detach(asked.node);
         result.emplace();
-    } else if (!is_fresh(*server, since) && !has_passed(since + probe_patience)) {
+    } else if ((!is_fresh(*server, since) || (primary() && !is_fresh(*primary(), since_))) &&
+               !has_passed(since + probe_patience)) {
         return false;
     } else if (asked.what == admin_request::kind::attach) {
         result = attach(*server, since);
     } else if (asked.node == record_.primary && !record_.plan.is_active() &&
                condition() == primary_condition::fit) {
-        result.emplace(already_primary(asked.node));  // the request has waited for another plan
+        result.emplace();  // a request is sent again when the watchdog's leader is lost
     } else if (auto refused = refuses_promotion(*server)) {
         result.emplace(std::move(refused));
     } else {
@@ -113,6 +114,8 @@ outcome failover_machine::refuses_promotion(const server_evidence& server) const
     const int id = server.id();
     const auto& plan = record_.plan;
     if (!config_.compares_histories()) return not_promotable("ALWAYS_PRIMARY names the primary");
+    if (is_at_work() && !named_ && plan.step == plan_step::promoting && plan.candidate == id)
+        return std::nullopt;  // the request gets the outcome of this promotion
     if (is_at_work() && (named_ || plan.is_switchover || plan.step > plan_step::choosing))
         return not_promotable("promote node operation is in progress");
     // A slip of the node id must not discard the commits of a cluster that works.
@@ -122,7 +125,8 @@ outcome failover_machine::refuses_promotion(const server_evidence& server) const
         return not_promotable(fmt::format("node id {} is no standby that could take over: it is a "
                                           "former primary, or of another cluster",
                                           id));
-    if (server.is_writable() && !seen_.manager) return std::nullopt;
+    if (server.is_writable() && (!seen_.manager || &server == seen_.managers_leader()))
+        return std::nullopt;
     if (rules().has_manager && !seen_.manager) {
         return not_promotable(rules().asks_patroni
                                   ? "Patroni does not answer at patroni_urls"

@@ -36,6 +36,15 @@ std::uint64_t lag_limit(const failover_config& config, node_state state)
     return is_free ? std::numeric_limits<std::uint64_t>::max() : default_lag_max;
 }
 
+/// PostgreSQL pauses replay at the WAL record that announces higher settings of the primary.
+bool would_shut_down(const server_evidence& standby, const server_evidence& primary)
+{
+    const auto& facts = standby.facts;
+    return facts.replay == replay_activity::paused && facts.lsn < facts.received_lsn &&
+           !std::ranges::equal(facts.hot_standby_settings, primary.facts.hot_standby_settings,
+                               std::greater_equal<>{});
+}
+
 /// Returns why the standby must not be promoted automatically; empty if it may.
 std::string objection_to_standby(const cluster_record& record, const cluster_evidence& seen,
                                  const failover_config& config, const server_evidence& standby)
@@ -46,6 +55,11 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
     if (standby.config.disallow_failover)
         return fmt::format("Node {} has DISALLOW_TO_FAILOVER.", id);
     if (standby.is_lost) return fmt::format("Node {} fails its health check.", id);
+    if (const auto* const old = seen.find(record.primary); old && would_shut_down(standby, *old))
+        return fmt::format("Node {} would shut down if it were promoted: max_connections or a "
+                           "similar setting is lower than on the primary. Raise it, and restart "
+                           "the server.",
+                           id);
     auto loss = loss_with(record, seen, standby);
     loss.bytes = known_end_of_wal(record, seen) - standby.facts.received_lsn;  // at most
     if (!loss.synchronous_risk.empty()) return loss.synchronous_risk;

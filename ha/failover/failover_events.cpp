@@ -97,9 +97,15 @@ std::string failover_machine::hint_to_promote(int node) const
         hint = fmt::format("Run pcp_attach_node -n {} to use the primary again.", old->id());
     else if (!old || !old->answers)
         hint = "Start the servers that are down.";
+    if (const auto* const leader = seen_.managers_leader(); leader && leader->is_writable())
+        return fmt::format("If patronictl list confirms that leader, run pcp_promote_node -n {}.",
+                           leader->id());
     if (seen_.manager)
         return hint + (hint.empty() ? "" : " ") +
                "Patroni chooses the primary: see patronictl list.";
+    if (rules().asks_patroni && !(server && server->is_writable()))
+        return hint + (hint.empty() ? "" : " ") +
+               "Patroni does not answer at patroni_urls: check it and its configuration store.";
     if (!server) return hint.empty() ? "Start the servers that are down." : hint;
     hint += hint.empty() ? "To" : " Or, to";
     hint += fmt::format(" make node {} the primary and lose what it lacks, run ", node);
@@ -144,7 +150,10 @@ void failover_machine::report_loss(const server_evidence& successor)
         event.detail +=
             fmt::format(" The new primary lacks {} of the logical failover slots.", slots);
     say(is_safe && slots <= 0 ? message_level::log : message_level::warning,
-        fmt::format("node {} replaces node {} as the primary", successor.id(), record_.primary),
+        record_.primary < 0
+            ? fmt::format("node {} replaces an unknown server as the primary", successor.id())
+            : fmt::format("node {} replaces node {} as the primary", successor.id(),
+                          record_.primary),
         event.detail);
 }
 

@@ -52,6 +52,14 @@ public:
     /// A failover or switchover is making progress, or about to begin.
     bool is_at_work() const { return has_news_ || is_storing_ || machine_.is_at_work(); }
 
+    /// False while no leader of the watchdog has confirmed the record.
+    bool has_current_record() const { return role_ == role::deciding || role_ == role::following; }
+    /// Whether the record names the node as the primary, or as its successor.
+    bool may_be_primary(int node) const
+    {
+        return node == machine_.record().primary || node == machine_.record().plan.candidate;
+    }
+
     /// Returns when the command has taken effect, or why it has not. In a watchdog, for the leader.
     runtime::awaitable<outcome> request(admin_request asked);
 

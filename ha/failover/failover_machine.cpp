@@ -1,6 +1,7 @@
 #include "ha/failover/failover_machine.hpp"
 
 #include "ha/failover/failover_command.hpp"
+#include "ha/record/node_identity.hpp"
 
 #include <algorithm>
 
@@ -26,6 +27,10 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
         if (each.config.is_configured) is_fresh(each, since_);
         if (each.progress.answered_at < since_) each.answers = each.has_facts = false;
     }
+    if (config_.compares_histories() && renumber_nodes(record_, config_)) {
+        say(config::message_level::log, "the backends have been renumbered",
+            "What pgtorii_ha records about each server applies to its new node id.");
+    }
     if (std::exchange(is_new_, false) && !is_observer_) resume();
     take_results();
     if (config_.compares_histories()) {
@@ -34,6 +39,7 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
         if (!is_observer_) follow_manager();
         find_first_primary();
         track_primary();
+        store_positions();
     }
     track_nodes();
     take_requests();

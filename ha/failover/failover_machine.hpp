@@ -91,6 +91,12 @@ private:
         std::uint64_t target_lsn = 0;
         int attempt_count = 0;
     };
+    /// cluster_record::lsn, synchronous_set::confirmed_lsn and cluster_record::replicated_lsn
+    struct wal_positions {
+        std::uint64_t written;
+        std::uint64_t confirmed;
+        std::uint64_t replicated;
+    };
     /// pcp_promote_node
     struct named_candidate {
         admin_request asked;
@@ -137,6 +143,8 @@ private:
     void start_history(const server_evidence& server);
     void set_primary(const server_evidence& server);
     void track_primary();
+    void note_positions(const server_evidence& server);
+    void store_positions();
     void watch_commits();
     void follow_manager();
     void check_restart();
@@ -147,6 +155,8 @@ private:
     // node_states.cpp
     void set_state(int node, node_state next);
     void track_nodes();
+    void track_standby(const server_evidence& server);
+    bool seems_ahead(const server_evidence& standby) const;
     void track_writable(const server_evidence& server);
     void track_return(const server_evidence& server);
     bool may_fail_back(int node, bool streams);
@@ -233,6 +243,7 @@ private:
     clock::time_point plan_begun_{};
     bool has_run_fence_command_ = false;  // in this plan
     std::string promotion_failure_;       // the last one in this plan
+    std::optional<wal_positions> unstored_;
     clock::time_point position_stored_at_{};
     std::optional<clock::time_point> commits_wait_since_;
 };

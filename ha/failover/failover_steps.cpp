@@ -220,7 +220,11 @@ bool failover_machine::choose()
                                           rival, record_.primary),
                     .next_best = rival};
     }
-    if (seen_.manager) promoted = {.reason = "Patroni has no leader that is a writable backend."};
+    if (const auto* const leader = seen_.managers_leader(); leader && leader->is_writable())
+        promoted = {.reason = fmt::format("Patroni's leader, node {}, is on timeline {}.",
+                                          leader->id(), leader->facts.timeline)};
+    else if (seen_.manager)
+        promoted = {.reason = "Patroni has no leader that is a writable backend."};
     if (promoted.node >= 0) return adopt(*seen_.find(promoted.node));
 
     for (auto& each : seen_.servers) {
@@ -279,7 +283,7 @@ bool failover_machine::choose_named()
         answer(not_promotable(fmt::format("node {} was lost", named_->asked.node)));
         return true;
     }
-    if (seen_.manager) {
+    if (seen_.manager && !(next == seen_.managers_leader() && next->is_writable())) {
         record_.plan.candidate = next->id();
         enter(plan_step::delegating);
         return true;

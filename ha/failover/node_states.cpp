@@ -67,13 +67,10 @@ void failover_machine::track_nodes()
                 set_state(id, node_state::serving);
             continue;
         }
-        if (compares && each.is_standby()) {
-            if (node.sync == sync_role::left) node.sync = sync_role::member;
-            node.gone_lsn = 0;
-            const auto name = standby_name_of(record_, each);
-            node.name = name == normalized_name(each.config.application_name) ? "" : name;
-            node.history = history_of(record_, seen_, each);
-        }
+        if (compares && each.is_absent && node.history == node_history::unknown &&
+            record_.timeline > 1)
+            node.history = node_history::unwatched;
+        if (compares && each.is_standby()) track_standby(each);
         if (compares && each.is_writable()) track_writable(each);
         if (node.state == node_state::serving && each.is_lost && each.has_failed &&
             !each.is_detached) {
@@ -84,6 +81,48 @@ void failover_machine::track_nodes()
             track_return(each);
         }
     }
+}
+
+void failover_machine::track_standby(const server_evidence& server)
+{
+    const int id = server.id();
+    auto& node = record_.edit(id);
+    // While the primary tells nothing, synchronous_standby_names may come to match any standby.
+    const bool may_confirm = record_.sync.count > 0 && primary() && primary()->is_unverified;
+    if (node.sync == sync_role::left || may_confirm) node.sync = sync_role::member;
+    node.gone_lsn = 0;
+    const auto name = standby_name_of(record_, server);
+    node.name = name == normalized_name(server.config.application_name) ? "" : name;
+
+    const auto history = history_of(record_, seen_, server);
+    if (history != node_history::current || !seems_ahead(server)) {
+        node.history = history;
+        return;
+    }
+    // A primary sends only WAL that it has. A later answer of it decides.
+    if (primary()->progress.answered_at < server.progress.answer_ended) {
+        if (node.history != node_history::diverged) node.history = history;
+        return;
+    }
+    if (std::exchange(node.history, node_history::diverged) == node_history::diverged) return;
+    const auto message = fmt::format("node {} has WAL that the primary lacks", id);
+    auto& event = add_event("standby diverged", id, message);
+    event.outcome = "done";
+    event.detail = fmt::format("Node {} may have been restored from a backup. Commits that only "
+                               "node {} has may be lost.",
+                               record_.primary, id);
+    event.hint =
+        fmt::format("Save what you need from node {0}, then run pcp_recovery_node {0}.", id);
+    say(message_level::warning, message, event.detail, event.hint);
+}
+
+/// Whether the standby has replayed more than the serving primary has last reported.
+bool failover_machine::seems_ahead(const server_evidence& standby) const
+{
+    if (condition() != primary_condition::fit) return false;
+    const auto& facts = primary()->facts;
+    return facts.start_time == record_.start_time && facts.timeline == record_.timeline &&
+           facts.lsn != 0 && standby.facts.lsn > facts.lsn;
 }
 
 /// A server that is not in recovery, and not the primary.
@@ -142,6 +181,7 @@ void failover_machine::track_return(const server_evidence& server)
     if (server.is_standby() && has_primary) {
         poll(server, timers(id).changed_at);
         if (server.facts.is_receiving && !is_current) poll(*primary(), timers(id).changed_at);
+        if (is_current && seems_ahead(server)) is_fresh(*primary(), server.progress.answer_ended);
     }
     // A WAL receiver that its sender refuses lives for a moment. Log shipping has none.
     const bool gets_wal =
@@ -152,8 +192,8 @@ void failover_machine::track_return(const server_evidence& server)
                    has_primary && server.facts.lsn >= primary()->facts.lsn);
     const bool streams = has_primary && is_current && server.is_standby() && !server.is_lost &&
                          gets_wal && !node.must_follow && !is_busy(id, "failover_command");
-    if (node.state != node_state::serving && (needs_attach ? may_fail_back(id, streams) : streams))
-        fail_back(id);
+    if (node.state == node_state::serving || (streams && seems_ahead(server))) return;
+    if (needs_attach ? may_fail_back(id, streams) : streams) fail_back(id);
 }
 
 /// auto_failback. A node that is lost again within the interval has to stream that long first.

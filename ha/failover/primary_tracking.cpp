@@ -6,6 +6,7 @@
 #include "ha/record/synchronous.hpp"
 
 #include <algorithm>
+#include <tuple>
 
 namespace pgtorii::ha {
 namespace {
@@ -13,8 +14,8 @@ namespace {
 using namespace std::chrono_literals;
 using config::message_level;
 
-/// The primary's position is stored this often, or when it has advanced this far.
-constexpr clock::duration position_period = 5s;
+/// New positions are stored at most this often, unless the primary has advanced this far.
+constexpr clock::duration position_period = 1s;
 constexpr std::uint64_t position_step = 256 * 1024;
 
 /// Standbys take a moment to connect to a new or restarted primary.
@@ -92,8 +93,14 @@ void failover_machine::forget_other_cluster()
     record_.system_identifier = record_.lsn = record_.timeline = 0;
     record_.sync = {};
     record_.moved.clear();
-    for (auto& node : record_.nodes)
-        node = {.state = node.state == node_state::detached ? node.state : node_state::serving};
+    for (auto& node : record_.nodes) {
+        auto state = node.state == node_state::detached ? node.state : node_state::serving;
+        // That the primary was removed from the configuration is no reason to trust these.
+        const bool was_primary =
+            node.state == node_state::former_primary || node.state == node_state::false_primary;
+        if (was_primary && !is_remade && count > 1) state = node_state::former_primary;
+        node = {.state = state, .identity = std::move(node.identity)};
+    }
 }
 
 void failover_machine::find_first_primary()
@@ -155,6 +162,7 @@ void failover_machine::start_history(const server_evidence& server)
     record_.fork_lsn = facts.fork_lsn;
     record_.lsn = facts.lsn;
     record_.replicated_lsn = 0;
+    unstored_.reset();
     record_.start_time = facts.start_time;
     record_.is_restored = false;
     record_.sync = {};
@@ -254,17 +262,7 @@ void failover_machine::track_primary()
             "Set backend_application_nameN to the name of each standby, or change "
             "synchronous_standby_names.");
     }
-    if (server.facts.lsn != 0 && (server.facts.lsn >= record_.lsn + position_step ||
-                                  when_.now >= position_stored_at_ + position_period)) {
-        position_stored_at_ = when_.now;
-        record_.lsn = server.facts.lsn;
-        record_.sync.confirmed_lsn = confirmed_position(record_, seen_, server);
-        for (const auto& each : seen_.servers) {
-            if (is_current_standby(record_, each))
-                record_.replicated_lsn =
-                    std::max(record_.replicated_lsn, std::min(each.facts.lsn, record_.lsn));
-        }
-    }
+    if (server.facts.lsn != 0) note_positions(server);
     // Until a lost member has left the set, a failover is refused: don't wait for sr_check_period.
     for (const auto& lost : seen_.servers) {
         if (record_.node(lost.id()).sync != sync_role::member ||
@@ -274,6 +272,36 @@ void failover_machine::track_primary()
             if (each.answers) poll(each, timers(lost.id()).changed_at);
         }
     }
+}
+
+/// A server that comes back with less WAL is noticed only against these positions.
+void failover_machine::note_positions(const server_evidence& server)
+{
+    auto& latest = unstored_ ? *unstored_ : unstored_.emplace();
+    latest.written = server.facts.lsn;
+    latest.confirmed = std::max(latest.confirmed, confirmed_position(record_, seen_, server));
+    for (const auto& each : seen_.servers) {
+        if (is_current_standby(record_, each))
+            latest.replicated =
+                std::max(latest.replicated, std::min(each.facts.lsn, latest.written));
+    }
+}
+
+void failover_machine::store_positions()
+{
+    if (!unstored_ || !record_.has_history || !primary()) return;
+    auto stored = std::tie(record_.lsn, record_.sync.confirmed_lsn, record_.replicated_lsn);
+    const std::tuple latest{unstored_->written,
+                            std::max(unstored_->confirmed, record_.sync.confirmed_lsn),
+                            std::max(unstored_->replicated, record_.replicated_lsn)};
+    if (stored != latest) {
+        const bool is_urgent = !primary()->is_writable() || primary()->is_lost ||
+                               unstored_->written >= record_.lsn + position_step;
+        if (!is_urgent && !has_passed(position_stored_at_ + position_period)) return;
+        position_stored_at_ = when_.now;
+        stored = latest;
+    }
+    unstored_.reset();
 }
 
 void failover_machine::watch_commits()
@@ -300,15 +328,18 @@ void failover_machine::watch_commits()
 /// Patroni's leader is the primary as soon as it is writable.
 void failover_machine::follow_manager()
 {
-    const auto* const leader = seen_.manager ? seen_.find(seen_.manager->leader) : nullptr;
+    const auto* const leader = seen_.managers_leader();
     if (!leader) return;
     const bool is_recorded = record_.has_history && leader->id() == record_.primary;
     if (is_recorded && condition() != primary_condition::other_history) return;
     poll(*leader, plan_begun_);
     if (!leader->is_writable() || leader->is_lost) return;
     if (!record_.has_history) return start_history(*leader);
-    // A member that is cut off from the others may report a leader of the past.
-    if (!is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline) return;
+    // A member that is cut off from the others may report a leader of the past. The report is
+    // current if Patroni has rewound the recorded primary to that leader.
+    const bool is_older =
+        !is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline;
+    if (is_older && !(primary() && streams_from(record_, seen_, *primary(), *leader))) return;
     if (!record_.plan.is_active())
         begin(plan_step::choosing, false, "Patroni names another leader.");
     adopt(*leader);

@@ -60,14 +60,18 @@ std::string failover_machine::objection_to_switchover() const
         const auto name = standby_name_of(record_, each);
         const bool will_follow =
             rules().follow_primary_command.empty()
-                ? std::ranges::count(moved, &each) > 0 || sender_of(record_, seen_, each) == &next
+                ? (rules().moves_standbys() && std::ranges::count(moved, &each) > 0) ||
+                      sender_of(record_, seen_, each) == &next
                 : each.answers && &each != &next;
         return will_follow && !replays_late(each) && (name.empty() || listed.matches(name));
     });
     if (count >= listed.count || next.facts.commits_locally) return {};
+    const bool is_unmoved = !rules().moves_standbys() && rules().follow_primary_command.empty();
     return fmt::format("node {} could not commit: its synchronous_standby_names is '{}', and only "
-                       "{} of those standbys would stream from it",
-                       next.id(), setting, count);
+                       "{} of those standbys would stream from it{}",
+                       next.id(), setting, count,
+                       is_unmoved ? "; set follow_primary_command or auto_promote to move them"
+                                  : "");
 }
 
 bool failover_machine::has_replayed_target()

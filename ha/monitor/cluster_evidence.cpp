@@ -51,7 +51,7 @@ void cluster_state::expect_successor(record& node) const
 
 /// Connections go where probes go: if another server answers at the primary's address, those to the
 /// previous one must not write again. That server may still be running.
-void cluster_state::note_identity(record& node, const server_facts& facts) const
+void cluster_state::note_identity(record& node, const server_facts& facts)
 {
     const auto& before = node.facts;
     const bool has_moved = std::exchange(node.has_moved, false);
@@ -65,6 +65,11 @@ void cluster_state::note_identity(record& node, const server_facts& facts) const
     if (!is_other || node.config.id != primary_ || is_raw()) return;
     node.generation = ++node.generation_max;
     node.generation_min = successor && !facts.in_recovery ? *successor : node.generation;
+    if (!node.config.always_primary) return;
+    // Connections through a reader endpoint may lead to the new primary, or to the former one.
+    for (auto& other : records_) {
+        if (&other != &node) other.generation_min = other.generation = ++other.generation_max;
+    }
 }
 
 void cluster_state::note_progress(record& node, const server_facts& facts)
@@ -123,6 +128,7 @@ cluster_evidence cluster_state::evidence() const
         out.answers = node.look.found == verdict::answered;
         out.is_absent = node.look.number > 0 && node.look.found == verdict::absent;
         out.is_refusing = node.look.found == verdict::refused;
+        out.is_unverified = is_unverified(node);
         out.is_closed = lets_nobody_in(node);
         const auto patience = std::max<clock::duration>(
             restart_time, node.config.retry_delay * node.config.failure_count_max);

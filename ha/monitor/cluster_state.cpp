@@ -358,6 +358,12 @@ bool cluster_state::lets_nobody_in(const record& node)
     return is_closed(newest.found, newest.sqlstate);
 }
 
+bool cluster_state::is_unverified(const record& node)
+{
+    if (node.look.found == verdict::absent) return node.missed_role_told;
+    return node.look.found == verdict::refused && !is_closed(node.look.found, node.look.sqlstate);
+}
+
 void cluster_state::note_refused(record& node, const sight& before, const observation& seen,
                                  bool is_check)
 {

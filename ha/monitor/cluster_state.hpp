@@ -143,7 +143,7 @@ private:
     void remember(const std::vector<remembered_status>& statuses);
     void note_addresses(record& node, const observation& seen);
     void expect_successor(record& node) const;
-    void note_identity(record& node, const server_facts& facts) const;
+    void note_identity(record& node, const server_facts& facts);
     void note_progress(record& node, const server_facts& facts);
     bool counts_as_failure(const observation& seen) const;
     void note_start(record& node);
@@ -153,6 +153,7 @@ private:
     void note_roleless(record& node, const sight& before, const observation& seen);
     static bool is_tolerated(const record& node);
     static bool lets_nobody_in(const record& node);
+    static bool is_unverified(const record& node);
     bool shows_itself(const record& node) const;
     void bring_back(record& node);
     static bool has_failed(const record& node);

@@ -2,6 +2,7 @@
 
 #include "config/parameter.hpp"
 #include "core/base/always_assert.hpp"
+#include "ha/view/cluster_config.hpp"
 
 #include <fmt/format.h>
 
@@ -55,14 +56,6 @@ shared_values values_from(std::string_view text)
         found.emplace(fit_for_log(line.substr(0, equals)), fit_for_log(line.substr(equals + 1)));
     }
     return found;
-}
-
-/// The same words mean another machine on each host.
-bool is_local_address(std::string_view address)
-{
-    return address.starts_with('/') || address.starts_with(':') ||
-           address.starts_with("localhost:") || address.starts_with("127.") ||
-           address.starts_with("::1:");
 }
 
 /// A server that has one number there and another one here: what the members agree on would be done

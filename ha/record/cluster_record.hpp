@@ -25,9 +25,10 @@ enum class node_state : std::uint8_t {
 /// Whether a node's WAL is that of the primary. Timeline numbers alone don't show it: two standbys
 /// that are promoted independently choose the same number.
 enum class node_history : std::uint8_t {
-    unknown,   ///< Not verified since the primary's timeline began.
-    current,   ///< It is on the primary's timeline.
-    diverged,  ///< It was promoted beside the primary, or streamed from such a server.
+    unknown,    ///< Not verified since the primary's timeline began.
+    current,    ///< It is on the primary's timeline.
+    diverged,   ///< It was promoted beside the primary, or streamed from such a server.
+    unwatched,  ///< Unknown, and it has been unreachable: it may have been promoted meanwhile.
 };
 
 enum class sync_role : std::uint8_t {
@@ -46,6 +47,7 @@ struct node_record {
     bool must_move = false;    ///< auto_promote has yet to point it at the primary.
     /// It was told to promote, and no plan waits for the outcome any more.
     bool was_abandoned = false;
+    std::string identity{};  ///< See node_config and renumber_nodes().
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 

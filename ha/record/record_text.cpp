@@ -22,10 +22,11 @@ constexpr std::size_t list_length_max = config::backend_index_max + 2;
 auto fields_of(const node_record&)
 {
     using T = node_record;
-    return std::tuple{pair{"state", &T::state},    pair{"history", &T::history},
-                      pair{"sync", &T::sync},      pair{"gone", &T::gone_lsn},
-                      pair{"name", &T::name},      pair{"follow", &T::must_follow},
-                      pair{"move", &T::must_move}, pair{"abandoned", &T::was_abandoned}};
+    return std::tuple{pair{"state", &T::state},      pair{"history", &T::history},
+                      pair{"sync", &T::sync},        pair{"gone", &T::gone_lsn},
+                      pair{"name", &T::name},        pair{"follow", &T::must_follow},
+                      pair{"move", &T::must_move},   pair{"abandoned", &T::was_abandoned},
+                      pair{"identity", &T::identity}};
 }
 
 auto fields_of(const external_standby&)
@@ -172,7 +173,7 @@ bool is_in_range(const cluster_record& record)
 {
     const auto is_id = [](int id) { return id >= -1 && id <= int{config::backend_index_max}; };
     const auto is_node = [](const node_record& node) {
-        return node.state <= node_state::false_primary && node.history <= node_history::diverged &&
+        return node.state <= node_state::false_primary && node.history <= node_history::unwatched &&
                node.sync <= sync_role::left;
     };
     return record.nodes.size() < list_length_max && is_id(record.primary) &&
@@ -192,6 +193,7 @@ void shorten(cluster_record& record)
     }
     for (auto& node : record.nodes) {
         node.name.clear();
+        node.identity.clear();
         node.gone_lsn = 0;
     }
     for (auto& external : record.sync.externals) external = {};

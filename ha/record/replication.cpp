@@ -121,7 +121,8 @@ node_history history_of(const cluster_record& record, const cluster_evidence& se
         // A server with other WAL under the same timeline number streams, but can't replay.
         const bool replays = standby.progress.replayed_at == standby.progress.answered_at ||
                              facts.lsn == primary->facts.lsn;
-        return before != diverged || (standby.progress.is_steady && replays) ? current : before;
+        const bool is_suspect = before == diverged || before == unwatched;
+        return !is_suspect || (standby.progress.is_steady && replays) ? current : before;
     }
     if (!facts.is_timeline_minimum && facts.timeline < record.timeline) return unknown;
     if (const auto* const head = origin_of(record, seen, standby); head && head != primary)
@@ -131,7 +132,11 @@ node_history history_of(const cluster_record& record, const cluster_evidence& se
         return diverged;
     const bool is_number_unique =
         std::ranges::count(record.nodes, diverged, &node_record::history) == 0;
-    return facts.timeline == record.timeline && is_number_unique ? current : before;
+    // A standby that is fed from an archive never streams, but catches up.
+    const bool catches_up = standby.progress.has_received && primary && primary->is_writable() &&
+                            facts.lsn == primary->facts.lsn;
+    const bool is_number_proof = is_number_unique && (before != unwatched || catches_up);
+    return facts.timeline == record.timeline && is_number_proof ? current : before;
 }
 
 bool is_current_standby(const cluster_record& record, const server_evidence& server)

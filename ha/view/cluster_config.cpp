@@ -34,6 +34,9 @@ node_config node_of(const config::settings& settings, const config::backend& bac
     node.is_configured = backend.configured;
     node.hostname = backend.backend_hostname;
     node.port = backend.backend_port;
+    const auto address = node.hostname + ":" + std::to_string(node.port);
+    if (node.is_configured && !(settings.use_watchdog && is_local_address(address)))
+        node.identity = address;
     node.weight = backend.backend_weight;
     node.data_directory = backend.backend_data_directory;
     node.application_name = backend.backend_application_name;
@@ -113,6 +116,13 @@ std::string plain_password(const std::string& configured)
     constexpr std::string_view plain_text_prefix = "TEXT";
     const bool has_prefix = configured.starts_with(plain_text_prefix);
     return has_prefix ? configured.substr(plain_text_prefix.size()) : configured;
+}
+
+bool is_local_address(std::string_view address)
+{
+    return address.starts_with('/') || address.starts_with(':') ||
+           address.starts_with("localhost:") || address.starts_with("127.") ||
+           address.starts_with("::1:");
 }
 
 bool measures_delay_by_time(const config::settings& settings)

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace pgtorii::ha {
@@ -28,6 +29,8 @@ struct node_config {
     bool is_configured = true;  ///< False: a hole between node ids.
     std::string hostname;       ///< A leading slash: the directory of a Unix-domain socket.
     int port = 0;
+    /// Host and port; empty if those may name another server at another node of the watchdog.
+    std::string identity;
     double weight = 0;
     std::string data_directory;
     std::string application_name;
@@ -118,6 +121,9 @@ struct cluster_config {
 /// Looks at roles log in as sr_check_user, health checks as the node's health_check_user. Where
 /// only one is set it serves for both, and "postgres" where neither is.
 cluster_config cluster_config_of(const config::settings& settings);
+
+/// Whether "host:port" names another machine on each host.
+bool is_local_address(std::string_view address);
 
 /// Whether delays of standbys are measured, compared and shown as time instead of bytes.
 bool measures_delay_by_time(const config::settings& settings);

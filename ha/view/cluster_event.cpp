@@ -145,7 +145,8 @@ log_text text_of(const cluster_event& event)
         return {message_level::warning,
                 fmt::format("{} is alive but refuses the health check", name), event.cause,
                 event.is_closed ? "It gets new sessions when it lets somebody in."
-                                : "Sessions are still sent to it."};
+                                : "Sessions are still sent to it. A standby gets reads only while "
+                                  "sr_check_user can log in there."};
     case second_primary:
     case foreign_system:
     case stale_timeline:

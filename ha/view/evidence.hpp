@@ -40,10 +40,11 @@ struct server_evidence {
     server_progress progress{};
     clock::time_point looked_at{};  ///< The last probe, answered or not.
     bool has_facts = false;
-    bool answers = false;      ///< The last probe was answered.
-    bool is_absent = false;    ///< The last probe found no PostgreSQL.
-    bool is_refusing = false;  ///< The last probe was refused.
-    bool is_closed = false;    ///< It is starting up or shutting down.
+    bool answers = false;        ///< The last probe was answered.
+    bool is_absent = false;      ///< The last probe found no PostgreSQL.
+    bool is_refusing = false;    ///< The last probe was refused.
+    bool is_unverified = false;  ///< It may serve clients, but does not answer probes.
+    bool is_closed = false;      ///< It is starting up or shutting down.
     /// It has been closed for longer than a restart or the health check's retries take.
     bool stays_closed = false;
     /// Its health check has failed, retries included; also with DISALLOW_TO_FAILOVER.
@@ -80,6 +81,10 @@ struct cluster_evidence {
     {
         const auto id = static_cast<std::size_t>(node);
         return id < servers.size() && servers[id].config.is_configured ? &servers[id] : nullptr;
+    }
+    const server_evidence* managers_leader() const
+    {
+        return manager ? find(manager->leader) : nullptr;
     }
 };
 

@@ -4,6 +4,7 @@
 #include "core/base/result.hpp"
 #include "ha/view/cluster_view.hpp"
 
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -56,6 +57,8 @@ struct server_facts {
     bool has_apply_delay = false;
     bool commits_locally = false;  ///< synchronous_commit is local or off by default.
     std::string last_commit;       ///< The time stamp of the last transaction that it replayed.
+    /// max_connections and the four other settings that must not be lower on a standby.
+    std::array<int, 5> hot_standby_settings{};
     bool may_alter_system = false;
     /// A pgtorii made it read-only while it was the primary of this timeline.
     std::uint32_t fenced_timeline = 0;

@@ -48,6 +48,17 @@ class Member:
             return ""
         return told["role"] if told["state"] == "running" else ""
 
+    def start_server(self, primary: "Member | None" = None) -> None:
+        """Starts PostgreSQL while Patroni is paused; with `primary`, as a new standby of that one."""
+        programs, data, log = harness.find_server_programs(), self.directory / "data", self.directory / "manual.log"
+        if primary:
+            harness.shutil.rmtree(data)
+            harness.call(programs / "pg_basebackup", "-D", data, "-c", "fast", "-R", "-d",
+                         f"host=127.0.0.1 port={primary.port} user=postgres application_name={self.name}", log=log)
+        (data / "postmaster.pid").unlink(missing_ok=True)
+        harness.start_process([programs / "postgres", "-D", data, "-p", self.port, "-k", self.directory], log,
+                              as_owner=True)
+
     def kill_server(self) -> None:
         """PostgreSQL alone: Patroni sees that it is gone."""
         pid = int((self.directory / "data/postmaster.pid").read_text().split()[0])

@@ -93,6 +93,20 @@ def test_writes_follow_a_name_while_the_old_primary_runs_on():
             assert row_count(old) == 2
 
 
+def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_afterwards():
+    port = "SELECT current_setting('port')::int"
+    with prepared(harness.Cluster(2)) as cluster, named(cluster, **shipped(AURORA)) as (gate, move):
+        with gate.session() as own:
+            gate.until(lambda: own.one(port) == cluster.servers[1].port, "the standby serves")
+            own.run("BEGIN")
+            assert own.one(port) == cluster.servers[1].port
+            move(0, 2)
+            gate.log.wait_for("has other addresses", alive=gate.process)
+            gate.until_probed(cluster.servers[2], 2)
+            own.run("COMMIT")
+            gate.until(lambda: own.one(port) == cluster.servers[2].port, "the session follows the name")
+
+
 def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
     """As CloudNativePG does it: the address stays, and connections to the old pod stay open."""
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
@@ -170,3 +184,18 @@ def test_an_endpoint_that_fails_its_checks_is_not_used():
         gate.until(lambda: Web(gate).get("/readyz").status == 503, "it is not ready")
         cluster.primary.start()
         gate.write()
+
+
+def test_reads_leave_a_server_that_the_reader_service_no_longer_leads_to():
+    with prepared(harness.Cluster(2)) as cluster, Relay(target=cluster.primary.port) as writer, \
+            Relay(target=cluster.servers[1].port) as reader, \
+            Operated(cluster, backend_port0=writer.port, backend_port1=reader.port, **shipped(KUBERNETES)) as gate, \
+            gate.session() as own:
+        old, new, other = cluster.servers
+        gate.until(lambda: own.one(PORT) == new.port, "the reader serves")
+        assert gate.read_ports() == {new.port}
+        kill(old)
+        new.promote()
+        reader.target = other.port
+        writer.target = new.port
+        gate.until(lambda: {own.one(PORT)} == gate.read_ports() == {other.port}, "reads follow their service")

@@ -60,3 +60,26 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
                 assert replica.one("SELECT pg_promote()")
             gate.until_primary(old)
             assert team.servers[old].ask("/cluster")["members"][old]["role"] == "leader"
+
+
+def test_a_former_primary_gets_the_leader_lock_back():
+    """It is accepted when an administrator names it, or when the recorded primary has become its standby."""
+    for is_named in (True, False):
+        with Team() as team:
+            old = team.leader()
+            new = 1 - old
+            urls = ",".join(f"http://127.0.0.1:{each.api_port}" for each in team.servers)
+            with Operated(team, cluster_manager="patroni", patroni_urls=urls) as gate:
+                team.pause()
+                team.servers[old].kill_server()
+                with team.session(new) as replica:
+                    assert replica.one("SELECT pg_promote()")
+                gate.until_primary(new)
+                team.servers[new].kill_server()
+                team.servers[old].start_server()
+                assert f"pcp_promote_node -n {old}" in gate.until_blocked("is on timeline 1")["hint"]
+                if is_named:
+                    assert gate.ask("J", old)[0] == "d"
+                else:
+                    team.servers[new].start_server(team.servers[old])
+                gate.until_primary(old)

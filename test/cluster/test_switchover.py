@@ -2,6 +2,7 @@
 
 import contextlib
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 import postgres18
@@ -195,3 +196,17 @@ def test_the_standby_with_the_failover_slots_is_preferred():
             assert "will lose logical failover slots" in check(gate)
             assert gate.ask("J", 1) == DONE
             assert "lacks 1 of the logical failover slots" in gate.events()[-1]["detail"]
+
+
+def test_a_request_that_waits_for_an_equal_one_is_refused():
+    with scenario(fence_command="sleep 2") as (servers, gate), ThreadPoolExecutor() as threads:
+        first = threads.submit(gate.ask, "J", 1)
+        gate.log.wait_for("execute command", alive=gate.process)
+        assert "already primary" in gate.refusal("J", 1)
+        assert first.result() == DONE
+
+
+def test_synchronous_standbys_that_nothing_would_move_do_not_count():
+    with scenario(synchronous="*", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+        assert "follow_primary_command" in gate.refusal("J", 1)
+        assert gate.write() == servers[0].port

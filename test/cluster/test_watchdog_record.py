@@ -1,6 +1,7 @@
 """The record of a watchdog holds on every node; and pgtorii_ha of earlier releases is read."""
 
 import os
+import signal
 from pathlib import Path
 
 import harness
@@ -143,3 +144,24 @@ def test_a_watchdog_is_upgraded_one_node_after_the_other():
         assert cluster.servers[2].one("SELECT count(*) FROM t") >= 31
         last.until(lambda: last.write() and (last.directory / "pgtorii_ha").read_text().startswith("version 3"),
                    "the file has the new version")
+
+
+def test_commands_without_a_quorum_change_no_primary_later():
+    with prepared(harness.Cluster(2)) as cluster, OperatedTrio(cluster) as trio:
+        alone = trio.wait_for_leader()
+        writes(alone, 1)
+        others = trio.others(alone)
+        for gate in others:
+            gate.crash()
+        alone.log.wait_for("leader node no more", alive=alone.process)
+        assert alone.ask("D", 1) == DONE
+        assert "no leader" in alone.refusal("J", 2)
+        alone.process.send_signal(signal.SIGSTOP)
+        for gate in others:
+            gate.restart()
+        leader = trio.wait_for_leader(others)
+        writes(leader, 1)
+        assert leader.ask("J", 1) == DONE
+        alone.process.send_signal(signal.SIGCONT)
+        alone.log.wait_for("node 1 is no longer detached", alive=alone.process)
+        assert {gate.write() for gate in trio.gates} == {cluster.servers[1].port}

@@ -181,16 +181,16 @@ TEST_CASE_METHOD(running_world, "A successor promotes the server that was named 
     CHECK(record().epoch == 1);
 }
 
-TEST_CASE_METHOD(running_world, "A promote request that has waited for an equal one is refused")
+TEST_CASE_METHOD(running_world, "A promote request that is sent again to a new leader succeeds")
 {
     ask(admin_request::kind::promote, 2);
-    run_for(5s);
-    REQUIRE(has_succeeded());
+    run_until(GENERATE(plan_step::checking, plan_step::promoting));
+    if (GENERATE(false, true)) run_for(5s);
+    start();
     ask(admin_request::kind::promote, 2);
-    run_for(1s);
-    REQUIRE(was_refused());
-    CHECK_THAT((*answer)->detail, Catch::Contains("already primary"));
-    CHECK(record().epoch == 1);
+    run_for(5s);
+    CHECK(has_succeeded());
+    CHECK(std::tuple(view().primary, record().epoch) == std::tuple(2, 1));
 }
 
 TEST_CASE_METHOD(running_world, "A restart in the middle of a switchover undoes it")
@@ -298,6 +298,15 @@ TEST_CASE("The standby of an abandoned candidate gets no reads")
     all.db.start(3);
     all.run_for(5s);
     CHECK(all.record().node(3).history == node_history::diverged);
+}
+
+TEST_CASE_METHOD(running_world, "Positions of the last probes are stored, however little they grew")
+{
+    for (int i = 0; i < 5; ++i) {
+        const auto written = model_cluster::lsn_of(db[0].wal.size());
+        run_for(3500ms);
+        CHECK(record().lsn > written);
+    }
 }
 
 TEST_CASE_METHOD(running_world, "A restored primary stays unfit when it is restarted with more WAL")

@@ -39,7 +39,7 @@ cluster_record full_record()
             1,
             {"ANY 1 (*)", 1, {{"far away", 8}}, 9, true},
             {{node_state::false_primary, node_history::diverged, sync_role::left, 10, "name", true,
-              true, true}},
+              true, true, "db0:5432"}},
             {plan_step::promoting, true, 2, "11.5", {-1, 2}, "a loss", 5},
             true,
             {{1, 2, "db0", 5432}},

@@ -1,0 +1,75 @@
+#include "ha/record/node_identity.hpp"
+
+#include <algorithm>
+#include <numeric>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+/// Returns the present id of each recorded node; -1 if there is no room for it.
+std::vector<int> present_ids(const cluster_record& record, const cluster_config& config)
+{
+    std::vector<int> ids(record.nodes.size(), -1);
+    const auto is_free = [&ids](int id) { return std::ranges::count(ids, id) == 0; };
+    const auto is_at = [&](std::size_t old, const node_config& node) {
+        return !node.identity.empty() && record.nodes[old].identity == node.identity;
+    };
+    for (std::size_t old = 0; old < std::min(ids.size(), config.nodes.size()); ++old) {
+        if (is_at(old, config.nodes[old])) ids[old] = static_cast<int>(old);
+    }
+    for (std::size_t old = 0; old < ids.size(); ++old) {
+        for (const auto& node : config.nodes) {
+            if (ids[old] < 0 && is_at(old, node) && is_free(node.id)) ids[old] = node.id;
+        }
+    }
+    for (std::size_t old = 0; old < ids.size(); ++old) {
+        if (ids[old] < 0 && is_free(static_cast<int>(old))) ids[old] = static_cast<int>(old);
+    }
+    auto spare = static_cast<int>(config.nodes.size());
+    for (auto& id : ids) {
+        while (!is_free(spare)) ++spare;
+        if (id < 0 && spare <= int{config::backend_index_max}) id = spare;
+    }
+    return ids;
+}
+
+void move_nodes(cluster_record& record, const std::vector<int>& ids)
+{
+    auto before = std::exchange(record.nodes, {});
+    for (std::size_t old = 0; old < before.size(); ++old) {
+        if (ids[old] >= 0) record.edit(ids[old]) = std::move(before[old]);
+    }
+    const auto move = [&ids](int& id) {
+        if (id >= 0 && id < std::ssize(ids)) id = ids[static_cast<std::size_t>(id)];
+    };
+    move(record.primary);
+    move(record.previous_primary);
+    move(record.plan.candidate);
+    std::ranges::for_each(record.plan.commands_run, move);
+    for (auto& each : record.moved) {
+        move(each.node);
+        move(each.candidate);
+    }
+    record.has_history = record.has_history && record.primary >= 0;
+}
+
+}  // namespace
+
+bool renumber_nodes(cluster_record& record, const cluster_config& config)
+{
+    const auto is_recorded = [&record](const node_config& node) {
+        return node.identity.empty() || record.node(node.id).identity == node.identity;
+    };
+    if (std::ranges::all_of(config.nodes, is_recorded)) return false;
+    const auto ids = present_ids(record, config);
+    std::vector<int> same(ids.size());
+    std::iota(same.begin(), same.end(), 0);
+    move_nodes(record, ids);
+    for (const auto& node : config.nodes) {
+        if (node.is_configured) record.edit(node.id).identity = node.identity;
+    }
+    return ids != same;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,86 @@
+#include "ha/record/node_identity.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <random>
+#include <string_view>
+
+using namespace pgtorii::ha;
+
+namespace {
+
+/// Each letter is one server.
+cluster_config backends(std::string_view letters)
+{
+    cluster_config config;
+    for (const char letter : letters) {
+        auto& node = config.nodes.emplace_back();
+        node.id = static_cast<int>(config.nodes.size()) - 1;
+        node.identity = letter;
+    }
+    return config;
+}
+
+/// node_record::name holds the letter, to show where the entry goes.
+cluster_record recorded(std::string_view letters, int primary)
+{
+    cluster_record record{.primary = primary, .has_history = true};
+    for (const char letter : letters) record.nodes.push_back({.name = {letter}});
+    renumber_nodes(record, backends(letters));
+    return record;
+}
+
+std::string entries_of(const cluster_record& record)
+{
+    std::string letters;
+    for (const auto& node : record.nodes) letters += node.name.empty() ? "-" : node.name;
+    return letters;
+}
+
+}  // namespace
+
+TEST_CASE("The record follows a server to its new node id")
+{
+    const auto check = [](std::string_view after, std::string_view entries, int primary) {
+        INFO(after);
+        auto record = recorded("abc", 2);
+        CHECK(renumber_nodes(record, backends(after)) == !entries.starts_with("abc"));
+        CHECK(entries_of(record) == entries);
+        CHECK(record.primary == primary);
+        CHECK_FALSE(renumber_nodes(record, backends(after)));
+    };
+    check("abc", "abc", 2);
+    check("acb", "acb", 1);
+    check("ac", "acb", 1);
+    check("bc", "bca", 1);
+    check("ab", "abc", 2);
+    check("xyz", "abc", 2);  // renamed
+    check("xabc", "-abc", 3);
+    check("axb", "a-bc", 3);
+    check("abcc", "abc-", 2);
+}
+
+TEST_CASE("No change of the backends loses an entry of the record, or separates a plan from it")
+{
+    std::mt19937 chance{1};
+    std::string letters = "abcdefgh";
+    for (int i = 0; i < 2000; ++i) {
+        auto record = recorded("abcde", 1);
+        record.plan.candidate = 3;
+        record.moved = {{.node = 4, .candidate = 3}};
+        std::ranges::shuffle(letters, chance);
+        const auto after = letters.substr(0, 1 + chance() % letters.size());
+        INFO(after);
+        renumber_nodes(record, backends(after));
+        const auto entries = entries_of(record);
+        for (const char letter : std::string_view{"abcde"}) {
+            REQUIRE(std::ranges::count(entries, letter) == 1);
+            if (after.find(letter) != after.npos)
+                REQUIRE(entries.find(letter) == after.find(letter));
+        }
+        REQUIRE(record.node(record.primary).name + record.node(record.plan.candidate).name +
+                    record.node(record.moved.at(0).node).name ==
+                "bde");
+    }
+}
