@@ -263,7 +263,9 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
                     each->id()),
                 .next_best = each->id()};
     }
-    return {.reason = reasons, .next_best = newest.id()};
+    const auto* const old = seen.find(record.primary);
+    const bool is_doomed = old && would_shut_down(newest, *old);
+    return {.reason = reasons, .next_best = is_doomed ? -1 : newest.id()};
 }
 
 candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,

@@ -3,6 +3,7 @@
 #include "core/runtime/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/failover/script_io.hpp"
+#include "ha/record/node_identity.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>
@@ -128,6 +129,10 @@ cluster_record failover::merged_with(const agreed_state& agreed)
     const auto& config = servers_.state().config();
     auto own = servers_.state().decided();
     auto record = record_of(agreed);
+    if (config.compares_histories() && record.has_history) {
+        renumber_nodes(record, config);
+        renumber_nodes(own, config);
+    }
     const std::pair version{record.term, record.serial};
     const bool is_whole = record.serial != 0 && record.primary >= 0;
     // A leader goes by what was agreed, so that it runs the scripts for what it has only observed.
@@ -141,7 +146,7 @@ cluster_record failover::merged_with(const agreed_state& agreed)
         return record;
     }
     own.epoch = std::max(own.epoch, record.epoch);
-    take_detached(own, agreed);
+    take_detached(own, with_record({}, record));
     return own;
 }
 

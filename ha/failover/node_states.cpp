@@ -102,6 +102,8 @@ void failover_machine::track_standby(const server_evidence& server)
     // A primary sends only WAL that it has. A later answer of it decides.
     if (primary()->progress.answered_at < server.progress.answer_ended) {
         if (node.history != node_history::diverged) node.history = history;
+        if (server.progress.returned_at > primary()->progress.answered_at)
+            is_fresh(*primary(), server.progress.answer_ended);
         return;
     }
     if (std::exchange(node.history, node_history::diverged) == node_history::diverged) return;
@@ -181,18 +183,20 @@ void failover_machine::track_return(const server_evidence& server)
     if (server.is_standby() && has_primary) {
         poll(server, timers(id).changed_at);
         if (server.facts.is_receiving && !is_current) poll(*primary(), timers(id).changed_at);
-        if (is_current && seems_ahead(server)) is_fresh(*primary(), server.progress.answer_ended);
     }
     // A WAL receiver that its sender refuses lives for a moment. Log shipping has none.
     const bool gets_wal =
         server.facts.is_receiving
             ? server.progress.is_steady
-            : record_.timeline == 0 ||
-                  (server.progress.has_received && server.facts.replay != replay_activity::busy &&
-                   has_primary && server.facts.lsn >= primary()->facts.lsn);
+            : record_.timeline == 0 || (has_primary && catches_up(server, *primary()));
     const bool streams = has_primary && is_current && server.is_standby() && !server.is_lost &&
                          gets_wal && !node.must_follow && !is_busy(id, "failover_command");
-    if (node.state == node_state::serving || (streams && seems_ahead(server))) return;
+    if (node.state == node_state::serving) return;
+    // A standby that is ahead has a WAL receiver, too, although it can't replay what that gets.
+    if (streams && server.facts.is_receiving && seems_ahead(server)) {
+        is_fresh(*primary(), server.progress.answer_ended);
+        return;
+    }
     if (needs_attach ? may_fail_back(id, streams) : streams) fail_back(id);
 }
 

@@ -43,7 +43,7 @@ bool cluster_state::is_astray(const record& node) const
     if (node.look.number == 0) return true;  // not even its address is known
     if (!compares_histories()) return false;
     const auto& facts = node.facts;
-    if (node.has_facts && (!facts.in_recovery || is_unverified(node))) return true;
+    if (is_unverified(node) || (node.has_facts && !facts.in_recovery)) return true;
     if (!decided_.has_history) {
         return std::ranges::any_of(records_, [&facts](const record& other) {
             return other.facts.timeline > facts.timeline;

@@ -2,6 +2,8 @@
 
 #include "core/base/always_assert.hpp"
 
+#include <utility>
+
 namespace pgtorii::ha {
 namespace {
 
@@ -50,6 +52,13 @@ void take_statuses(cluster_record& record, const std::vector<remembered_status>&
     }
     // A backend that was removed may still hold the only copy of a synchronous commit.
     if (record.nodes.size() < config.nodes.size()) record.nodes.resize(config.nodes.size());
+    // It may also be configured under another id: see renumber_nodes().
+    for (auto id = config.nodes.size(); statuses.empty() && id < record.nodes.size(); ++id) {
+        auto& state = record.nodes[id].state;
+        const bool is_primary = record.has_history && std::cmp_equal(id, record.primary);
+        state = is_primary ? node_state::serving
+                           : state_by_status(state, remembered_status::usable, record.has_history);
+    }
     for (const auto& node : config.nodes) {
         const auto id = static_cast<std::size_t>(node.id);
         auto status = id < statuses.size() ? statuses[id] : remembered_status::usable;

@@ -97,6 +97,12 @@ bool streams_from(const cluster_record& record, const cluster_evidence& seen,
     return facts.received_lsn > fork && (is_level || advances);
 }
 
+bool catches_up(const server_evidence& standby, const server_evidence& primary)
+{
+    return !standby.facts.is_receiving && standby.progress.has_received &&
+           standby.facts.replay != replay_activity::busy && standby.facts.lsn >= primary.facts.lsn;
+}
+
 bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
                   const server_evidence& origin)
 {
@@ -132,10 +138,8 @@ node_history history_of(const cluster_record& record, const cluster_evidence& se
         return diverged;
     const bool is_number_unique =
         std::ranges::count(record.nodes, diverged, &node_record::history) == 0;
-    // A standby that is fed from an archive never streams, but catches up.
-    const bool catches_up = standby.progress.has_received && primary && primary->is_writable() &&
-                            facts.lsn == primary->facts.lsn;
-    const bool is_number_proof = is_number_unique && (before != unwatched || catches_up);
+    const bool is_fed = primary && primary->is_writable() && catches_up(standby, *primary);
+    const bool is_number_proof = is_number_unique && (before != unwatched || is_fed);
     return facts.timeline == record.timeline && is_number_proof ? current : before;
 }
 

@@ -23,6 +23,10 @@ const server_evidence* sender_of(const cluster_record& record, const cluster_evi
 bool streams_from(const cluster_record& record, const cluster_evidence& seen,
                   const server_evidence& standby, const server_evidence& origin);
 
+/// Whether a standby without a WAL receiver is fed from an archive, and has reached the primary's
+/// last known position.
+bool catches_up(const server_evidence& standby, const server_evidence& primary);
+
 /// Whether any backend streams_from() the server.
 bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
                   const server_evidence& origin);

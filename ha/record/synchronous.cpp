@@ -117,12 +117,20 @@ void track_members(cluster_record& record, const cluster_evidence& seen,
     const auto others = explain_receivers(record, seen, primary, [](const server_evidence& each) {
         return each.is_standby() && (each.facts.is_receiving || each.progress.streamed_to_end);
     });
+    const auto is_matched = [&](const server_evidence& each) {
+        const auto name = standby_name_of(record, each);
+        return listed.count > 0 && each.config.is_configured && each.id() != primary.id() &&
+               (name.empty() || listed.matches(name));
+    };
+    // A standby that is no member any more must not stand in for one that is gone.
+    for (const auto& each : seen.servers) {
+        if (!is_matched(each)) record.edit(each.id()).sync = sync_role::none;
+    }
     const auto passed = quorum_position(record, seen, &server_facts::received_lsn);
     for (const auto& each : seen.servers) {
         auto& node = record.edit(each.id());
         const auto name = standby_name_of(record, each);
-        const bool matches = listed.count > 0 && each.config.is_configured &&
-                             each.id() != primary.id() && (name.empty() || listed.matches(name));
+        const bool matches = is_matched(each);
         const bool is_listed = name.empty() ? std::ssize(others.names) > others.nameless_count
                                             : std::ranges::count(others.names, name) > 0;
         const bool is_gone = !is_listed && (each.is_absent || each.is_writable()) &&

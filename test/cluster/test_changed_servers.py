@@ -4,15 +4,17 @@ import itertools
 import re
 
 import harness
-from scenario import cut, is_standby, kill, row_count, scenario, wait_for_sender
+from scenario import DONE, cut, is_standby, kill, prepared, row_count, scenario, wait_for_sender
+from test_names import hanging_names
+from test_watchdog_record import OperatedTrio
 
 POSITION = "SELECT (pg_current_wal_lsn() - '0/0')::bigint"
 
 
-def configure(gate, *servers: harness.Server) -> None:
+def configure(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> None:
     """Writes these as the backends, in this order."""
     for node, (_, server) in enumerate(itertools.zip_longest(gate.cluster.servers, servers)):
-        values = (server.address, server.port, server.name, 1) if server else (None,) * 4
+        values = (hostname, server.port, server.name, 1) if server else (None,) * 4
         names = (f"backend_{name}{node}" for name in ("hostname", "port", "application_name", "weight"))
         gate.write_conf(**dict(zip(names, values, strict=True)))
 
@@ -69,6 +71,26 @@ def test_the_former_primary_does_not_take_over_after_a_backend_is_removed():
             if 2 in kept:
                 servers[2].start()
                 assert gate.write() == servers[2].port
+
+
+def test_a_watchdog_detaches_no_other_server_in_place_of_one_that_is_removed():
+    """The backends get a host name, since a watchdog knows loopback addresses by their node id only."""
+    with prepared(harness.Cluster(2)) as cluster:
+        primary, removed, other = cluster.servers
+        (cluster.directory / "db.moves").write_text("127.0.0.1")
+        with OperatedTrio(cluster, cluster_manager="none", preloads=hanging_names(),
+                          environment={"PGTORII_NAMES": str(cluster.directory)}) as trio:
+            for servers in ((removed, primary, other), (primary, other)):
+                for gate in trio.gates:
+                    gate.crash()
+                    configure(gate, *servers, hostname="db.moves")
+                for gate in trio.gates:
+                    gate.restart("empty" if removed in servers else "")
+                leader = trio.wait_for_leader()
+                assert leader.write() == primary.port
+                if removed in servers:
+                    assert leader.ask("D", 0) == DONE
+            assert {gate.write() for gate in trio.gates} == {primary.port}
 
 
 def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
@@ -150,6 +172,9 @@ def test_a_standby_that_refuses_the_probe_gets_no_reads():
         servers[1].write_hba("host all monitor 127.0.0.1/32 reject")
         gate.log.wait_for("does not tell its role", alive=gate.process)
         gate.until(lambda: gate.read_ports() == {servers[0].port}, "the primary gets them")
+        gate.restart()
+        gate.until_primary(0)
+        assert gate.read_ports() == {servers[0].port}
         servers[1].write_hba("host all monitor 127.0.0.1/32 trust")
         gate.until(lambda: gate.read_ports() == {servers[1].port}, "the standby gets them again")
 
@@ -176,7 +201,7 @@ def test_a_standby_that_a_promotion_would_shut_down_is_not_promoted():
         gate.until_probed(servers[0])
         gate.reload(health_check_max_retries=0)
         kill(servers[0])
-        gate.until_blocked("would shut down")
+        assert "pcp_promote_node" not in gate.until_blocked("would shut down")["hint"]
         servers[1].stop()
         servers[1].start()
         assert gate.write() == servers[1].port

@@ -356,6 +356,25 @@ TEST_CASE_METHOD(failover_world, "The synchronous set follows standbys that retu
     }
 }
 
+TEST_CASE("A standby that may have been synchronous does not stand in for one that was")
+{
+    failover_world all{4};
+    all.db.synchronous_names = "ANY 1 (db1, db2)";
+    all.db.synchronous_count = 1;
+    all.db.synchronous_nodes = {1, 2};
+    all.start();
+    all.run_for(3s);
+    all.db[0].is_full = all.db[2].is_cut = true;
+    all.run_for(5s);
+    REQUIRE(all.record().node(3).sync == sync_role::member);
+    all.db[1].runs = false;
+    all.run_for(5s);
+    all.db[0].is_full = false;
+    all.run_for(5s);
+    CHECK(all.record().node(3).sync == sync_role::none);
+    CHECK(all.record().node(1).sync == sync_role::member);
+}
+
 TEST_CASE_METHOD(failover_world, "No subscriber replaces a publisher with ALWAYS_PRIMARY")
 {
     config.mode = config::clustering_mode::logical_replication;

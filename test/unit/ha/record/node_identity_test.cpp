@@ -84,3 +84,12 @@ TEST_CASE("No change of the backends loses an entry of the record, or separates 
                 "bde");
     }
 }
+
+TEST_CASE("-D also discards the state of a server that has got a lower id")
+{
+    auto record = recorded("abc", 0);
+    record.edit(2).state = node_state::detached;
+    take_statuses(record, {}, backends("ac"));
+    renumber_nodes(record, backends("ac"));
+    CHECK(record.node(1).state == node_state::rejoining);
+}
