@@ -198,4 +198,5 @@ def test_reads_leave_a_server_that_the_reader_service_no_longer_leads_to():
         new.promote()
         reader.target = other.port
         writer.target = new.port
+        gate.until_probed(new)  # a read that is under way when its connection is closed may fail
         gate.until(lambda: {own.one(PORT)} == gate.read_ports() == {other.port}, "reads follow their service")
