@@ -8,6 +8,7 @@ import atexit
 import contextlib
 import ctypes
 import fcntl
+import functools
 import os
 import pwd
 import random
@@ -345,11 +346,22 @@ class Session:
 # Servers -------------------------------------------------------------------------------------------------------------
 
 def find_server_programs() -> Path:
-    """The directory of the newest PostgreSQL's programs, as Debian lays them out."""
+    """The directory that PGTORII_POSTGRES_BIN names, or that of the newest PostgreSQL, as Debian lays them out."""
+    if named := os.environ.get("PGTORII_POSTGRES_BIN"):
+        if not (Path(named) / "initdb").is_file():
+            raise RuntimeError(f"PGTORII_POSTGRES_BIN is {named}, but there is no initdb")
+        return Path(named).resolve()
     found = list(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
     if not found:
         raise RuntimeError("no PostgreSQL server in /usr/lib/postgresql; .packages names it")
     return max(found, key=lambda path: int(path.parts[-3])).parent
+
+
+@functools.cache
+def major_of(programs: Path) -> int:
+    """The major version of the server in that directory."""
+    told = subprocess.run([programs / "postgres", "--version"], check=True, capture_output=True, text=True).stdout
+    return int(re.search(r"\(PostgreSQL\) (\d+)", told)[1])
 
 
 template_home: Path | None = None  # where data directories to copy are kept; set by the runner
@@ -528,6 +540,10 @@ class Cluster:
             signal_each([process.pid, *descendants_of(process.pid)], signal.SIGCONT)  # one may have been frozen
         for process in running:
             wait_for_end(process)
+
+    @property
+    def major(self) -> int:
+        return major_of(self.programs)
 
     @property
     def primary(self) -> Server:

@@ -5,7 +5,7 @@ import subprocess
 
 import auth_roles
 import harness
-import postgres18
+import postgres_versions
 from auth_roles import PLAIN_FRONTS, all_cases, check, settings
 from auth_rules import Case
 from gate import Gate
@@ -30,13 +30,13 @@ print(json.dumps([psycopg2.extensions.libpq_version() // 10000, connection.info.
 def run_client(gate, **parameters) -> list:
     done = subprocess.run(["/usr/bin/python3", "-c", CLIENT, json.dumps(gate.parameters(**parameters))], text=True,
                           capture_output=True, check=False, timeout=harness.WAIT_LIMIT,
-                          env=postgres18.libpq_environment())
+                          env=postgres_versions.libpq_environment(18))
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
 
 
 def test_logins_and_cancels():
-    with postgres18.cluster(1) as cluster:
+    with postgres_versions.cluster(18, 1) as cluster:
         auth_roles.prepare(cluster, all_cases(["off", *PLAIN_FRONTS]))
         with Gate(cluster, files=auth_roles.files(cluster), **auth_roles.hba_settings(cluster)) as gate:
             check(gate, all_cases(PLAIN_FRONTS))
@@ -51,6 +51,7 @@ def test_logins_and_cancels():
 
 def test_reads_in_words_of_later_versions_are_balanced():
     """The parser that judges texts is of version 15."""
-    with postgres18.cluster(1) as cluster, Gate(cluster, catalog_wait_timeout="60s") as gate, gate.wire() as client:
+    with postgres_versions.cluster(18, 1) as cluster, Gate(cluster, catalog_wait_timeout="60s") as gate, \
+            gate.wire() as client:
         for sql in ("SELECT * FROM (SELECT inet_server_port())", "SELECT inet_server_port() + 0 * 1_000 + 0 * 0xFF"):
             assert client.query(sql).one == str(cluster.standbys[0].port), sql

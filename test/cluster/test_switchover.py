@@ -5,7 +5,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
-import postgres18
+import postgres_versions
 from relay import Relay
 from scenario import (DONE, PROMOTES, Operated, blocked_replay, cut, is_standby, kill, point, prepared, row_count,
                       scenario, sender_port, wait_for_sender)
@@ -162,7 +162,7 @@ def test_moving_a_standby_logs_no_password_and_happens_once():
 
 
 def test_allow_alter_system_off_is_reported():
-    with prepared(postgres18.cluster(2), "ANY 1 (*)") as cluster:
+    with prepared(postgres_versions.cluster(18, 2), "ANY 1 (*)") as cluster:
         for server in cluster.servers:
             server.set("allow_alter_system", "off")
         with Operated(cluster) as gate:
@@ -174,7 +174,7 @@ def test_allow_alter_system_off_is_reported():
 
 
 def test_the_standby_with_the_failover_slots_is_preferred():
-    with prepared(postgres18.cluster(2)) as cluster:
+    with prepared(postgres_versions.cluster(18, 2)) as cluster:
         primary, other, syncing = cluster.servers
         for server in cluster.servers:
             server.run("ALTER SYSTEM SET wal_level = logical")
