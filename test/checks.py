@@ -3,8 +3,8 @@
 
     test/checks.py format | shell | python | types | tidy [--all] [--build DIRECTORY]
 
-`tidy` looks at the C++ files that the last 20 commits have changed, or with --all at every one. New files count before
-git knows them. Exit code 0: the tool is content.
+`tidy` looks at the files of the last 20 commits that changed C++; with --all, or without so much history, at every one.
+New files count before git knows them. Exit code 0: the tool has looked at some files and is content.
 """
 
 import argparse
@@ -22,21 +22,37 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 RECENT_COMMITS = 20  # a few days of work; `test/run long` looks at all files
 BATCH = 20  # files that clang-tidy reads together: a gigabyte of memory at most
+CPP = ("*.cpp", "*.hpp")
 
 
 def git(*arguments: str) -> list[str]:
-    """The lines that git writes. Raises CalledProcessError, also where there is no repository."""
+    """The lines that git writes. Raises CalledProcessError."""
     return subprocess.run(["git", "-C", str(ROOT), *arguments], check=True, capture_output=True,
                           text=True).stdout.splitlines()
 
 
+def is_clone() -> bool:
+    """False for an unpacked archive, also one that stands inside another repository."""
+    try:
+        return git("rev-parse", "--show-toplevel") == [str(ROOT)]
+    except (subprocess.CalledProcessError, FileNotFoundError):
+        return False
+
+
+def some(names: list[str]) -> list[str]:
+    """Fails the check if there are none: a tool that is given no file is content."""
+    if not names:
+        sys.exit(f"This check found no file to look at in {ROOT}.")
+    return names
+
+
 def files(*patterns: str) -> list[str]:
     """Paths from the root of all files that fit one of the patterns."""
-    try:
+    if is_clone():
         known = git("ls-files", "--cached", "--others", "--exclude-standard", "--", *patterns)
-    except subprocess.CalledProcessError:  # an unpacked archive
+    else:
         paths = [path.relative_to(ROOT) for pattern in patterns for path in ROOT.rglob(pattern)]
-        known = [str(path) for path in paths if path.parts[0] not in ("build", ".demo")]
+        known = [str(path) for path in paths if path.parts[0] not in ("build", ".demo", ".git")]
     return sorted({name for name in known if (ROOT / name).is_file()})
 
 
@@ -59,7 +75,7 @@ def run(*command: str) -> bool:
 
 
 def check_format(_) -> bool:
-    sources = files("*.cpp", "*.hpp")
+    sources = some(files(*CPP))
     if run("clang-format-19", "--dry-run", "-Werror", *sources):
         return True
     print("\nclang-format-19 -i FILE... lays them out.")
@@ -67,26 +83,27 @@ def check_format(_) -> bool:
 
 
 def check_shell(_) -> bool:
-    return run("shellcheck", "--external-sources", *scripts("(ba)?sh", ".sh"))
+    return run("shellcheck", "--external-sources", *some(scripts("(ba)?sh", ".sh")))
 
 
 def check_python(_) -> bool:
-    return run("/usr/bin/python3", "-m", "flake8", *scripts("python3", ".py"))
+    return run("/usr/bin/python3", "-m", "flake8", *some(scripts("python3", ".py")))
 
 
 def check_types(_) -> bool:
     typed = [name for name in scripts("python3", ".py") if not name.startswith("test/")]
-    return run("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *typed)
+    return run("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *some(typed))
 
 
 def changed_sources() -> list[str]:
-    """Files to give to clang-tidy for what has changed lately: a header is seen with its own source."""
-    try:
-        changed = git("diff", "--name-only", "--diff-filter=d", f"HEAD~{RECENT_COMMITS}", "--", "*.cpp", "*.hpp")
-        changed += git("ls-files", "--others", "--exclude-standard", "--", "*.cpp", "*.hpp")
-    except subprocess.CalledProcessError:
-        print(f"This clone lacks the last {RECENT_COMMITS} commits: only `test/run long`, or --all, looks at its code.")
+    """Files to give to clang-tidy for what has changed lately: a header is seen with its own source.
+    Empty if the history is too short to tell."""
+    base = is_clone() and git("rev-list", "--first-parent", f"--skip={RECENT_COMMITS}", "--max-count=1",
+                              "--ignore-missing", "HEAD", "--", *CPP)
+    if not base:
         return []
+    changed = git("diff", "--name-only", "--diff-filter=d", *base, "--", *CPP)
+    changed += git("ls-files", "--others", "--exclude-standard", "--", *CPP)
     sources = {str(Path(name).with_suffix(".cpp")) for name in changed}
     return sorted(name if (ROOT / name).exists() else str(Path(name).with_suffix(".hpp")) for name in sources)
 
@@ -132,7 +149,8 @@ class Tidy:
 
 
 def check_tidy(options: argparse.Namespace) -> bool:
-    sources = [Path(name) for name in (files("*.cpp") if options.all else changed_sources())]
+    recent = [] if options.all else changed_sources()
+    sources = [Path(name) for name in some(recent or files("*.cpp"))]
     tidy = Tidy(options.build)
     batches = []
     for _, folder in itertools.groupby(sorted(sources, key=lambda path: path.parts[:-1]), lambda path: path.parent):

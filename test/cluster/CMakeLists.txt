@@ -21,19 +21,21 @@ endif()
 add_executable(address_holder address_holder.cpp)  # for test_virtual_address
 target_link_libraries(address_holder PRIVATE pgtorii_ha)
 
+# run.py ends with 77 when a test was skipped and none has failed.
 foreach(file IN LISTS modules)
   string(REGEX REPLACE "^test_(.*)\\.py$" "\\1" module ${file})
   set(name ${PGTORII_VARIANT}_cluster_${module})
   add_test(NAME ${name} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py
     --program $<TARGET_FILE:pgtorii> --sanitizer "${PGTORII_SANITIZE}" ${heap_meter} test_${module})
-  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT 900 ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
+  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT 900 SKIP_RETURN_CODE 77
+    ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endforeach()
 
 # The same modules with more time, or more of their random sessions, than a run for each change has.
 function(pgtorii_long_test module setting)
   add_test(NAME ${PGTORII_VARIANT}_long_${module} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py
     --program $<TARGET_FILE:pgtorii> ${heap_meter} test_${module})
-  set_tests_properties(${PGTORII_VARIANT}_long_${module} PROPERTIES LABELS long TIMEOUT 3600
+  set_tests_properties(${PGTORII_VARIANT}_long_${module} PROPERTIES LABELS long TIMEOUT 3600 SKIP_RETURN_CODE 77
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};${setting}")
 endfunction()
 if(NOT PGTORII_SANITIZE)

@@ -83,7 +83,7 @@ class Gate:
         return self._settings["rest_port"]
 
     def __exit__(self, failure, *_):
-        if failure is None:
+        if failure in (None, harness.Skip):
             self.stop()
             return
         self.print_log()

@@ -52,6 +52,19 @@ SERVER_SETTINGS = {
 }
 
 
+class Skip(Exception):
+    """A test raises it, with the reason, when it can't tell anything here."""
+
+
+left_out: list[str] = []  # by the test that is running
+
+
+def leave_out(reason: str) -> None:
+    """A test goes on without one of its pieces. It counts as skipped, unless the rest of it fails."""
+    if reason not in left_out:
+        left_out.append(reason)
+
+
 # What is running, so that nothing stays behind -----------------------------------------------------------------------
 
 _processes: list[subprocess.Popen] = []

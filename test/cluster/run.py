@@ -4,7 +4,10 @@
     test/cluster/run.py --program build/debug/pgtorii [module [part of a test's name]]
 
 A test gets what its parameters name: `cluster`, which the tests of a module share (its docstring says what is in it).
-A test that leaves servers changed makes a Cluster of its own. Exit code 0: all passed or were skipped.
+A test that leaves servers changed makes a Cluster of its own.
+
+Exit code 0: all passed; 77: none failed, but some were skipped, wholly or in part. The lines about those are also
+appended to the file that PGTORII_SKIPPED names.
 """
 
 import argparse
@@ -21,15 +24,13 @@ from pathlib import Path
 
 import gate
 import harness
+from harness import Skip
 
 HERE = Path(__file__).parent
 TEST_LIMIT = 180  # seconds; a test that takes longer hangs. A module may have its own
 LAST_GRACE = 20   # seconds for a test to notice that its gate was killed
 LINE_LENGTH_MAX = 2000  # of what is shown of a failure
-
-
-class Skip(Exception):
-    """A test raises it, with the reason, when it can't tell anything here."""
+SKIPPED = 77  # the exit code; SKIP_RETURN_CODE in CMakeLists.txt
 
 
 class Watchdog:
@@ -91,8 +92,13 @@ class Module:
         if self._cluster is None:
             make = getattr(self._code, "make_cluster", lambda: harness.Cluster(getattr(self._code, "STANDBYS", 2)))
             self._cluster = make()
-            if hasattr(self._code, "prepare"):
-                self._code.prepare(self._cluster)
+            try:
+                if hasattr(self._code, "prepare"):
+                    self._code.prepare(self._cluster)
+            except Skip:  # the next test must not find half of it
+                self.close()
+                self._cluster = None
+                raise
         return self._cluster
 
     def run(self, test) -> str:
@@ -100,10 +106,13 @@ class Module:
         name = f"{self.name}.{test.__name__}"
         started = time.monotonic()
         outcome, remark = "passed", ""
+        harness.left_out.clear()
         with Watchdog(name, getattr(self._code, "TEST_LIMIT", TEST_LIMIT)) as watchdog:
             try:
                 wanted = inspect.signature(test).parameters
                 test(**({"cluster": self.cluster()} if "cluster" in wanted else {}))
+                if harness.left_out:
+                    outcome, remark = "skipped", f" in part: {'; '.join(harness.left_out)}"
             except Skip as reason:
                 outcome, remark = "skipped", f": {reason}"
             except Exception as failure:
@@ -112,6 +121,11 @@ class Module:
         if watchdog.has_bitten:
             outcome = "FAILED"
         print(f"{outcome:7} {name} ({time.monotonic() - started:.1f} s){remark}", flush=True)
+        if outcome == "skipped" and (listed := os.environ.get("PGTORII_SKIPPED")):
+            server = f" on PostgreSQL {harness.major_of(harness.find_server_programs())}" \
+                if os.environ.get("PGTORII_POSTGRES_BIN") else ""
+            with open(listed, "a") as file:
+                file.write(" ".join(f"{name}{server}{remark}".split()) + "\n")
         return outcome
 
     def close(self) -> None:
@@ -147,9 +161,11 @@ def main() -> int:
     print(f"{len(outcomes) - failed - skipped} passed, {failed} failed, {skipped} skipped")
     if not outcomes:
         print("no test has such a name")
-    return 1 if failed or not outcomes else 0
+    if failed or not outcomes:
+        return 1
+    return SKIPPED if skipped else 0
 
 
 if __name__ == "__main__":
-    sys.modules["run"] = sys.modules["__main__"]  # so that `from run import Skip` finds this very class
+    sys.modules["run"] = sys.modules["__main__"]  # for `from run import Skip`
     sys.exit(main())
