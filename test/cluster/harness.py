@@ -49,6 +49,7 @@ SERVER_SETTINGS = {
     "log_line_prefix": "%p|%a|%d| ",
     "log_lock_waits": "off",
     "max_prepared_transactions": 10,
+    "password_encryption": "scram-sha-256",  # the default since PostgreSQL 14
 }
 
 

@@ -13,14 +13,19 @@ CONF = "".join(f"backend_hostname{node} = '127.0.0.1'\nbackend_port{node} = 5432
                for node in (0, 1))
 
 
+def log_files(cluster) -> dict[str, str]:
+    return {"csvlog": "it.csv"} | ({"jsonlog": "it.json"} if cluster.major >= 15 else {})
+
+
 def prepare(cluster):
-    """A server whose log is written as CSV and as JSON."""
+    """A server whose log is written as CSV and, if it can, as JSON."""
     server = cluster.primary
     server.stop()
     logs = harness.make_directory()
     logs.chmod(0o777)
     with (server.directory / "postgresql.conf").open("a") as file:
-        file.write("log_destination = 'csvlog,jsonlog'\nlogging_collector = on\nlog_statement = 'all'\n"
+        file.write(f"log_destination = '{','.join(log_files(cluster))}'\n"
+                   "logging_collector = on\nlog_statement = 'all'\n"
                    f"log_directory = '{logs}'\nlog_filename = 'it.log'\nlog_disconnections = on\nlog_file_mode ="
                    f" 0644\n")
     server.start()
@@ -37,8 +42,8 @@ def prepare(cluster):
         own.fails("42601", "SELECT FROM FROM")
         own.rows("SELECT i FROM t FOR UPDATE")
     server.run("SELECT pg_sleep(0)")  # the collector has what came before
-    harness.wait_until(lambda: "pg_sleep" in (logs / "it.json").read_text() and
-                       "pg_sleep" in (logs / "it.csv").read_text(), "the logs are written")
+    harness.wait_until(lambda: all("pg_sleep" in (logs / name).read_text() for name in log_files(cluster).values()),
+                       "the logs are written")
 
 
 def route(*arguments, code: int = 0, conf: str = CONF, stdin=subprocess.DEVNULL) -> str:
@@ -52,7 +57,7 @@ def route(*arguments, code: int = 0, conf: str = CONF, stdin=subprocess.DEVNULL)
 
 def test_both_logs_tell_the_same(cluster):
     found = {}
-    for format, name in (("csvlog", "it.csv"), ("jsonlog", "it.json")):
+    for format, name in log_files(cluster).items():
         lines = route("--json", "-v", "--assume-functions=read", cluster.logs / name).splitlines()
         *statements, report = map(json.loads, lines)
         assert report["unreadable"] == 0, report
@@ -60,7 +65,10 @@ def test_both_logs_tell_the_same(cluster):
         with (cluster.logs / name).open() as file:
             again = route("--json", "--assume-functions=read", f"--format={format}", "-", stdin=file)
         assert json.loads(again)["counts"] == report["counts"]
-    assert found["csvlog"] == found["jsonlog"]
+    if cluster.major >= 15:
+        assert found["csvlog"] == found["jsonlog"]
+    else:
+        harness.leave_out("jsonlog came with PostgreSQL 15")
     told = {sql: (where, why) for sql, where, why in found["csvlog"]}
     assert told["SELECT 'a \"quoted\", text;\nof two lines' FROM t"] == ("balanced", "read_balanced")
     assert told["INSERT INTO t VALUES (1, 'x')"] == ("primary", "statement_kind")

@@ -22,12 +22,18 @@ def prepare(cluster):
     cluster.wait_for_replay()
 
 
-def judge(row: Row, outcome: Outcome, listed: dict[str, differences.ListedRow]) -> str:
+# MERGE and in_hot_standby: the first version that has each, and the error of earlier ones. The destination is the same.
+NEWER_ROWS = {"R029": (15, "42601"), "R127": (14, "42704")}
+
+
+def judge(row: Row, outcome: Outcome, listed: dict[str, differences.ListedRow], major: int) -> str:
     """What is wrong with an outcome; nothing if it is as it should be."""
     wanted = listed.get(row.id, row)
-    if (outcome.destination, outcome.result) == (wanted.destination, wanted.result):
+    since, error = NEWER_ROWS.get(row.id, (0, ""))
+    result = wanted.result if major >= since else error
+    if (outcome.destination, outcome.result) == (wanted.destination, result):
         return ""
-    return f"wanted {wanted.destination} {wanted.result}, got {outcome}"
+    return f"wanted {wanted.destination} {result}, got {outcome}"
 
 
 def play(cluster, rows: list[Row]) -> None:
@@ -38,7 +44,7 @@ def play(cluster, rows: list[Row]) -> None:
         with Gate(cluster, **gate_settings(group[0])) as gate:
             for row in group:
                 outcome = Player(cluster, gate, row).play()
-                if problem := judge(row, outcome, listed):
+                if problem := judge(row, outcome, listed, cluster.major):
                     failures.append(f"{row.id} {row.protocol:8} {row.statement!r} after {row.setup} [{row.config}]\n"
                                     f"      {problem}; {outcome.seen}")
     if failures:

@@ -9,16 +9,24 @@ from wire import SYNC, bind, execute, parse
 PORT = "SELECT inet_server_port()"
 
 
+def standby_setting(cluster) -> str:
+    """A setting that is on only on standbys. in_hot_standby came with PostgreSQL 14."""
+    return "in_hot_standby" if cluster.major >= 14 else "transaction_read_only"
+
+
 def prepare(cluster):
-    cluster.run("""
+    in_recovery = "SELECT pg_is_in_recovery()"
+    body = f"BEGIN ATOMIC {in_recovery}; END" if cluster.major >= 14 else f"AS '{in_recovery}'"
+    naming = "c := 'c';" if cluster.major >= 16 else ""  # before, a bound cursor had the name of its variable
+    cluster.run(f"""
         CREATE TABLE t (i int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 9);
         CREATE TABLE written (i int); CREATE TABLE other (i int);
         CREATE SEQUENCE s; CREATE VIEW number_view AS SELECT last_value FROM s;
         CREATE FUNCTION last_number() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT last_value FROM s';
         CREATE VIEW activity AS SELECT pid, query FROM pg_stat_activity;
-        CREATE VIEW role_view AS SELECT setting FROM pg_settings WHERE name = 'in_hot_standby';
+        CREATE VIEW role_view AS SELECT setting FROM pg_settings WHERE name = '{standby_setting(cluster)}';
         CREATE FUNCTION is_primary() RETURNS boolean STABLE LANGUAGE sql AS 'SELECT NOT pg_is_in_recovery()';
-        CREATE FUNCTION is_standby() RETURNS boolean STABLE LANGUAGE sql BEGIN ATOMIC SELECT pg_is_in_recovery(); END;
+        CREATE FUNCTION is_standby() RETURNS boolean STABLE LANGUAGE sql {body};
         CREATE VIEW is_standby_view AS SELECT is_standby();
         CREATE FUNCTION opens() RETURNS refcursor STABLE LANGUAGE plpgsql AS
             $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR SELECT i FROM t ORDER BY i; RETURN c; END $$;
@@ -28,7 +36,7 @@ def prepare(cluster):
             $$ DECLARE c refcursor := 'c'; d refcursor := 'd';
             BEGIN OPEN c FOR SELECT i FROM t ORDER BY i; RETURN NEXT c; OPEN d FOR SELECT 1; RETURN NEXT d; END $$;
         CREATE FUNCTION opens_quietly() RETURNS int STABLE LANGUAGE plpgsql AS
-            $$ DECLARE c CURSOR FOR SELECT i FROM t ORDER BY i; BEGIN OPEN c; RETURN 1; END $$;
+            $$ DECLARE c CURSOR FOR SELECT i FROM t ORDER BY i; BEGIN {naming} OPEN c; RETURN 1; END $$;
         CREATE FUNCTION only_says() RETURNS text STABLE LANGUAGE plpgsql AS $$ BEGIN RETURN 'open c;'; END $$;
         CREATE FUNCTION f_writes() RETURNS void LANGUAGE sql AS 'INSERT INTO written VALUES (1)';
         CREATE FUNCTION f_unknown() RETURNS void LANGUAGE sql AS 'INSERT INTO other VALUES (1)'""")
@@ -43,27 +51,29 @@ def each_client(cluster, **settings):
             yield client
 
 
-ROLES = {
-    # pgjdbc and pgx; libpq before PostgreSQL 14; Npgsql.
-    "show transaction_read_only": "off", "SHOW transaction_read_only": "off",
-    "SELECT pg_catalog.pg_is_in_recovery()": "f", "select pg_is_in_recovery()": "f",
-    "SHOW default_transaction_read_only": "off",
-    "SHOW in_hot_standby": "off", "SHOW \"In_Hot_Standby\"": "off",
-    "SELECT current_setting('in_hot_standby')": "off",
-    "SELECT pg_catalog.current_setting('transaction_read_only', true)": "off",
-    "SELECT current_setting('in_' || 'hot_standby')": "off",
-    "SELECT setting FROM pg_settings WHERE name = 'in_hot_standby'": "off",
-    "SELECT setting FROM pg_show_all_settings() WHERE name = 'in_hot_standby'": "off",
-}
+def roles(setting: str) -> dict[str, str]:
+    return {
+        # pgjdbc and pgx; libpq before PostgreSQL 14; Npgsql.
+        "show transaction_read_only": "off", "SHOW transaction_read_only": "off",
+        "SELECT pg_catalog.pg_is_in_recovery()": "f", "select pg_is_in_recovery()": "f",
+        "SHOW default_transaction_read_only": "off",
+        f"SHOW {setting}": "off", f'SHOW "{setting.title()}"': "off",
+        f"SELECT current_setting('{setting}')": "off",
+        "SELECT pg_catalog.current_setting('transaction_read_only', true)": "off",
+        f"SELECT current_setting('{setting[:3]}' || '{setting[3:]}')": "off",
+        f"SELECT setting FROM pg_settings WHERE name = '{setting}'": "off",
+        f"SELECT setting FROM pg_show_all_settings() WHERE name = '{setting}'": "off",
+    }
 
 
 def test_clients_that_look_for_the_primary_find_it(cluster):
+    setting = standby_setting(cluster)
     for client in each_client(cluster):
-        for sql, wanted in ROLES.items():
+        for sql, wanted in roles(setting).items():
             assert client.query(sql).one == wanted, sql
             assert client.ask(wire.ask(sql)).one == wanted, sql
-        assert dict(row[:2] for row in client.query("SHOW ALL").rows)["in_hot_standby"] == "off"
-        assert client.ask(parse("SELECT current_setting($1)"), bind("in_hot_standby"), execute(), SYNC).one == "off"
+        assert dict(row[:2] for row in client.query("SHOW ALL").rows)[setting] == "off"
+        assert client.ask(parse("SELECT current_setting($1)"), bind(setting), execute(), SYNC).one == "off"
         # Npgsql asks in one unit.
         answer = client.ask(parse("select pg_is_in_recovery()"), bind(), execute(),
                             parse("SHOW default_transaction_read_only"), bind(), execute(), SYNC)
@@ -71,7 +81,7 @@ def test_clients_that_look_for_the_primary_find_it(cluster):
         # None of it keeps the reads that follow from the standby.
         client.query("BEGIN")
         assert client.query("SHOW transaction_read_only").one == "off"
-        assert client.query("SELECT current_setting('in_hot_standby')").one == "off"
+        assert client.query(f"SELECT current_setting('{setting}')").one == "off"
         assert client.query(PORT).one != str(cluster.primary.port)
         client.query("COMMIT")
         client.query("BEGIN READ ONLY")
