@@ -45,3 +45,34 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(container PGTORII_IMAGE=1)
   pgtorii_long_test(watchdog_hosts PGTORII_STOP=60)
 endif()
+
+# test/run versions: the modules again, on the oldest and the newest PostgreSQL that are served. ctest knows these tests only
+# with -C versions. If a server can't be fetched they fail.
+if(NOT PGTORII_SANITIZE)
+  list(REMOVE_ITEM modules
+    # They use Debian's packages of PostgreSQL, as a user of these would.
+    test_container.py test_documentation.py test_package.py test_quickstart.py
+    # They compare with Pgpool-II 4.3, whose grammar is that of PostgreSQL 14, or with its programs.
+    test_auth_rules.py test_differences.py test_differential.py test_pcp_programs.py test_script_calls.py
+    # What members of a watchdog do among themselves, and on networks of their own.
+    test_virtual_address.py test_watchdog_hosts.py test_watchdog_members.py test_watchdog_record.py
+    test_watchdog_service.py test_witness.py
+    # Files, the command line, the resolver, the service manager and the browser.
+    test_configuration_files.py test_names.py test_service.py test_status_page.py test_verbs.py
+    # It has its own servers in every run.
+    test_postgres18.py)
+  foreach(major 13 18)
+    set(prefix ${PGTORII_VARIANT}_versions_${major})
+    add_test(NAME ${prefix}_fetch CONFIGURATIONS versions
+      COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/postgres_versions.py ${major} ${CMAKE_BINARY_DIR})
+    set_tests_properties(${prefix}_fetch PROPERTIES LABELS versions TIMEOUT 900 FIXTURES_SETUP postgres_${major})
+    foreach(file IN LISTS modules)
+      string(REGEX REPLACE "^test_(.*)\\.py$" "\\1" module ${file})
+      add_test(NAME ${prefix}_${module} CONFIGURATIONS versions COMMAND /usr/bin/python3 -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/run.py --program $<TARGET_FILE:pgtorii> ${heap_meter} test_${module})
+      set_tests_properties(${prefix}_${module} PROPERTIES LABELS versions TIMEOUT 900 SKIP_RETURN_CODE 77
+        FIXTURES_REQUIRED postgres_${major}
+        ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_POSTGRES_BIN=${CMAKE_BINARY_DIR}/postgres-${major}/bin")
+    endforeach()
+  endforeach()
+endif()
