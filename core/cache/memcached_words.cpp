@@ -38,9 +38,9 @@ bool memcached_answer::take(std::string& input)
     bool is_over = false;
     while (!is_over && !is_broken_) {
         const std::string_view rest{input.data() + at, input.size() - at};
-        const auto end = rest.find(line_end);
+        const auto end = rest.substr(0, line_bytes_max).find(line_end);
         if (end == std::string_view::npos) {
-            is_broken_ = rest.size() > line_bytes_max;
+            is_broken_ = rest.size() >= line_bytes_max;
             break;
         }
         const auto line = rest.substr(0, end);
@@ -55,6 +55,8 @@ bool memcached_answer::take(std::string& input)
         const auto& [name, bytes] = *head;
         const auto begin = end + line_end.size();
         if (rest.size() < begin + bytes + line_end.size()) break;
+        is_broken_ = !rest.substr(begin + bytes).starts_with(line_end);
+        if (is_broken_) break;
         found_.insert_or_assign(std::string{name}, std::string{rest.substr(begin, bytes)});
         at += begin + bytes + line_end.size();
     }

@@ -84,7 +84,7 @@ std::optional<cached_result> open_sealed(std::string_view name, std::string_view
         return std::nullopt;
     const auto description = take(body);
     const auto rows = take(body);
-    if (!description || !rows) return std::nullopt;
+    if (!description || !rows || !body.empty()) return std::nullopt;
     cached_result result;
     result.description = *description;
     result.rows = *rows;
