@@ -1,0 +1,221 @@
+// What a client may send after its login. The first byte chooses the pieces in which it arrives,
+// and the second one the options below.
+
+#include "config/load.hpp"
+#include "core/state/client_stream.hpp"
+#include "protocol/client_messages.hpp"
+#include "protocol/writer.hpp"
+#include "test/fuzz/pieces.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+using namespace pgtorii;
+using namespace pgtorii::fuzz;
+using namespace pgtorii::protocol;
+using core::client_stream;
+using core::unit;
+using step_kind = client_stream::step::kind;
+
+namespace {
+
+constexpr std::uint8_t option_small_messages = 1;  // message_size_max is low
+constexpr std::uint8_t option_segments_fail = 2;   // the rest of their unit is dropped
+constexpr std::uint8_t option_long_stream = 4;     // more follows than is kept of a unit
+
+struct event {
+    step_kind what = step_kind::wait;
+    std::size_t begin = 0;
+    std::size_t size = 0;
+    unit::kind type = unit::kind::none;
+    bool has_end = true;
+    friend bool operator==(const event&, const event&) = default;
+};
+
+struct history {
+    std::vector<event> events;
+    /// It ends before a message or unit that was too long to be kept. Whether that is noticed
+    /// depends on the pieces.
+    bool is_cut = false;
+};
+
+/// A unit consists of whole messages that may come, and only the last one can end it.
+void check_unit(const unit& found, bytes rest, const config::settings& limits)
+{
+    const std::string_view types = found.type == unit::kind::query           ? "Q"
+                                   : found.type == unit::kind::function_call ? "F"
+                                                                             : "PBDECHSF";
+    char last = 0;
+    while (!rest.empty()) {
+        require(last != 'S' && last != 'H' && last != 'F' && last != 'Q');
+        const auto header = peek_header(rest);
+        require(header && !check_client_header(*header) && header->total() <= rest.size());
+        require(header->length <= limits.message_size_max &&
+                types.find(header->type) != types.npos);
+        last = header->type;
+        rest = rest.subspan(header->total());
+    }
+    require(found.has_end == (last == 'S' || last == 'F' || last == 'Q'));
+    require(found.is_whole == (found.has_end || last == 'H'));
+}
+
+history play(bytes all, const std::vector<bytes>& pieces, const config::settings& limits,
+             bool segments_fail)
+{
+    history seen;
+    client_stream stream;
+    auto piece = pieces.begin();
+    std::size_t begin = 0;
+    std::size_t end = 0;
+    std::size_t drop_end = 0;  // of the message that is being dropped
+    bool is_in_unit = false;
+    for (;;) {
+        const auto present = all.subspan(begin, end - begin);
+        const auto next = stream.next(present, limits, is_in_unit);
+        const auto& found = next.found;
+        if (next.what == step_kind::wait) {
+            require(next.bytes > present.size());
+            require(present.size() < core::whole_bytes_max(limits));
+            if (piece != pieces.end()) {
+                end += piece++->size();
+                continue;
+            }
+            seen.events.push_back({.begin = begin});
+            return seen;
+        }
+        if (next.what == step_kind::drop) {
+            if (begin >= drop_end) {
+                const auto header = peek_header(present);
+                require(header && header->type != 'S' && header->type != 'X');
+                require(stream.drops_until_sync() || header->type == 'd' || header->type == 'c' ||
+                        header->type == 'f');
+                drop_end = begin + header->total();
+            }
+            require(next.bytes == std::min(end, drop_end) - begin);
+            begin += next.bytes;
+            continue;
+        }
+        require(begin >= drop_end);
+        const bool is_served = next.what == step_kind::serve;
+        const auto size = is_served ? found.bytes : next.bytes;
+        require(size <= present.size());
+        if (is_served && !found.is_whole) {
+            seen.is_cut =
+                found.type == unit::kind::query || present.size() >= core::whole_bytes_max(limits);
+            if (seen.is_cut) return seen;
+        }
+        seen.events.push_back({next.what, begin, size, found.type, found.has_end});
+        if (next.what == step_kind::refuse || found.type == unit::kind::terminate) return seen;
+        require(size > 0);
+        if (is_served)
+            check_unit(found, present.first(size), limits);
+        else
+            require(std::ranges::equal(present.first(size), message_buffer{}.sync().bytes()));
+        begin += size;
+        is_in_unit = !found.has_end;
+        if (is_in_unit && segments_fail) stream.drop_until_sync();
+    }
+}
+
+/// What a reader makes of a body. If it takes it, it takes neither a byte less nor a byte more.
+template <class Read>
+auto read_exactly(Read read, bytes body)
+{
+    auto found = read(body);
+    if (found) {
+        require(!read(copy_of(body.first(body.size() - 1))));
+        auto longer = copy_of(body);
+        longer.emplace_back();
+        require(!read(longer));
+    }
+    return found;
+}
+
+void check_bind(bytes body)
+{
+    const auto bound = read_exactly(read_bind, body);
+    const auto names = read_bind_names(body);
+    require(names || !bound);
+    if (!bound) return;
+    require(names->portal == bound->portal && names->statement == bound->statement);
+    const auto size = bound->portal.size() + bound->statement.size() + 2;
+    require(std::ranges::equal(bound->rest, body.subspan(size)));
+    require(read_bind_names(copy_of(body.first(size))).has_value());
+    require(!read_bind_names(copy_of(body.first(size - 1))));
+}
+
+/// What was read is written as the same bytes.
+void check_message(const message_view& message)
+{
+    const auto body = copy_of(message.body);
+    message_buffer again;
+    switch (message.type) {
+    case 'Q':
+        if (const auto text = read_exactly(read_query, body)) again.query(*text);
+        break;
+    case 'P':
+        if (const auto parse = read_exactly(read_parse, body)) {
+            std::vector<std::uint32_t> types(parse->type_count);
+            for (std::size_t i = 0; i < types.size(); ++i) types[i] = parse->type(i);
+            again.parse(parse->statement, parse->query, types);
+        }
+        break;
+    case 'D':
+        if (const auto of = read_exactly(read_describe, body))
+            of->kind == 'S' ? again.describe_statement(of->name) : again.describe_portal(of->name);
+        break;
+    case 'C':
+        if (const auto of = read_exactly(read_close, body))
+            of->kind == 'S' ? again.close_statement(of->name) : again.close_portal(of->name);
+        break;
+    case 'E':
+        if (const auto execute = read_exactly(read_execute, body))
+            again.execute(execute->portal, execute->row_count_max);
+        break;
+    case 'f':
+        if (const auto reason = read_exactly(read_copy_fail, body)) again.copy_fail(*reason);
+        break;
+    case 'F':
+        if (const auto call = read_exactly(read_function_call, body))
+            require(call->function_oid == read_uint32(body.data()));
+        break;
+    case 'B': check_bind(body); break;
+    default: break;
+    }
+    require(again.is_empty() || std::ranges::equal(again.bytes(), message.whole));
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size)
+{
+    if (size < 2) return 0;
+    static auto limits = config::load_text("pgpool.conf", {}).values;
+    const auto options = data[1];
+    limits.analyze_bytes_max = 1024;
+    limits.message_size_max = options & option_small_messages ? 100 : message_length_max;
+
+    auto all = copy_of(std::as_bytes(std::span{data, size}).subspan(2));
+    for (bytes rest = all; const auto header = peek_header(rest);) {
+        if (check_client_header(*header)) break;
+        const auto message = whole_message(rest);
+        if (!message) break;
+        check_message(*message);
+        rest = rest.subspan(message->whole.size());
+    }
+
+    if (options & option_long_stream) all.resize(all.size() + core::whole_bytes_max(limits));
+    const bool segments_fail = (options & option_segments_fail) != 0;
+    auto at_once = play(all, {all}, limits, segments_fail);
+    auto in_pieces = play(all, pieces_of(all, data[0]), limits, segments_fail);
+    if (at_once.is_cut || in_pieces.is_cut) {
+        const auto common = std::min(at_once.events.size(), in_pieces.events.size());
+        at_once.events.resize(common);
+        in_pieces.events.resize(common);
+    }
+    require(at_once.events == in_pieces.events);
+    return 0;
+}

@@ -1,0 +1,256 @@
+// What a server may reply, to a session and to a probe. The first byte chooses the pieces in which
+// it arrives. The rest of the first line is what the session sends: see ledger_check.
+
+#include "core/cache/recording.hpp"
+#include "ha/client/probe.hpp"
+#include "ha/client/reply_frames.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/reply_ledger.hpp"
+#include "protocol/server_messages.hpp"
+#include "protocol/writer.hpp"
+#include "test/fuzz/pieces.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+using namespace pgtorii;
+using namespace pgtorii::fuzz;
+using namespace pgtorii::protocol;
+
+namespace {
+
+using reply = std::pair<char, std::vector<std::byte>>;
+
+/// The whole messages, and why there are no more.
+std::pair<std::vector<reply>, error_code> replies_in(const std::vector<bytes>& pieces)
+{
+    ha::reply_frames frames;
+    std::vector<reply> replies;
+    for (const auto piece : pieces) {
+        const auto failure = frames.feed(piece, [&replies](char type, bytes body) {
+            replies.emplace_back(type, copy_of(body));
+            return true;
+        });
+        if (failure) return {replies, failure};
+    }
+    return {replies, {}};
+}
+
+/// An error that is passed on says the same.
+void check_error(bytes body)
+{
+    const auto fields = read_error(body);
+    static_cast<void>(is_fatal_error(body));
+    const auto error = fields.to_error();
+    message_buffer written;
+    const auto again = written.error_response(error).bytes().subspan(frame_header::size);
+    const auto copy = read_error(again).to_error();
+    require(copy.severity == error.severity && copy.sqlstate == error.sqlstate &&
+            copy.message == error.message && copy.detail == error.detail &&
+            copy.hint == error.hint && copy.others == error.others);
+    require(is_fatal_error(again.first(std::min<std::size_t>(again.size(), 64))) ==
+            fields.is_fatal());
+}
+
+/// What was read is written as the same bytes.
+void check_message(char type, bytes body)
+{
+    message_buffer again;
+    switch (type) {
+    case 'E':
+    case 'N': check_error(body); break;
+    case 'S':
+        if (const auto status = read_parameter_status(body))
+            again.parameter_status(status->name, status->value);
+        break;
+    case 'K':
+        if (const auto key = read_backend_key_data(body))
+            again.backend_key_data(key->pid, key->secret);
+        break;
+    case 'C':
+        if (const auto tag = read_command_complete(body)) again.command_complete(*tag);
+        break;
+    case 'Z':
+        if (const auto status = read_ready_for_query(body)) again.ready_for_query(*status);
+        break;
+    case 'R':
+        if (const auto asked = read_authentication(body)) {
+            if (const auto salt = read_md5_salt(*asked)) again.authentication_md5_password(*salt);
+            if (const auto offered = read_sasl_mechanisms(*asked))
+                again.authentication_sasl(std::span{offered->names}.first(offered->count));
+        }
+        break;
+    case 'v':
+        if (const auto told = read_negotiate_protocol_version(body))
+            require(told->option_count == std::ranges::count(body.subspan(8), std::byte{}));
+        break;
+    case 'T':
+        if (shape_of_row(body) != 0)
+            require(shape_of_row(copy_of(body.first(body.size() - 1))) == 0);
+        break;
+    default: break;
+    }
+    require(again.is_empty() ||
+            std::ranges::equal(again.bytes().subspan(frame_header::size), body));
+}
+
+/// Each expectation ends once, and no reply is given to another one than the oldest.
+class ledger_check {
+public:
+    /// `script`: a letter of `letters` sends that message, and in lower case it is our own. "!"
+    /// ends a COPY, and "." waits for a reply.
+    explicit ledger_check(std::string_view script) : script_(script) {}
+
+    /// False: the link is closed.
+    bool take(char type, bytes body)
+    {
+        send_some();
+        const auto made = ledger_.on_message(type, body);
+        // A session shows only as much of a body as has arrived.
+        const auto other = brief_.on_message(type, type == 'Z' || type == 'E' ? body : bytes{});
+        require(other.what == made.what);
+        if (made.what == verdict::misfit) return false;
+        require(other.tag == made.tag && other.completes == made.completes &&
+                other.skipped == made.skipped);
+        check_owner(type, made);
+        if (made.completes) require(owed_.erase(made.tag) == 1);
+        if (made.skipped != 0) {
+            require(ledger_.skipped().size() == made.skipped);
+            for (const auto& each : ledger_.skipped()) require(owed_.erase(each.tag) == 1);
+        }
+        require(ledger_.size() == owed_.size());
+        if (!owed_.empty()) {
+            require(ledger_.front().tag == owed_.begin()->first);
+            require(made.tag <= ledger_.front().tag);
+        }
+        if (ledger_.is_idle()) require(ledger_.is_settled() && !ledger_.awaits_sync());
+        if (ledger_.is_settled()) {
+            for (const auto& [tag, each] : owed_) require(each.kind == expected_kind::sync);
+        }
+        if (type == 'Z') require(made.completes && read_ready_for_query(body).has_value());
+        return !made.is_fatal;
+    }
+
+private:
+    /// In the order of expected_kind, with the replies that each may get.
+    static constexpr std::string_view letters = "QPBTDECSFqpbtdecsf";
+    static constexpr std::string_view replies[] = {"TDCGHIdcZ", "1", "2", "tTn", "Tn",
+                                                   "DCGHIdcs",  "3", "Z", "VZ"};
+
+    void send_some()
+    {
+        while (!script_.empty()) {
+            const char letter = script_.front();
+            script_.remove_prefix(1);
+            if (letter == '.') return;
+            if (letter == '!') {
+                ledger_.copy_ended();
+                brief_.copy_ended();
+            }
+            const auto place = letters.find(letter);
+            if (place == letters.npos) continue;
+            const reply_ledger::entry sent{
+                .tag = ++tag_,
+                .kind = static_cast<expected_kind>(place % std::size(replies)),
+                .swallow = place >= std::size(replies)};
+            brief_.expect(sent.kind, sent.tag, sent.swallow);
+            if (ledger_.expect(sent.kind, sent.tag, sent.swallow)) owed_.emplace(sent.tag, sent);
+        }
+    }
+
+    void check_owner(char type, const step& made) const
+    {
+        const bool is_unasked = type == 'N' || type == 'A' || type == 'S' || made.is_fatal;
+        if (owed_.empty()) return require(is_unasked && made.what == verdict::forward);
+        const auto owner = owed_.find(made.tag);
+        require(owner != owed_.end() && owner->second.kind == made.kind);
+        require((made.what == verdict::swallow) == (owner->second.swallow && type != 'A'));
+        const auto possible = replies[static_cast<std::size_t>(made.kind)];
+        require(is_unasked || type == 'E' || possible.find(type) != possible.npos);
+    }
+
+    std::string_view script_;
+    reply_ledger ledger_;
+    reply_ledger brief_;
+    std::map<std::uint32_t, reply_ledger::entry> owed_;
+    std::uint32_t tag_ = 0;
+};
+
+auto probed(const std::vector<bytes>& pieces)
+{
+    ha::probe probe{{.user = "user", .database = "postgres", .password = "secret"}};
+    for (const auto piece : pieces) probe.on_bytes(piece);
+    probe.on_end();
+    const auto seen = probe.take_result();
+    const auto& facts = seen.facts;
+    require((seen.verdict == ha::verdict::answered) == !seen.failure);
+    require(facts.connection_count_max >= 0 && facts.received_lsn >= facts.lsn);
+    return std::tuple{seen.verdict,
+                      seen.failure,
+                      seen.sqlstate,
+                      seen.message,
+                      seen.unsupported,
+                      facts.in_recovery,
+                      facts.timeline,
+                      facts.lsn,
+                      facts.system_identifier,
+                      facts.replay,
+                      facts.receivers.size(),
+                      facts.synchronous_names};
+}
+
+/// The cache keeps all rows of an answer that came whole and without an error, and nothing else.
+void check_recording(const std::vector<reply>& replies, std::uint8_t seed)
+{
+    message_buffer answer;
+    std::string rows;
+    bool is_complete = false;
+    bool is_plain = true;
+    for (const auto& [type, body] : replies) {
+        const auto begin = answer.size();
+        answer.head(type, static_cast<std::uint32_t>(body.size() + 4)).raw(body);
+        if (type == 'D' || type == 'C') rows += as_text(answer.bytes().subspan(begin));
+        is_complete = is_complete || type == 'C';
+        is_plain = is_plain && std::string_view{"123TDCZ"}.find(type) != std::string_view::npos;
+    }
+    const auto recorded = [seed](bytes all) {
+        core::recording recording{"key", 0, 0, {}, all.size()};
+        for (const auto piece : pieces_of(all, seed)) recording.add(piece);
+        return recording.finish();
+    };
+    const auto result = recorded(answer.bytes());
+    require(result.has_value() == (is_complete && is_plain));
+    if (result) require(result->rows == rows && !recorded(answer.bytes().first(answer.size() - 1)));
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size)
+{
+    if (size == 0) return 0;
+    const auto input = std::as_bytes(std::span{data, size}).subspan(1);
+    const auto script = as_text(input).substr(0, as_text(input).find('\n'));
+    const auto all = input.subspan(std::min(script.size() + 1, input.size()));
+    const auto pieces = pieces_of(all, data[0]);
+
+    const auto found = replies_in(pieces);
+    require(found == replies_in({all}));
+    const auto& replies = found.first;
+    for (const auto& [type, body] : replies) check_message(type, body);
+
+    ledger_check link{script};
+    for (const auto& [type, body] : replies) {
+        if (!link.take(type, body)) break;
+    }
+    check_recording(replies, data[0]);
+    require(probed(pieces) == probed({all}));
+    return 0;
+}
