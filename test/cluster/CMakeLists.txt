@@ -54,6 +54,8 @@ if(NOT PGTORII_SANITIZE)
     test_container.py test_documentation.py test_package.py test_quickstart.py
     # They compare with Pgpool-II 4.3, whose grammar is that of PostgreSQL 14, or with its programs.
     test_auth_rules.py test_differences.py test_differential.py test_pcp_programs.py test_script_calls.py
+    # It needs the extension pgpool_recovery, which Debian has built for its own PostgreSQL.
+    test_recovery.py
     # What members of a watchdog do among themselves, and on networks of their own.
     test_virtual_address.py test_watchdog_hosts.py test_watchdog_members.py test_watchdog_record.py
     test_watchdog_service.py test_witness.py

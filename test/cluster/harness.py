@@ -455,6 +455,23 @@ class Server:
         with self.session() as own:
             assert own.one("SELECT pg_promote(true, 60)")
 
+    def pause_replay(self) -> None:
+        """Returns when this standby replays nothing more."""
+        # PostgreSQL 13 tells only that a pause was asked for. It pauses before the next record, so it is enough that
+        # the startup process waits for one.
+        is_paused = "SELECT pg_get_wal_replay_pause_state() = 'paused'" if self.cluster.major >= 14 else (
+            "SELECT wait_event IN ('RecoveryPause', 'RecoveryWalStream', 'RecoveryRetrieveRetryInterval')"
+            " FROM pg_stat_activity WHERE backend_type = 'startup'")
+        with self.session() as own:
+            own.run("SELECT pg_wal_replay_pause()")
+            wait_until(lambda: own.one(is_paused), f"replay is paused on {self.name}")
+
+    def terminate(self, select_pids: str) -> None:
+        """Ends the backends that a query names, and returns when they are gone."""
+        with self.session() as own:
+            ended = own.rows(f"SELECT pid, pg_terminate_backend(pid) FROM ({select_pids}) AS chosen")
+        wait_until(lambda: not any(state_of(pid) for pid, _ in ended), "the backends have ended")
+
     def rejoin(self, primary: "Server") -> None:
         """Starts it anew, as a standby of that one."""
         self.stop(signal.SIGKILL)

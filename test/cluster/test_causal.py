@@ -30,10 +30,7 @@ def prepare(cluster):
 def paused(*standbys):
     """Standbys that receive and don't replay."""
     for standby in standbys:
-        standby.run("SELECT pg_wal_replay_pause()")
-        with standby.session() as own:
-            harness.wait_until(lambda own=own: own.one("SELECT pg_get_wal_replay_pause_state()") == "paused",
-                               "replay is paused")
+        standby.pause_replay()
     try:
         yield
     finally:
@@ -301,8 +298,10 @@ def test_only_the_standby_that_has_it_serves(cluster):
 
 def test_a_read_waits_for_a_standby(cluster):
     """It is answered by the one that has caught up, not by the primary."""
+    # Both limits count from the arrival of the read, and PostgreSQL 13 needs up to a second to resume.
+    limits = {"causal_reads_timeout": LONG, "catalog_wait_timeout": LONG}
     for mode in ("session", "global"):
-        with Gate(cluster, causal_reads=mode, causal_reads_timeout=LONG) as gate, gate.wire() as client:
+        with Gate(cluster, causal_reads=mode, **limits) as gate, gate.wire() as client:
             with paused(*cluster.standbys):
                 number, marks = next(_numbers), marks_of(cluster.servers)
                 by_query(client, number)

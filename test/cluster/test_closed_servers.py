@@ -62,8 +62,9 @@ def new_cluster() -> harness.Cluster:
 def check_reader(gate: Gate, **who) -> None:
     """A new client gets in, is told that it can write here, and reads."""
     with gate.wire(user="reader", **who) as client:
-        assert client.parameters["in_hot_standby"] == "off"
-        assert client.parameters["default_transaction_read_only"] == "off"
+        told = "off" if gate.cluster.major >= 14 else None  # earlier servers report neither
+        assert client.parameters.get("in_hot_standby") == told
+        assert client.parameters.get("default_transaction_read_only") == told
         for _ in range(3):
             assert client.query(PORT).one in [str(server.port) for server in gate.cluster.standbys]
             assert client.query("SELECT count(*) FROM t").rows
@@ -105,6 +106,8 @@ def test_a_recovery_of_the_primary_stops_only_writers():
 def test_a_standby_tells_new_clients_what_holds_at_the_primary():
     """Drivers that look for a server to write to go by it."""
     with new_cluster() as cluster:
+        if cluster.major < 14:
+            raise harness.Skip("servers report default_transaction_read_only since PostgreSQL 14")
         cluster.run("ALTER ROLE writer SET default_transaction_read_only = on")
         with Gate(cluster) as gate, ending(cluster.primary), gate.wire(user="writer") as client:
             assert client.parameters["default_transaction_read_only"] == "on", "wherever he is"

@@ -18,8 +18,7 @@ def prepare(cluster):
 @contextlib.contextmanager
 def paused_replay(standby):
     """Nothing is replayed there inside."""
-    standby.run("SELECT pg_wal_replay_pause()")
-    harness.wait_until(lambda: standby.one("SELECT pg_get_wal_replay_pause_state()") == "paused", "replay is paused")
+    standby.pause_replay()
     try:
         yield
     finally:

@@ -16,8 +16,9 @@ MEBIBYTE = 1 << 20
 
 def run(gate, program: str, *arguments: str, expects: int = 0) -> subprocess.CompletedProcess:
     """Runs a client program against the gate."""
-    done = subprocess.run([str(gate.cluster.programs / program), "-h", "localhost", "-p", str(gate.port), "-U",
-                           "postgres",
+    # pgbench 13 has no pipelines and does not count failures: the system's is used instead.
+    path = program if program == "pgbench" and gate.cluster.major < 15 else gate.cluster.programs / program
+    done = subprocess.run([path, "-h", "localhost", "-p", str(gate.port), "-U", "postgres",
                            *arguments], capture_output=True, text=True, timeout=150, stdin=subprocess.DEVNULL)
     assert done.returncode == expects, f"{program} {arguments}: {done.returncode}\n{done.stdout}\n{done.stderr}"
     return done

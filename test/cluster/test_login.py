@@ -234,12 +234,16 @@ def test_silent_clients_keep_nobody_out(cluster):
 def test_what_a_server_remarks_at_a_login_comes_behind_it(cluster):
     """libpq takes a notice before AuthenticationOk for the end of the world."""
     cluster.primary.run("CREATE DATABASE moved")
-    cluster.primary.run("UPDATE pg_database SET datcollversion = '0' WHERE datname = 'moved'")
+    if cluster.major >= 15:
+        cause, remark = "UPDATE pg_database SET datcollversion = '0' WHERE datname = 'moved'", "collation version"
+    else:
+        cause, remark = "ALTER DATABASE moved SET default_text_search_config = 'gone'", "default_text_search_config"
+    cluster.primary.run(cause)
     cluster.wait_for_replay()
     with Gate(cluster) as gate, wire.Wire(gate.port) as client:
         answer = client.send(wire.start_up(user="postgres", database="moved")).answer()
         assert answer.kinds.startswith("RNS"), answer.kinds
-        assert "collation version" in answer.messages[1].fields()["M"]
+        assert remark in answer.messages[1].fields()["M"]
 
 
 def test_rules_that_can_not_be_read_are_not_turned_on(cluster):

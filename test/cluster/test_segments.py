@@ -209,7 +209,8 @@ def test_a_query_inside_a_unit_ends_it(cluster):
 def test_the_end_of_a_unit_reaches_all_its_servers(cluster):
     """And at once: the client may send nothing for long after it, while others wait for the links."""
     with Gate(cluster, pool_mode="transaction", num_init_children=1, max_pool=1, query_wait_timeout="5s") as gate:
-        for end in (SYNC, query("SELECT 1")):
+        # On PostgreSQL 18 a Query with one statement leaves the transaction of the unit open.
+        for end in (SYNC, query("SELECT 1" if cluster.major < 18 else "SELECT 1; SELECT 1")):
             with gate.wire() as first, gate.wire() as second:
                 for part in (PORT, "UPDATE t SET note = note WHERE i = 5"):
                     assert first.send(run_one(part), FLUSH).answer(until="CE").kinds.endswith("C")

@@ -148,8 +148,8 @@ def test_a_name_that_the_server_has_never_heard(cluster):
           wire.Wire(gate.port).log_in(user="postgres", database="postgres") as other):
         own.query("RESET own.setting")
         assert own.query(setting).one == ""
-        cluster.primary.run("SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity"
-                            " WHERE backend_type = 'client backend' AND pid != pg_backend_pid()")
+        cluster.primary.terminate("SELECT pid FROM pg_stat_activity"
+                                  " WHERE backend_type = 'client backend' AND pid != pg_backend_pid()")
         assert other.ask(parse("SELECT 1 / 0") + bind() + execute() + parse("SET own.setting = 'x'") + bind() +
                          execute() + SYNC).kinds.endswith("EZ")
         assert own.query(setting).one == ""
@@ -368,15 +368,16 @@ def interleaved(cluster, steps, **settings):
 
 
 def test_what_interleaved_sessions_see(cluster):
-    cluster.primary.run("""
+    setting = "SELECT set_config('app.tenant', $1, false)"
+    body = f"BEGIN ATOMIC {setting}; END" if cluster.major >= 14 else f"AS $$ {setting} $$"
+    cluster.primary.run(f"""
         CREATE FUNCTION one.quietly(text) RETURNS text STABLE LANGUAGE sql AS
             $$ SELECT set_config('app.tenant', $1, false) $$;
         CREATE FUNCTION one.by_parts(text, text) RETURNS text LANGUAGE sql AS
             $$ SELECT set_config('app.' || $1, $2, false) $$;
         CREATE FUNCTION one.by_format(text, text) RETURNS void LANGUAGE plpgsql AS
             $$ BEGIN EXECUTE format('SET app.%s = %L', $1, $2); END $$;
-        CREATE FUNCTION one.parsed(text) RETURNS text LANGUAGE sql
-            BEGIN ATOMIC SELECT set_config('app.tenant', $1, false); END;
+        CREATE FUNCTION one.parsed(text) RETURNS text LANGUAGE sql {body};
         CREATE FUNCTION one.by_another(text) RETURNS text STABLE LANGUAGE sql AS
             $$ SELECT one.by_parts('tenant', $1) $$;
         CREATE VIEW one.teller AS SELECT one.by_another('first');
@@ -720,6 +721,8 @@ def test_no_text_shows_statements_of_others(cluster):
         assert other.query("EXECUTE p").one == "other" and is_right()
         owner.send(run("SELECT 1") + query("EXECUTE p"))
         assert owner.answer().rows == [("1",), ("secret",)]
+        if cluster.major >= 18:  # where a Query with one statement leaves the transaction of the unit open
+            assert owner.query("COMMIT").status == "I"
         assert other.ask(run("DEALLOCATE ALL") + SYNC).error is None and is_right()
         # Longer than what is looked at.
         long = "/*" + "x" * 70_000 + "*/"

@@ -72,10 +72,9 @@ class Disturbance:
         try:
             while not self._stop.wait(self._chance.random()):
                 if self._chance.random() < 0.6:
-                    with self._chance.choice(self._cluster.servers).session() as own:
-                        # With a limit of milliseconds it waits for the end: a late one would be the next check's.
-                        own.rows("SELECT pg_terminate_backend(pid, 60000) FROM (SELECT pid FROM pg_stat_activity"
-                                 f" WHERE {OURS} ORDER BY random() LIMIT 1) AS one")
+                    # It waits for the end: a late one would be the next check's.
+                    self._chance.choice(self._cluster.servers).terminate(
+                        f"SELECT pid FROM pg_stat_activity WHERE {OURS} ORDER BY random() LIMIT 1")
                 else:
                     self._gate.reload(user_connection_limit_list=self._chance.choice(("limited:1", "limited:2")),
                                       user_pool_mode_list=self._chance.choice(("keeper:session", "keeper:transaction")),

@@ -43,9 +43,9 @@ def test_the_welcome_is_complete(cluster):
                 kinds = client.welcome.kinds
                 assert kinds[0] == "R" and kinds[-2:] == "KZ" and set(kinds[1:-2]) == {"S"}, kinds
                 assert client.welcome.status == "I"
-                assert client.parameters["server_version"].startswith(("15", "16", "17", "18"))
+                assert client.parameters["server_version"].startswith(str(cluster.major))
                 assert client.parameters["client_encoding"] and client.parameters["is_superuser"] == "on"
-                assert client.parameters["in_hot_standby"] == "off"
+                assert client.parameters.get("in_hot_standby") == ("off" if cluster.major >= 14 else None)
                 assert client.pid != 0 and len(client.secret) == 4
                 client.query("SELECT 1")
                 client.close()
