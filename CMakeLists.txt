@@ -94,11 +94,7 @@ pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 pkg_check_modules(IDN REQUIRED IMPORTED_TARGET libidn)
 pkg_check_modules(LDAP REQUIRED IMPORTED_TARGET ldap)
 pkg_check_modules(PAM REQUIRED IMPORTED_TARGET pam)
-find_path(PG_QUERY_INCLUDE pg_query.h REQUIRED)
-find_library(PG_QUERY_LIBRARY pg_query REQUIRED)
-add_library(pg_query INTERFACE)
-target_include_directories(pg_query SYSTEM INTERFACE ${PG_QUERY_INCLUDE})
-target_link_libraries(pg_query INTERFACE ${PG_QUERY_LIBRARY} Threads::Threads)
+include(routing/pg_query.cmake)
 
 # One library for each folder, with just the edges that core/README.md and its neighbours tell: an include across a missing edge
 # still finds the header, so test/layering.py checks the include lines themselves.

@@ -300,6 +300,13 @@ constexpr parameter pgtorii_rows[] = {
         .range(0, 60000)
         .at_reload()
         .ours(),
+    row<&settings::catalog_check_interval>(
+        "catalog_check_interval", "10s",
+        "How often the primary is asked whether the catalog of a database in use has changed. DDL "
+        "on a direct connection is noticed within twice this time.")
+        .range(100, 86400000)
+        .at_reload()
+        .ours(),
     row<&settings::pool_mode>(
         "pool_mode", "session",
         "How long a session keeps its server connections: to its end (session), to the end of its "
@@ -321,10 +328,9 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::pin_unknown_functions>(
         "pin_unknown_functions", "audit",
-        "Where server connections are shared: after a session has called a volatile function of "
-        "users, the server is asked what it has left behind, unless its source shows that it "
-        "leaves "
-        "nothing (audit), or the session keeps its connection (pin), or the function is trusted.")
+        "After a session has run a function of users whose source does not show that it leaves "
+        "nothing, the server is asked what it has left (audit), or the session keeps a shared "
+        "connection (pin), or the function is trusted to change no setting (trust).")
         .at_reload()
         .ours(),
     row<&settings::memqcache_memcached_authkey>(

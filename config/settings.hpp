@@ -415,6 +415,7 @@ struct settings {
     int repair_memory_size{};                     ///< Statements.
     std::chrono::seconds repair_memory_expire{};  ///< Zero: never.
     std::chrono::milliseconds catalog_wait_timeout{};
+    std::chrono::milliseconds catalog_check_interval{};
     config::pool_mode pool_mode{};
     string_list user_pool_mode_list;      ///< "name:mode"; comes before the next.
     string_list database_pool_mode_list;  ///< "name:mode"; comes before pool_mode.

@@ -2,7 +2,6 @@
 
 #include "routing/custom_settings.hpp"
 #include "routing/lexer.hpp"
-#include "routing/newer_syntax.hpp"
 #include "routing/pgpool_command.hpp"
 #include "routing/repetition.hpp"
 #include "routing/route_command.hpp"
@@ -29,7 +28,6 @@ public:
 
     bool is_sql() const { return result_.error == nullptr && result_.parse_tree != nullptr; }
     std::string_view json() const { return result_.parse_tree; }
-    const PgQueryError* error() const { return result_.error; }
 
 private:
     PgQueryParseResult result_;
@@ -69,11 +67,6 @@ public:
     }
 
     const char* c_str() const { return buffer_.c_str(); }
-    /// Whether the text is worth another try, in other words than those that the parser refused.
-    bool reword(const PgQueryError* refusal)
-    {
-        return refusal && reword_newer_syntax(buffer_, refusal->message, refusal->cursorpos);
-    }
 
     void narrow(statement_facts& facts) const
     {
@@ -82,8 +75,9 @@ public:
         facts.text_offset = original_offset(facts.text_offset);
         if (facts.text_length != 0) facts.text_length = stop - facts.text_offset;
         narrow(facts.name);
-        for (auto* const names : {&facts.relations, &facts.functions, &facts.operators,
-                                  &facts.cast_types, &facts.targets, &facts.executed}) {
+        for (auto* const names :
+             {&facts.relations, &facts.functions, &facts.operators, &facts.cast_types,
+              &facts.fields, &facts.targets, &facts.executed}) {
             for (auto& name : *names) narrow(name);
         }
         if (!facts.inner) return;
@@ -137,8 +131,7 @@ void make_unparsed(std::string_view sql, bool has_unknown_effects, query_facts& 
     statement.effects_unknown = has_unknown_effects;
     statement.changes_schema = has_unknown_effects;
     // A server may take what our parser doesn't.
-    statement.keeps_custom_setting =
-        has_unknown_effects && sets_custom_setting(sql.substr(0, look_bytes_max));
+    statement.keeps_custom_setting = sets_custom_setting(sql.substr(0, look_bytes_max));
 }
 
 /// SHOW POOL_x as first statement: the answer is ours, and nothing else of the text is looked at.
@@ -185,7 +178,8 @@ bool may_name_statements(const statement_facts& facts)
 
 bool runs_hidden_code(const statement_facts& facts)
 {
-    return facts.effects_unknown || facts.runs_texts || facts.calls_unknown_function;
+    return facts.kind == statement_kind::unparsed || facts.effects_unknown || facts.runs_texts ||
+           facts.calls_unknown_function;
 }
 
 bool is_stateless(const statement_facts& facts)
@@ -278,15 +272,8 @@ query_facts analyzer::analyze_statements(std::string_view sql)
         return facts;
     }
     utf8_text text(*readable, buffers_->sql);
-    std::optional<parse_result> result;
-    result.emplace(text.c_str());
-    // Each try mends one place; all of them cost no more than one with as many tokens as there may
-    // be. Of a single statement nobody asks where it stands.
-    constexpr std::uint64_t tokens_of_short = 1'000;
-    auto tries = limits_.tokens_max / std::max(shape.tokens, tokens_of_short);
-    for (; tries > 0 && shape.is_single && text.reword(result->error()); --tries)
-        result.emplace(text.c_str());
-    if (!result->is_sql() || !buffers_->tree.read(result->json(), facts)) {
+    const parse_result result(text.c_str());
+    if (!result.is_sql() || !buffers_->tree.read(result.json(), facts)) {
         make_unparsed(sql, has_unknown_effects, facts);
         return facts;
     }

@@ -10,10 +10,10 @@
 namespace pgtorii::routing {
 
 /// Reads the facts out of SQL texts. libpg_query is the only judge of SQL; a text that it refuses,
-/// or that is over the limits, is one statement of kind `unparsed`: for the primary, a write, and
-/// with unknown session effects unless its tokens show one statement that starts with SELECT,
-/// INSERT, UPDATE, DELETE, MERGE, WITH or VALUES. Owns buffers that are used again: one for each
-/// thread. The answers depend on the text and the limits only.
+/// or that is over the limits, is one statement of kind `unparsed`: for the primary, and with an
+/// unknown verdict. It may also be any number of statements of any kind, unless its tokens show one
+/// that starts with SELECT, INSERT, UPDATE, DELETE, MERGE, WITH or VALUES. Owns buffers that are
+/// used again: one for each thread. The answers depend on the text and the limits only.
 class analyzer {
 public:
     explicit analyzer(const analyze_limits& limits);

@@ -9,7 +9,7 @@ namespace pgtorii::routing {
 
 namespace {
 
-// From PostgreSQL 15's catalog, in the order of bytes:
+// From PostgreSQL's catalog (the same from 15 to 18), in the order of bytes:
 //
 //   SELECT DISTINCT oprname COLLATE "C" FROM pg_operator
 //   WHERE oprnamespace = 'pg_catalog'::regnamespace ORDER BY 1;
@@ -90,6 +90,18 @@ bool is_server_setting(std::string_view name)
 {
     return std::ranges::any_of(server_settings,
                                [name](auto each) { return equals_ignoring_case(name, each); });
+}
+
+bool is_transaction_setting(std::string_view name)
+{
+    return name == "transaction_isolation" || name == "transaction_read_only" ||
+           name == "transaction_deferrable";
+}
+
+bool is_namespace_setting(std::string_view name)
+{
+    return name == "search_path" || name == "role" || name == "session_authorization" ||
+           name == "client_encoding";
 }
 
 }  // namespace pgtorii::routing

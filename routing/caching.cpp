@@ -1,6 +1,7 @@
 #include "routing/caching.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "routing/verdict.hpp"
 
 #include <algorithm>
 #include <array>
@@ -131,7 +132,9 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (!catalog || !catalog->tables_are_all) return cache_refusal::catalog_unknown;
     // What only one session sees is never another's, whoever asks for it.
     if (catalog->reads_temporary_table) return cache_refusal::temporary_table;
-    if (catalog->calls_volatile_function || catalog->leaves_state) return cache_refusal::not_a_read;
+    const auto found = verdict_of(read, catalog);
+    if (found.doubt == doubt::unresolved_name) return cache_refusal::catalog_unknown;
+    if (catalog->calls_volatile_function || found.runs_code) return cache_refusal::not_a_read;
     if (catalog->locks_rows) return cache_refusal::row_lock;
     if (catalog->hides_rows) return cache_refusal::row_security;
     if (wish == cache_wish::force) return cache_refusal::none;

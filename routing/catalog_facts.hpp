@@ -7,14 +7,18 @@
 namespace pgtorii::routing {
 
 /// What the catalog says of the names in one text, in one namespace: a database with the user, role
-/// and search_path under which the names are resolved there. A name that the catalog doesn't know
-/// adds nothing: the server that runs the statement says so in its own words.
+/// and search_path under which the names are resolved there.
 struct catalog_facts {
+    /// A name resolves to nothing. To the session it may: a temporary object, or a new one.
+    bool has_unresolved_name = false;
     /// A function, operator or cast of the text, or of a view that it reads, is VOLATILE.
     bool calls_volatile_function = false;
     /// A function, operator or cast of users that the text names, or may mean, may leave something
     /// with its session, whatever its volatility.
     bool leaves_state = false;
+    /// Code that is run, also by reading a relation, is seen to change a setting or to take a
+    /// session-level lock.
+    bool sets_state = false;
     /// A relation that the text names is in pg_catalog (not through views: routing.md,
     /// section 4.2).
     bool reads_system_catalog = false;
@@ -40,6 +44,8 @@ struct catalog_facts {
     bool code_is_clean = false;
     /// Some of it may take such numbers.
     bool code_takes_numbers = false;
+    /// None of it writes rows.
+    bool code_is_read_only = false;
     /// A new row may take its number from a sequence.
     bool numbers_rows = false;
     /// What is read may differ although no table, parameter or setting does: by a function that
@@ -55,14 +61,17 @@ struct catalog_facts {
     std::vector<std::string> tables;
     /// False: there are more tables than are kept, so any table may be among them.
     bool tables_are_all = true;
+    /// Of an implicit name only: the functions or operator symbols that it stands for, sorted.
+    std::vector<std::string> candidates{};
 };
 
 /// Nothing behind the names is a reason to keep a read on the primary, or leaves anything anywhere.
 inline bool is_plain(const catalog_facts& facts)
 {
-    return !(facts.calls_volatile_function || facts.leaves_state || facts.reads_system_catalog ||
-             facts.reads_temporary_table || facts.reads_unlogged_table || facts.asks_of_server ||
-             facts.uses_cursor || facts.locks_rows || facts.reading_runs_code);
+    return !(facts.has_unresolved_name || facts.calls_volatile_function || facts.leaves_state ||
+             facts.reads_system_catalog || facts.reads_temporary_table ||
+             facts.reads_unlogged_table || facts.asks_of_server || facts.uses_cursor ||
+             facts.locks_rows || facts.reading_runs_code);
 }
 
 /// Code of users may run, whose text is not the client's, and may leave something.

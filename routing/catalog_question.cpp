@@ -2,6 +2,8 @@
 
 #include "core/base/always_assert.hpp"
 #include "protocol/message.hpp"
+#include "routing/builtin_functions.hpp"
+#include "routing/builtin_names.hpp"
 #include "routing/catalog_sql.hpp"
 
 #include <algorithm>
@@ -23,6 +25,7 @@ struct flag_row {
 constexpr flag_row flag_rows[] = {
     {"volatile", &catalog_facts::calls_volatile_function},
     {"leaves", &catalog_facts::leaves_state},
+    {"sets", &catalog_facts::sets_state},
     {"catalog", &catalog_facts::reads_system_catalog},
     {"temporary", &catalog_facts::reads_temporary_table},
     {"unlogged", &catalog_facts::reads_unlogged_table},
@@ -44,12 +47,31 @@ void for_each_name(const Facts& facts, Use use)
     for (const auto& each : facts.statements) {
         for (const auto& name : each.relations) use(name_kind::relation, name);
         for (const auto& name : each.functions) use(name_kind::function, name);
-        if constexpr (requires { each.operators; }) {
-            for (const auto& name : each.operators) use(name_kind::operator_, name);
-        }
-        if constexpr (requires { each.cast_types; }) {
-            for (const auto& name : each.cast_types) use(name_kind::cast_type, name);
-        }
+        for (const auto& name : each.operators) use(name_kind::operator_, name);
+        for (const auto& name : each.cast_types) use(name_kind::cast_type, name);
+    }
+}
+
+std::string_view unqualified(std::string_view name)
+{
+    constexpr std::string_view schema = "pg_catalog.";
+    return name.starts_with(schema) ? name.substr(schema.size()) : name;
+}
+
+bool is_listed_function(std::string_view name)
+{
+    return effect_of_builtin(unqualified(name)) != function_effect::unknown;
+}
+
+/// Names that need no row in the catalog: syntax of later versions, and casts such as uuid(x).
+bool may_be_absent(const catalog_name& of)
+{
+    switch (of.kind) {
+    case name_kind::relation: return of.name == "system_user";
+    case name_kind::function:
+        return is_listed_function(of.name) || is_builtin_type(unqualified(of.name));
+    case name_kind::implicit: return true;
+    default: return false;
     }
 }
 
@@ -85,21 +107,51 @@ std::vector<catalog_name> names_of(const query_facts& facts)
     for_each_name(facts, [&names](name_kind kind, const std::string& name) {
         if (!name.empty()) names.push_back({kind, name});
     });
+    for (const auto& each : facts.statements) {
+        if (!each.fields.empty())
+            names.push_back({name_kind::implicit, std::string{implicit_fields}});
+        if (!each.symbols.empty())
+            names.push_back({name_kind::implicit, std::string{implicit_symbols}});
+    }
     std::ranges::sort(names);
     const auto [first, last] = std::ranges::unique(names);
     names.erase(first, last);
     return names;
 }
 
+void add_implicit_calls(const query_facts& facts, const catalog_name& implicit,
+                        std::span<const std::string> candidates, std::vector<catalog_name>& names)
+{
+    if (candidates.empty()) return;
+    const bool is_field = implicit.name == implicit_fields;
+    const auto kind = is_field ? name_kind::function : name_kind::operator_;
+    for (const auto& each : facts.statements) {
+        for (const auto& used : is_field ? each.fields : each.symbols) {
+            if (!std::ranges::binary_search(candidates, used)) continue;
+            catalog_name called{kind, used};
+            if (std::ranges::find(names, called) == names.end()) names.push_back(std::move(called));
+        }
+    }
+}
+
 bool is_nameless(const query_facts& facts)
 {
-    bool has_name = false;
+    bool has_name = std::ranges::any_of(facts.statements, [](const auto& each) {
+        return !each.fields.empty() || !each.symbols.empty();
+    });
     for_each_name(facts, [&has_name](name_kind, const std::string&) { has_name = true; });
     return !has_name;
 }
 
 void merge(catalog_facts& into, const catalog_facts& more)
 {
+    const auto may_write = [](const catalog_facts& each) {
+        return runs_code(each) && !each.code_is_read_only;
+    };
+    into.code_is_read_only =
+        (into.code_is_read_only || more.code_is_read_only) && !may_write(into) && !may_write(more);
+    into.has_unresolved_name |= more.has_unresolved_name;
+    into.sets_state |= more.sets_state;
     into.calls_volatile_function |= more.calls_volatile_function;
     const auto is_doubtful = [](const catalog_facts& each) {
         return runs_code(each) && !each.code_is_clean;
@@ -146,6 +198,8 @@ catalog_question::catalog_question(std::vector<catalog_name> names)
 {
     always_assert(is_answerable(names_));
     sql_ = catalog_sql(names_);
+    for (std::size_t i = 0; i < names_.size(); ++i)
+        answers_[i].has_unresolved_name = !may_be_absent(names_[i]);
 }
 
 bool catalog_question::add_row(std::span<const std::byte> body)
@@ -159,6 +213,15 @@ bool catalog_question::add_row(std::span<const std::byte> body)
     const auto* const flag = std::ranges::find(flag_rows, what, &flag_row::what);
     if (flag != std::end(flag_rows)) {
         facts.*flag->fact = true;
+        // Nothing is known of a volatile builtin function that is newer than our list, or older.
+        const auto& asked = names_[*item];
+        facts.leaves_state |= facts.calls_volatile_function && asked.kind == name_kind::function &&
+                              !is_listed_function(asked.name);
+    } else if (what == "found") {
+        facts.has_unresolved_name = false;
+    } else if (what == "candidate" && fields[2]) {
+        facts.candidates.emplace(std::ranges::lower_bound(facts.candidates, *fields[2]),
+                                 *fields[2]);
     } else if (what == "table" && fields[2]) {
         if (++table_count_ > table_count_max) {
             // Which names have lost some is not known.

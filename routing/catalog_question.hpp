@@ -13,7 +13,17 @@
 
 namespace pgtorii::routing {
 
-enum class name_kind : std::uint8_t { relation, function, operator_, cast_type };
+enum class name_kind : std::uint8_t {
+    relation,
+    function,
+    operator_,
+    cast_type,
+    /// Stands for all functions of users that a field (t.f) or a builtin operator symbol may call.
+    /// Texts are full of both, so the catalog is asked once for the few that exist.
+    implicit,
+};
+inline constexpr std::string_view implicit_fields = "fields";
+inline constexpr std::string_view implicit_symbols = "symbols";
 
 /// A name that a text uses: "name", or "schema.name" where it was written so, without quotes.
 struct catalog_name {
@@ -24,6 +34,11 @@ struct catalog_name {
 
 /// All names of a text that the catalog can tell something about, sorted, each once.
 std::vector<catalog_name> names_of(const query_facts& facts);
+
+/// Adds to `names` what a text calls among the `candidates` of an implicit name, unless it is
+/// there.
+void add_implicit_calls(const query_facts& facts, const catalog_name& implicit,
+                        std::span<const std::string> candidates, std::vector<catalog_name>& names);
 
 /// Whether a text names nothing at all: then the catalog has nothing to say.
 bool is_nameless(const query_facts& facts);

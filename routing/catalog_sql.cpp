@@ -25,18 +25,20 @@ constexpr std::string_view function_row =
     " FROM pg_catalog.pg_proc f"
     " WHERE {1} OFFSET 0) AS {0}";
 
-/// All rows {0} of functions that the text {1} may call. Only a name in quotes keeps its case.
+/// All rows {0} of functions that the text {1} may call: as f(...), or as a field, t.f. Only a name
+/// in quotes keeps its case.
 constexpr std::string_view called_functions =
-    "pg_catalog.regexp_matches({1},"
-    " '([^][:space:][(){{}},;:.=<>+*/|~!@#%^&?`''\"-]+)\"?[[:space:]]*[(]', 'g')"
-    " AS call(part)";
+    "pg_catalog.regexp_matches({1}, '({2}+)\"?[[:space:]]*[(]"
+    "|[.]\"?({2}+)(?!{2}|\"?[[:space:]]*[(])', 'g') AS call(part)";
+constexpr std::string_view letter_of_name = "[^][:space:][(){},;:.=<>+*/|~!@#%^&?`''\"-]";
 constexpr std::string_view is_called =
-    "f.proname OPERATOR(pg_catalog.=) ANY (ARRAY[call.part[1], pg_catalog.lower(call.part[1])]"
-    "::pg_catalog.name[])";
+    "f.proname OPERATOR(pg_catalog.=) ANY (ARRAY[COALESCE(call.part[1], call.part[2]),"
+    " pg_catalog.lower(COALESCE(call.part[1], call.part[2]))]::pg_catalog.name[])"
+    " AND (call.part[1] IS NOT NULL OR f.pronargs OPERATOR(pg_catalog.>) 0)";
 
 std::string functions_called_by(std::string_view text, std::string_view row)
 {
-    return fmt::format(fmt::runtime(called_functions), row, text) +
+    return fmt::format(fmt::runtime(called_functions), row, text, letter_of_name) +
            fmt::format(fmt::runtime(function_row), row, is_called);
 }
 
@@ -67,13 +69,59 @@ constexpr std::string_view is_changing =
     "|to_tsvector|to_tsquery|plainto_tsquery|phraseto_tsquery|websearch_to_tsquery|ts_headline"
     "|generate_series)$'))";
 
+/// Whether `p` is an aggregate of users with a support function `q` of users for which {} holds.
+constexpr std::string_view aggregates_with =
+    "(p.prosrc OPERATOR(pg_catalog.=) 'aggregate_dummy' AND EXISTS (SELECT 1"
+    " FROM pg_catalog.pg_aggregate a JOIN pg_catalog.pg_proc q ON q.oid OPERATOR(pg_catalog.=)"
+    " ANY (ARRAY[a.aggtransfn::pg_catalog.oid, a.aggfinalfn::pg_catalog.oid])"
+    " WHERE a.aggfnoid::pg_catalog.oid OPERATOR(pg_catalog.=) p.oid"
+    " AND q.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid AND ({}) OFFSET 0))";
+
 /// Whether pg_proc's row `p` is a function of users, and not one of PostgreSQL's own.
 constexpr std::string_view is_of_users = "p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid";
 
-/// Builtin functions whose effect stays with the session.
+/// Builtin functions whose effect stays with the session, or that run a query given as text.
 constexpr std::string_view keeps_state =
-    "p.proname OPERATOR(pg_catalog.~) "
-    "'^(set_config|setseed|nextval|setval|pg_(try_)?advisory_lock(_shared)?)$'";
+    "p.proname OPERATOR(pg_catalog.~) '^(set_config|setseed|nextval|setval"
+    "|pg_(try_)?advisory_lock(_shared)?|(query|cursor)_to_xml.*|ts_stat|ts_rewrite)$'";
+
+/// The same in a default value or condition, where nextval() is told apart.
+constexpr std::string_view value_keeps_state =
+    "(p.proname OPERATOR(pg_catalog.<>) 'nextval' AND {})";
+
+/// Whether the function in pg_proc's row `p` is, or is seen to call, one that changes the session.
+/// A standby would run it, and then be the only server that has the change.
+constexpr std::string_view sets_state =
+    "({0} OPERATOR(pg_catalog.~*) '(set_config|setseed|advisory_lock|dblink_connect"
+    "|(^|;|[[:<:]](begin|then|else|loop))[[:space:]]*(re)?set[[:space:]])')";
+
+/// Whether the text {0} may run code without calling it by name: by a view that calls set_config()
+/// or a function of users, or reads another view; by a domain whose condition does; by an operator
+/// that is not written in C.
+constexpr std::string_view runs_code_unnamed =
+    "EXISTS (SELECT 1 FROM (SELECT DISTINCT ARRAY[w.part[1], pg_catalog.lower(w.part[1])]"
+    "::pg_catalog.name[] FROM pg_catalog.regexp_matches({0}, "
+    "'[[:alnum:]_$]+|[-+*/<>=~!@#%^&|`?]+', 'g')"
+    " AS w(part)) AS word(names) CROSS JOIN LATERAL ("
+    "SELECT 1 FROM pg_catalog.pg_class v WHERE v.relname OPERATOR(pg_catalog.=) ANY (word.names)"
+    " AND v.relkind OPERATOR(pg_catalog.=) 'v' AND v.relnamespace OPERATOR(pg_catalog.<>) "
+    "11::pg_catalog.oid"
+    " AND EXISTS (SELECT 1 FROM pg_catalog.pg_rewrite e WHERE e.ev_class OPERATOR(pg_catalog.=) "
+    "v.oid"
+    " AND e.ev_action::pg_catalog.text OPERATOR(pg_catalog.~) pg_catalog.format("
+    "'funcid (2078|[0-9]{{5,}}) |:relid (?!%s )[0-9]+ (:inh [a-z]+ )?:relkind v', v.oid) OFFSET 0)"
+    " UNION ALL SELECT 1 FROM pg_catalog.pg_type y WHERE y.typname OPERATOR(pg_catalog.=) ANY "
+    "(word.names)"
+    " AND EXISTS (SELECT 1 FROM pg_catalog.pg_constraint k WHERE k.contypid OPERATOR(pg_catalog.=) "
+    "y.oid"
+    " AND k.conbin::pg_catalog.text OPERATOR(pg_catalog.~) 'funcid (2078|[0-9]{{5,}}) ' OFFSET 0)"
+    " UNION ALL SELECT 1 FROM pg_catalog.pg_operator o WHERE o.oprname OPERATOR(pg_catalog.=) "
+    "word.names[1]"
+    " AND o.oprnamespace OPERATOR(pg_catalog.<>) 11::pg_catalog.oid AND (SELECT f.probin IS NULL "
+    "AND"
+    " (f.provolatile OPERATOR(pg_catalog.<>) 'i' OR f.prosrc OPERATOR(pg_catalog.~*) 'set_config')"
+    " FROM pg_catalog.pg_proc f WHERE f.oid OPERATOR(pg_catalog.=) o.oprcode::pg_catalog.oid)"
+    " OFFSET 0) AS u)";
 
 /// What the function of users in pg_proc's row {0} runs, as text. BEGIN ATOMIC ... END is kept as a
 /// tree, and the source is empty then.
@@ -87,7 +135,8 @@ constexpr std::string_view keeps_something =
     "{0}.provolatile OPERATOR(pg_catalog.=) 'v'"
     " OR {0}.proargdefaults::pg_catalog.text OPERATOR(pg_catalog.~) ':funcid'"
     " OR {1} OPERATOR(pg_catalog.~*)"
-    " '(set_config|setseed|nextval|setval|advisory_lock|dblink_connect|[[:<:]]execute[[:>:]])'";
+    " '(set_config|setseed|nextval|setval|advisory_lock|dblink_connect|_to_xml|ts_stat|ts_rewrite"
+    "|[[:<:]]execute[[:>:]])' OR {2}";
 
 /// Whether the function in pg_proc's row `p` tells what each server has of its own: counters, its
 /// role, where a sequence stands. Of the builtin ones those that are not volatile.
@@ -179,7 +228,9 @@ constexpr std::string_view trees_of_writes =
     " WHERE g.tgrelid OPERATOR(pg_catalog.=) b.relation "
     "UNION ALL SELECT u.tree::pg_catalog.text FROM pg_catalog.pg_policy y"
     " CROSS JOIN LATERAL (VALUES (y.polqual), (y.polwithcheck)) AS u(tree)"
-    " WHERE y.polrelid OPERATOR(pg_catalog.=) b.relation";
+    " WHERE y.polrelid OPERATOR(pg_catalog.=) b.relation "
+    "UNION ALL SELECT pg_catalog.concat(x.indexprs, x.indpred) FROM pg_catalog.pg_index x"
+    " WHERE x.indrelid OPERATOR(pg_catalog.=) b.relation";
 
 /// From the relations asked to all that are read with them: `below` holds partitions, inheritance
 /// children and what the trees {0} read, `seen` their rows in pg_class, `called` the functions that
@@ -203,6 +254,21 @@ constexpr std::string_view relation_tables =
     "SELECT v.item, 'read'::pg_catalog.text, f.part[1]::pg_catalog.oid FROM trees v"
     " CROSS JOIN LATERAL pg_catalog.regexp_matches(v.tree,"
     " ':(?:funcid|opfuncid|aggfnoid|winfnoid) ([0-9]+)', 'g') AS f(part) "
+    // The conditions of a domain that a view casts to.
+    "UNION SELECT v.item, 'read', f.part[1]::pg_catalog.oid FROM trees v CROSS JOIN LATERAL"
+    " pg_catalog.regexp_matches(v.tree, ':resulttype ([0-9]{{5,}})', 'g') AS y(part)"
+    " CROSS JOIN LATERAL (SELECT k.conbin::pg_catalog.text FROM pg_catalog.pg_constraint k"
+    " WHERE k.contypid OPERATOR(pg_catalog.=) y.part[1]::pg_catalog.oid OFFSET 0) AS u(tree)"
+    " CROSS JOIN LATERAL pg_catalog.regexp_matches(u.tree, 'funcid ([0-9]+)', 'g') AS f(part) "
+    // Casts that users have made from the type of a row or column, which no text has to name.
+    "UNION SELECT b.item, 'cast', k.castfunc FROM below b CROSS JOIN LATERAL ("
+    "SELECT c.castfunc FROM pg_catalog.pg_cast c WHERE c.castsource OPERATOR(pg_catalog.=) ANY"
+    " (ARRAY(SELECT a.atttypid FROM pg_catalog.pg_attribute a"
+    " WHERE a.attrelid OPERATOR(pg_catalog.=) b.relation AND a.attnum OPERATOR(pg_catalog.>) 0"
+    " AND a.atttypid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
+    " UNION ALL SELECT r.reltype FROM pg_catalog.pg_class r"
+    " WHERE r.oid OPERATOR(pg_catalog.=) b.relation))"
+    " AND c.castfunc OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid OFFSET 0) AS k "
     "UNION SELECT b.item, 'value', f.part[1]::pg_catalog.oid FROM below b"
     " CROSS JOIN LATERAL ({1}) AS u(tree) CROSS JOIN LATERAL "
     "pg_catalog.regexp_matches(u.tree, ':(?:funcid|opfuncid) ([0-9]+)', 'g') AS f(part) "
@@ -212,18 +278,20 @@ constexpr std::string_view relation_tables =
     " AND g.tgenabled OPERATOR(pg_catalog.<>) 'D' OFFSET 0) AS t) ";
 
 /// What is so of the functions called. {0} is their row in pg_proc, {1} whether it leaves something
-/// with its session, {2} what asks of the server, {3} what only computes.
+/// with its session, {2} what asks of the server, {3} what only computes, {8} and {9} what keeps
+/// state in a value and what is seen to change the session.
 constexpr std::string_view rows_of_called =
     "SELECT c.item, x.what, NULL::pg_catalog.text FROM called c {0}"
     " CROSS JOIN LATERAL (SELECT c.how OPERATOR(pg_catalog.<>) 'trigger' AND {4} AND {1} AS leaves,"
     " {5} AS is_volatile OFFSET 0) AS j CROSS JOIN LATERAL (VALUES"
     " ('code of reads'::pg_catalog.text, c.how OPERATOR(pg_catalog.=) 'read'"
-    " AND (j.leaves OR j.is_volatile AND {6})),"
+    " AND (j.leaves OR j.is_volatile AND {6}) OR c.how OPERATOR(pg_catalog.=) 'cast' AND j.leaves),"
+    " ('sets', c.how OPERATOR(pg_catalog.=) 'read' AND (j.leaves OR j.is_volatile) AND {9}),"
     " ('code of writes', CASE WHEN c.how OPERATOR(pg_catalog.=) 'trigger' THEN {4} AND NOT {3}"
-    " ELSE c.how OPERATOR(pg_catalog.=) 'value' AND j.leaves END),"
+    " ELSE c.how OPERATOR(pg_catalog.=) 'value' AND (j.leaves OR {8}) END),"
     " ('volatile', c.how OPERATOR(pg_catalog.=) 'read' AND j.is_volatile),"
     " ('server', c.how OPERATOR(pg_catalog.=) 'read' AND {2}),"
-    " ('changing', c.how OPERATOR(pg_catalog.=) 'read' AND {7})) AS x(what, holds)"
+    " ('changing', c.how OPERATOR(pg_catalog.=) ANY ('{{read,cast}}') AND {7})) AS x(what, holds)"
     " WHERE x.holds GROUP BY c.item, x.what ";
 
 /// What is so of the relations themselves. {0} are the cascades, {1} is the most tables, {2}
@@ -233,7 +301,9 @@ constexpr std::string_view rows_of_relations =
     " WHERE (SELECT c.relnamespace FROM pg_catalog.pg_class c"
     " WHERE c.oid OPERATOR(pg_catalog.=) b.relation)"
     " OPERATOR(pg_catalog.=) 'pg_catalog'::pg_catalog.regnamespace::pg_catalog.oid "
+    "UNION ALL SELECT b.item, 'found', NULL FROM asked b WHERE b.relation IS NOT NULL "
     "UNION ALL SELECT s.item, x.what, NULL FROM seen s CROSS JOIN LATERAL (VALUES"
+    " ('changing', s.schema OPERATOR(pg_catalog.=) 'pg_catalog'),"
     " ('server', s.kind OPERATOR(pg_catalog.=) 'S'), ('foreign', s.kind OPERATOR(pg_catalog.=) "
     "'f'),"
     " ('unlogged', s.persistence OPERATOR(pg_catalog.=) 'u'),"
@@ -241,7 +311,9 @@ constexpr std::string_view rows_of_relations =
     " AS x(what, holds) WHERE x.holds GROUP BY s.item, x.what "
     "UNION ALL SELECT v.item, x.what, NULL FROM trees v CROSS JOIN LATERAL (VALUES"
     " ('locks', pg_catalog.strpos(v.tree, ':rowMarks ({{') OPERATOR(pg_catalog.>) 0),"
-    " ('changing', v.tree OPERATOR(pg_catalog.~) '[{{](SQLVALUEFUNCTION|TABLESAMPLECLAUSE)'))"
+    // A text that is cast to a date or time may be 'now'.
+    " ('changing', v.tree OPERATOR(pg_catalog.~) '[{{](SQLVALUEFUNCTION|TABLESAMPLECLAUSE)"
+    "|:resulttype (1082|1083|1114|1184|1266) :resultcollid 0 :coerceformat'))"
     " AS x(what, holds) WHERE x.holds GROUP BY v.item, x.what "
     // A table owns a sequence (serial, identity), or has nextval() for a default value.
     "UNION ALL SELECT b.item, x.what, NULL FROM below b CROSS JOIN LATERAL (VALUES"
@@ -268,7 +340,8 @@ constexpr std::string_view rows_of_relations =
 constexpr std::string_view rows_of_functions =
     ") AS w(item, schema, name) {0}"
     " CROSS JOIN LATERAL (VALUES ('leaves'::pg_catalog.text, {1} AND {2}), ('cursor', {1} AND {3}),"
-    " ('server', {1} AND {4}), ('volatile', {5}), ('changing', {6})) AS x(what, holds) WHERE "
+    " ('server', {1} AND {4}), ('volatile', {5}), ('changing', {6}), ('sets', {1} AND {7}),"
+    " ('found', true)) AS x(what, holds) WHERE "
     "x.holds"
     " AND CASE WHEN w.schema IS NULL THEN n.nspname OPERATOR(pg_catalog.=) ANY"
     " (pg_catalog.current_schemas(true)) ELSE n.nspname OPERATOR(pg_catalog.=) w.schema END"
@@ -317,7 +390,9 @@ std::string text_of_function(std::string_view row)
 std::string leaves_state()
 {
     const auto keeps = [](std::string_view row) {
-        return fmt::format(fmt::runtime(keeps_something), row, text_of_function(row));
+        const auto text = text_of_function(row);
+        return fmt::format(fmt::runtime(keeps_something), row, text,
+                           fmt::format(fmt::runtime(runs_code_unnamed), text));
     };
     const auto calls = [](std::string_view row, std::string_view other, std::string_view what) {
         return fmt::format("EXISTS (SELECT 1 FROM {} WHERE {}.oid OPERATOR(pg_catalog.>=)"
@@ -327,9 +402,28 @@ std::string leaves_state()
                            what);
     };
     const auto deeper = fmt::format("{} OR {}", keeps("q"), calls("q", "r", "true"));
-    // An aggregate calls others for each row.
-    return fmt::format("({} OR {} OR p.prosrc OPERATOR(pg_catalog.=) 'aggregate_dummy' AND {})",
-                       keeps("p"), calls("p", "q", deeper), is_volatile);
+    return fmt::format("({} OR {} OR {})", keeps("p"), calls("p", "q", deeper),
+                       fmt::format(fmt::runtime(aggregates_with), keeps("q")));
+}
+
+std::string may_answer_otherwise()
+{
+    return fmt::format(
+        "({} OR {})", is_changing,
+        fmt::format(fmt::runtime(aggregates_with), "q.provolatile OPERATOR(pg_catalog.<>) 'i'"));
+}
+
+/// Whether the function in pg_proc's row `p`, or one that it calls by name, is seen to change the
+/// session. The source of a builtin function is its name.
+std::string changes_session()
+{
+    const auto sets = [](std::string_view row) {
+        return fmt::format(fmt::runtime(sets_state), text_of_function(row));
+    };
+    return fmt::format("({} OR {} AND EXISTS (SELECT 1 FROM {} WHERE q.oid OPERATOR(pg_catalog.>=)"
+                       " 16384::pg_catalog.oid AND {}))",
+                       sets("p"), is_of_users, functions_called_by(text_of_function("p"), "q"),
+                       sets("q"));
 }
 
 std::string asks_of_server()
@@ -417,7 +511,9 @@ std::string make_relation_sql()
         fmt::format(fmt::runtime(only_computes), functions_called_by("p.prosrc", "q"));
     return fmt::format(fmt::runtime(rows_of_called), function_with("p", "c.function"),
                        leaves_state(), asks_of_server(), computes, is_of_users, is_volatile,
-                       keeps_state, is_changing) +
+                       keeps_state, may_answer_otherwise(),
+                       fmt::format(fmt::runtime(value_keeps_state), keeps_state),
+                       changes_session()) +
            fmt::format(fmt::runtime(rows_of_relations), cascades,
                        catalog_question::table_count_max + 1, cascades_on);
 }
@@ -426,7 +522,8 @@ std::string make_relation_sql()
 std::string make_function_sql(const std::string& source)
 {
     return fmt::format(fmt::runtime(rows_of_functions), source, is_of_users, leaves_state(),
-                       uses_cursor, asks_of_server(), is_volatile, is_changing);
+                       uses_cursor, asks_of_server(), is_volatile, may_answer_otherwise(),
+                       changes_session());
 }
 
 /// Two fields: the language and the source of the function of users in pg_proc's row `f`. Two
@@ -448,7 +545,7 @@ constexpr std::string_view sources_behind =
     "SELECT c.item, {0} FROM called c CROSS JOIN LATERAL (SELECT p.* FROM pg_catalog.pg_proc p"
     " WHERE p.oid OPERATOR(pg_catalog.=) c.function AND"
     " (p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
-    " OR c.how OPERATOR(pg_catalog.=) 'read' AND {1}) OFFSET 0) AS f "
+    " OR c.how OPERATOR(pg_catalog.=) 'read' AND {1} OR {3}) OFFSET 0) AS f "
     "UNION ALL SELECT b.item, '', '' FROM below b WHERE {2} OR EXISTS (SELECT 1 FROM "
     "pg_catalog.pg_rewrite r"
     " WHERE r.ev_class OPERATOR(pg_catalog.=) b.relation"
@@ -462,6 +559,30 @@ constexpr std::string_view sources_of =
     " AND (SELECT CASE WHEN w.schema IS NULL THEN n.nspname OPERATOR(pg_catalog.=) ANY"
     " (pg_catalog.current_schemas(true)) ELSE n.nspname OPERATOR(pg_catalog.=) w.schema END"
     " FROM pg_catalog.pg_namespace n WHERE n.oid OPERATOR(pg_catalog.=) f.pronamespace)";
+
+/// What a field may call: functions of users that take one argument. What an operator may call
+/// besides builtin functions. {0} is the item. IMMUTABLE ones change nothing about a statement.
+constexpr std::string_view field_candidates =
+    "SELECT {0}, 'candidate', p.proname::pg_catalog.text FROM pg_catalog.pg_proc p"
+    " WHERE p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
+    " AND p.pronargs OPERATOR(pg_catalog.>) 0"
+    " AND (p.pronargs OPERATOR(pg_catalog.-) p.pronargdefaults) OPERATOR(pg_catalog.<=) 1"
+    " AND {1} AND p.pronamespace {2}";
+constexpr std::string_view symbol_candidates =
+    "SELECT {0}, 'candidate', o.oprname::pg_catalog.text FROM pg_catalog.pg_operator o"
+    " CROSS JOIN LATERAL (SELECT f.provolatile, f.prosrc FROM pg_catalog.pg_proc f"
+    " WHERE f.oid OPERATOR(pg_catalog.=) o.oprcode::pg_catalog.oid OFFSET 0) AS p"
+    " WHERE o.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid AND {1} AND o.oprnamespace {2}";
+
+std::string candidates_sql(std::size_t item, std::string_view implicit)
+{
+    return fmt::format(
+        fmt::runtime(implicit == implicit_fields ? field_candidates : symbol_candidates), item,
+        "(p.provolatile OPERATOR(pg_catalog.<>) 'i' OR p.prosrc OPERATOR(pg_catalog.~*) "
+        "'set_config')",
+        "OPERATOR(pg_catalog.=) ANY (ARRAY(SELECT n.oid FROM pg_catalog.pg_namespace n WHERE"
+        " n.nspname OPERATOR(pg_catalog.=) ANY (pg_catalog.current_schemas(true))))");
+}
 
 /// The relations asked, and all that is read and called with them: the start of a question.
 std::string behind_relations(const std::string& asked)
@@ -478,7 +599,8 @@ std::string sources_sql(std::span<const catalog_name> names)
     std::string sql;
     if (const auto asked = relations_asked(names); !asked.empty()) {
         sql = behind_relations(asked) +
-              fmt::format(fmt::runtime(sources_behind), source_fields, keeps_state, cascades_on);
+              fmt::format(fmt::runtime(sources_behind), source_fields, keeps_state, cascades_on,
+                          fmt::format(fmt::runtime(value_keeps_state), keeps_state));
     }
     if (const auto asked = wanted(names, name_kind::function); !asked.empty()) {
         if (!sql.empty()) sql += " UNION ALL ";
@@ -508,6 +630,11 @@ std::string catalog_sql(std::span<const catalog_name> names)
     add(name_kind::function, of_functions);
     add(name_kind::operator_, of_operators);
     add(name_kind::cast_type, of_casts);
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        if (names[i].kind != name_kind::implicit) continue;
+        if (!sql.empty()) sql += " UNION ALL ";
+        sql += candidates_sql(i, names[i].name);
+    }
     return sql;
 }
 

@@ -8,7 +8,8 @@
 namespace pgtorii::routing {
 
 /// The SELECT that asks for `names`. A row has three fields: which name, what is so of it, and for
-/// 'table' the name of a table that is read with it.
+/// 'table' the name of a table that is read with it, for 'candidate' what an implicit name may
+/// call.
 std::string catalog_sql(std::span<const catalog_name> names);
 
 /// The SELECT that asks for the source of functions that users have made: those that `names` call,

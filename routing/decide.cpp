@@ -5,6 +5,7 @@
 
 #include "routing/choose_node.hpp"
 #include "routing/rules.hpp"
+#include "routing/verdict.hpp"
 #include "routing/written_table_clock.hpp"
 
 #include <algorithm>
@@ -255,7 +256,16 @@ reason functions(const question& asked)
     if (names_prepared(asked.statement) && calls_in_arguments(asked.statement)) {
         return reason::writing_function;
     }
-    return asked.rules.judge_functions(*asked.work, asked.session.catalog);
+    const auto* const catalog = asked.session.catalog;
+    const auto by_volatility = asked.rules.judge_functions(*asked.work, catalog);
+    if (by_volatility != reason::read_balanced || catalog == nullptr || !runs_code(*catalog))
+        return by_volatility;
+    // What code sets on a standby is found by asking that server, and brought to the others. That
+    // can be done only between transactions, and only for settings.
+    const auto found = verdict_of(*asked.work, catalog);
+    const bool may_set = found.leaves(verdict::set_by_code) ||
+                         (asked.session.in_transaction && found.leaves(verdict::anything));
+    return may_set ? reason::writing_function : reason::read_balanced;
 }
 
 /// The tables of dml_adaptive.

@@ -40,7 +40,8 @@ std::size_t bytes_of(const query_facts& facts)
         add(statement.value);
         for (const auto* const names :
              {&statement.relations, &statement.functions, &statement.operators,
-              &statement.cast_types, &statement.targets, &statement.executed}) {
+              &statement.cast_types, &statement.fields, &statement.symbols, &statement.targets,
+              &statement.executed}) {
             total += names->capacity() * sizeof(std::string);
             for (const auto& name : *names) add(name);
         }

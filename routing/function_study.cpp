@@ -1,6 +1,5 @@
 #include "routing/function_study.hpp"
 
-#include "routing/builtin_functions.hpp"
 #include "routing/catalog_sql.hpp"
 #include "routing/function_text.hpp"
 
@@ -48,6 +47,7 @@ bool function_study::add_row(std::span<const std::byte> body)
     auto text = read_function_text(*fields[1], *fields[2]);
     is_clean_ = is_clean_ && text.is_clean;
     takes_numbers_ = takes_numbers_ || text.takes_numbers;
+    may_write_ = may_write_ || text.may_write;
     add(std::move(text.names));
     return true;
 }
@@ -58,13 +58,6 @@ void function_study::take_facts()
     for (std::size_t i = 0; i < names.size(); ++i) {
         const auto& facts = asked_->answer(i);
         takes_numbers_ = takes_numbers_ || facts.numbers_rows;
-        // A builtin function that is newer than our list, or older.
-        const auto name = std::string_view{names[i].name};
-        const bool is_unlisted =
-            names[i].kind == name_kind::function && facts.calls_volatile_function &&
-            !facts.leaves_state &&
-            effect_of_builtin(name.substr(name.rfind('.') + 1)) == function_effect::unknown;
-        if (is_unlisted) is_clean_ = false;
         if (runs_code(facts) && can_study(names[i].kind)) {
             unread_.push_back(names[i]);
         } else if (runs_code(facts) || facts.reads_temporary_table) {

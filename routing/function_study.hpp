@@ -30,11 +30,15 @@ public:
     /// Takes one DataRow of its answer. False: this is no answer to the question.
     [[nodiscard]] bool add_row(std::span<const std::byte> body);
     struct outcome {
-        bool is_clean;       ///< Nothing is left, but for numbers taken from sequences.
-        bool takes_numbers;  ///< Those may be.
+        bool is_clean;          ///< Nothing is left, but for numbers taken from sequences.
+        bool takes_numbers;     ///< Those may be.
+        bool may_write = true;  ///< Rows.
     };
     /// When it is over.
-    outcome result() const { return {.is_clean = is_clean_, .takes_numbers = takes_numbers_}; }
+    outcome result() const
+    {
+        return {.is_clean = is_clean_, .takes_numbers = takes_numbers_, .may_write = may_write_};
+    }
 
 private:
     static constexpr std::size_t names_of_question = 400;
@@ -54,6 +58,7 @@ private:
     std::size_t source_count_ = 0;
     bool is_clean_ = true;
     bool takes_numbers_ = false;
+    bool may_write_ = false;
 };
 
 }  // namespace pgtorii::routing

@@ -27,10 +27,10 @@ constexpr std::array<std::string_view, 4> openers{"begin", "else", "loop", "then
 
 /// Builtin functions that write, or tell of the moment, and leave nothing behind their transaction.
 constexpr auto passing_functions = std::to_array<std::string_view>(
-    {"clock_timestamp", "gen_random_uuid", "pg_advisory_xact_lock", "pg_advisory_xact_lock_shared",
-     "pg_current_xact_id", "pg_notify", "pg_sleep", "pg_sleep_for", "pg_sleep_until",
-     "pg_try_advisory_xact_lock", "pg_try_advisory_xact_lock_shared", "random", "timeofday",
-     "txid_current"});
+    {"array_sample", "array_shuffle", "clock_timestamp", "gen_random_uuid", "pg_advisory_xact_lock",
+     "pg_advisory_xact_lock_shared", "pg_current_xact_id", "pg_notify", "pg_sleep", "pg_sleep_for",
+     "pg_sleep_until", "pg_try_advisory_xact_lock", "pg_try_advisory_xact_lock_shared", "random",
+     "random_normal", "timeofday", "txid_current", "uuidv4", "uuidv7"});
 static_assert(std::ranges::is_sorted(passing_functions));
 
 /// Reserved words that functions are full of. They name nothing.
@@ -73,6 +73,7 @@ public:
     /// False: the text is not clean.
     bool take(const token& now);
     bool takes_numbers() const { return takes_numbers_; }
+    bool may_write() const { return may_write_; }
     std::vector<catalog_name> take_names();
 
 private:
@@ -87,6 +88,7 @@ private:
     std::string last_name_;      // the token before this one, if it is a word
     std::string word_before_;    // the last word, whatever has come since
     bool takes_numbers_ = false;
+    bool may_write_ = false;
     std::vector<catalog_name> names_;
 };
 
@@ -122,6 +124,7 @@ bool reader::take_word(const token& now)
     starts_ = false;
     if (is_keyword) {
         if (name == "execute") return false;
+        may_write_ |= name == "insert" || name == "update" || name == "delete" || name == "merge";
         if (starts && name == "declare") {
             if (is_sql_) return false;  // a cursor
             is_declaring_ = true;
@@ -185,7 +188,10 @@ function_text read_function_text(std::string_view language, std::string_view tex
             now.kind == token_kind::quoted_word && at > 0 && text[at - 1] == '&';
         if (has_escapes || !words.take(now)) return {};
     }
-    return {.is_clean = true, .takes_numbers = words.takes_numbers(), .names = words.take_names()};
+    return {.is_clean = true,
+            .takes_numbers = words.takes_numbers(),
+            .may_write = words.may_write(),
+            .names = words.take_names()};
 }
 
 }  // namespace pgtorii::routing

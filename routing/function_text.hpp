@@ -14,6 +14,8 @@ struct function_text {
     bool is_clean = false;
     /// It calls nextval() or setval().
     bool takes_numbers = false;
+    /// A statement in it may write rows.
+    bool may_write = true;
     /// All of that, and more: every word may name a relation, a function or a type.
     std::vector<catalog_name> names;
 };

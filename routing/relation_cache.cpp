@@ -79,6 +79,21 @@ const relation_cache::entry* relation_cache::find_name(const catalog_namespace& 
     return &*found->second;
 }
 
+/// The names of a text, with what it is known to call implicitly. Sorted.
+std::vector<catalog_name> relation_cache::all_names(const catalog_namespace& space,
+                                                    const query_facts& text, clock::time_point now)
+{
+    auto names = names_of(text);
+    for (const auto each : {implicit_fields, implicit_symbols}) {
+        const catalog_name implicit{name_kind::implicit, std::string{each}};
+        if (std::ranges::find(names, implicit) == names.end()) continue;
+        if (const auto* const known = find_name(space, implicit, now))
+            add_implicit_calls(text, implicit, known->facts.candidates, names);
+    }
+    std::ranges::sort(names);
+    return names;
+}
+
 /// The facts of a text from those of its names, when all of them are known: from `fresh`, or else
 /// from the cache.
 const catalog_facts* relation_cache::compose(const catalog_namespace_ptr& space,
@@ -86,18 +101,23 @@ const catalog_facts* relation_cache::compose(const catalog_namespace_ptr& space,
                                              const catalog_question* fresh, clock::time_point now)
 {
     catalog_facts facts;
-    for (const auto& name : names_of(*text)) {
+    auto names = names_of(*text);
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        const auto name = names[i];  // more may be added
         if (fresh) {
             const auto& asked = fresh->names();
             const auto place = std::ranges::lower_bound(asked, name);
             if (place != asked.end() && *place == name) {
-                merge(facts, fresh->answer(static_cast<std::size_t>(place - asked.begin())));
+                const auto& said = fresh->answer(static_cast<std::size_t>(place - asked.begin()));
+                merge(facts, said);
+                add_implicit_calls(*text, name, said.candidates, names);
                 continue;
             }
         }
         const auto* const known = find_name(*space, name, now);
         if (!known) return nullptr;
         merge(facts, known->facts);
+        add_implicit_calls(*text, name, known->facts.candidates, names);
         valid.ends_at = std::min(valid.ends_at, known->valid.ends_at);
         if (known->facts.code_is_clean) valid.ends_at = std::min(valid.ends_at, known->study_from);
     }
@@ -111,7 +131,7 @@ std::optional<catalog_name> relation_cache::begin_study(const catalog_namespace_
                                                         const query_facts& text,
                                                         clock::time_point now)
 {
-    for (auto& name : names_of(text)) {
+    for (auto& name : all_names(*space, text, now)) {
         const auto found = entries_.find({space.get(), name.kind, name.name});
         if (!function_study::can_study(name.kind) || found == entries_.end()) continue;
         auto& known = *found->second;
@@ -134,6 +154,7 @@ void relation_cache::end_study(const catalog_namespace& space, const catalog_nam
     if (!found.is_clean) return;
     place->second->facts.code_is_clean = true;
     place->second->facts.code_takes_numbers = found.takes_numbers;
+    place->second->facts.code_is_read_only = !found.may_write;
     // Those of texts are put together anew.
     for (auto& [key, known] : verdicts_) {
         if (key.space == &space && runs_code(known.facts)) known.valid.ends_at = {};
@@ -228,7 +249,7 @@ relation_cache::asked relation_cache::ask(const catalog_namespace_ptr& space,
         }
     };
     const auto generation = space->generation->load(std::memory_order_acquire);
-    for (auto& name : names_of(*text)) {
+    for (auto& name : all_names(*space, *text, now)) {
         if (find_name(*space, name, now)) continue;
         const auto found = asked_names_.find({space.get(), name.kind, name.name});
         // A question that was asked before the schema changed gives no answer for now.

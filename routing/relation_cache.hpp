@@ -169,6 +169,8 @@ private:
 
     const entry* find_name(const catalog_namespace& space, const catalog_name& name,
                            clock::time_point now);
+    std::vector<catalog_name> all_names(const catalog_namespace& space, const query_facts& text,
+                                        clock::time_point now);
     const catalog_facts* compose(const catalog_namespace_ptr& space, const query_facts_ptr& text,
                                  validity valid, const catalog_question* fresh,
                                  clock::time_point now);

@@ -198,15 +198,16 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
         is_pinned_ = true;
     }
     set_isolation(facts);
-    if (facts.change == setting_change::discard_all) is_pinned_ = false;
+    if (facts.change == setting_change::discard_all) unpin();
     // A library is loaded there alone, and may define settings or remove what SET has made.
     if (facts.creates_temp && facts.drops_at_commit) {
         has_passing_table_ = true;
     } else if (facts.creates_temp) {
         is_pinned_ = true;
     }
-    if (facts.calls_set_config || facts.effects_unknown || facts.kind == sk::load)
-        is_pinned_ = true;
+    if (facts.calls_set_config || facts.kind == sk::load) is_pinned_ = true;
+    // A SET with unknown effects lets later statements make temporary tables.
+    if (facts.effects_unknown) (facts.kind == sk::set ? is_pinned_ : is_in_doubt_) = true;
 }
 
 void session_tracker::begin_transaction(const statement_facts& begin)
@@ -340,7 +341,7 @@ session_traits session_tracker::traits() const
     known.transaction_has_ddl = has_ddl_;
     known.session_written = session_written_;
     known.session_transaction_written = session_transaction_written_;
-    known.session_pinned = is_pinned_ || has_passing_table_;
+    known.session_pinned = is_pinned() || has_passing_table_;
     known.transaction_isolation = isolation_;
     known.default_isolation = default_isolation_;
     static const written_tables none;

@@ -80,12 +80,14 @@ public:
     char status() const { return status_; }
     /// Those of the transaction that is open.
     const transaction_modes& modes() const { return modes_; }
-    bool is_pinned() const { return is_pinned_; }
+    bool is_pinned() const { return is_pinned_ || is_in_doubt_; }
+    /// By more than a statement whose effects are unknown.
+    bool is_pinned_for_certain() const { return is_pinned_; }
     /// State that only one server has (temporary tables ...) keeps reads where it is, until the
     /// next DISCARD ALL.
     void pin() { is_pinned_ = true; }
     /// The server says that there is none (any more).
-    void unpin() { is_pinned_ = false; }
+    void unpin() { is_pinned_ = is_in_doubt_ = false; }
     /// No standby may join the transaction that is open.
     void keep_transaction() { is_shareable_ = false; }
     /// default_transaction_isolation as the session found it, which RESET brings back. When that is
@@ -107,6 +109,8 @@ public:
     /// The schema may have changed, by the unit or by the transaction that it has ended: what the
     /// catalog said of the database holds no longer.
     bool unit_changes_schema() const { return unit_.changes_schema || ended_ddl_; }
+    /// The transaction that is open, or the unit at work, may have.
+    bool has_changed_schema() const { return has_ddl_ || (!unit_.is_over && unit_.changes_schema); }
 
     /// Tables whose writes the last ready() has made visible to others: for written_table_clock.
     /// Kept under disable_load_balance_on_write = dml_adaptive and dml_adaptive_global only.
@@ -140,6 +144,7 @@ private:
     char status_ = 'I';
     bool is_in_block_ = false;  // as of the last statement completed
     bool is_pinned_ = false;
+    bool is_in_doubt_ = false;
 
     // The transaction.
     bool has_passing_table_ = false;  // a temporary one, which ends with it

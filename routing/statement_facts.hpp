@@ -167,8 +167,12 @@ struct statement_facts {
     std::vector<std::string> functions;
     std::vector<std::string> operators;   ///< Those that PostgreSQL itself has not.
     std::vector<std::string> cast_types;  ///< Of explicit casts, likewise.
-    std::vector<std::string> targets;     ///< Tables that it writes or locks rows of.
-    std::vector<std::string> executed;    ///< Prepared statements that an EXECUTE inside it names.
+    /// What it may call without naming a function, sorted: `f` of t.f and (t).f, which may be f(t);
+    std::vector<std::string> fields;
+    /// and symbols of builtin operators, which users may have overloaded.
+    std::vector<std::string> symbols;
+    std::vector<std::string> targets;   ///< Tables that it writes or locks rows of.
+    std::vector<std::string> executed;  ///< Prepared statements that an EXECUTE inside it names.
     /// That it gives to set_config(), in lower case; empty: by a name that isn't written there.
     std::vector<std::string> told_settings;
 
@@ -230,29 +234,6 @@ inline bool writes_rows(const statement_facts& facts)
 {
     return inserts_rows(facts) || facts.kind == statement_kind::update ||
            facts.kind == statement_kind::delete_;
-}
-
-/// May change data, as far as its text tells: what comes after it in this session has to see that.
-inline bool may_touch_data(const statement_facts& facts)
-{
-    switch (facts.kind) {
-    case statement_kind::begin:
-    case statement_kind::commit:
-    case statement_kind::rollback:
-    case statement_kind::savepoint:
-    case statement_kind::release_savepoint:
-    case statement_kind::rollback_to_savepoint:
-    case statement_kind::set:
-    case statement_kind::set_transaction:
-    case statement_kind::set_constraints:
-    case statement_kind::discard:
-    case statement_kind::prepare:
-    case statement_kind::deallocate:
-    case statement_kind::listen:
-    case statement_kind::lock:
-    case statement_kind::empty: return false;
-    default: return !facts.is_read && !is_set_by_select(facts);
-    }
 }
 
 }  // namespace pgtorii::routing

@@ -30,7 +30,10 @@ private:
     void add_relation(const tree_object& range_var, bool is_target);
     void add_function(const tree_object& call);
     void add_operator(const tree_object& node, std::string_view key);
-    void note_cast(const tree_object& cast);
+    void add_syntax(std::string_view key, const tree_element& value);
+    void add_fields(const tree_object& node, std::string_view key, std::size_t first);
+    void add_symbol(std::string_view symbol);
+    void add_type(const tree_object& type);
 
     // tree_classify.cpp
     void classify(std::string_view type, const tree_object& node);

@@ -60,6 +60,12 @@ std::string_view database_wanted_alone(std::string_view type, const tree_object&
     return {};
 }
 
+bool is_set_config(const qualified_name& function)
+{
+    return function.last() == "set_config" &&
+           (function.schema().empty() || function.schema() == "pg_catalog");
+}
+
 /// The SET that set_config() with these constants is. Empty: there is none that certainly is.
 std::string set_statement(std::string_view name, std::string_view value, bool is_local)
 {
@@ -174,7 +180,7 @@ void statement_reader::classify_select(const tree_object& node)
     if (node.size() > field_count || node["targetList"].get(targets) != simdjson::SUCCESS ||
         targets.size() != 1 ||
         targets.at(0)["ResTarget"]["val"]["FuncCall"].get(call) != simdjson::SUCCESS ||
-        name_in(call, "funcname").last() != "set_config" ||
+        !is_set_config(name_in(call, "funcname")) ||
         call["args"].get(arguments) != simdjson::SUCCESS || arguments.size() != 3) {
         return;
     }
@@ -343,6 +349,7 @@ void statement_reader::finish()
     case sk::explain:
         facts_.counts_as_write = is_analyzed_ && !(explains_select_ && changes_nothing);
         facts_.is_read = !facts_.counts_as_write;
+        facts_.changes_schema = is_analyzed_ && facts_.has_into;
         break;
     case sk::show: facts_.is_read = true; break;
     case sk::ddl:
@@ -357,6 +364,9 @@ void statement_reader::finish()
     }
     // Temporary objects are the session's own: they change nothing for others.
     if (facts_.creates_temp) facts_.changes_schema = false;
+    std::ranges::sort(facts_.fields);
+    const auto repeated = std::ranges::unique(facts_.fields);
+    facts_.fields.erase(repeated.begin(), repeated.end());
     finish_targets();
 }
 

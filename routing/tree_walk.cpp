@@ -6,6 +6,7 @@
 #include "routing/statement_reader.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace pgtorii::routing {
 
@@ -91,6 +92,23 @@ std::string told_setting(const tree_object& call)
     return lower_case(constant_text(name));
 }
 
+/// The function that a node of PostgreSQL 16 or 17 is to an older server. Empty: it is no such
+/// node.
+std::string_view function_of_syntax(std::string_view key, const tree_element& value)
+{
+    constexpr std::pair<std::string_view, std::string_view> functions[] = {
+        {"JsonArrayAgg", "json_arrayagg"},        {"JsonArrayConstructor", "json_array"},
+        {"JsonObjectConstructor", "json_object"}, {"JsonParseExpr", "json"},
+        {"JsonScalarExpr", "json_scalar"},        {"JsonSerializeExpr", "json_serialize"},
+        {"MergeSupportFunc", "merge_action"},     {"JSON_EXISTS_OP", "json_exists"},
+        {"JSON_QUERY_OP", "json_query"},          {"JSON_VALUE_OP", "json_value"}};
+    if (key == "JsonFuncExpr" && value["op"].get(key) != simdjson::SUCCESS) return {};
+    for (const auto& [node, function] : functions) {
+        if (node == key) return function;
+    }
+    return {};
+}
+
 }  // namespace
 
 void statement_reader::walk(const tree_element& value)
@@ -167,6 +185,10 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
         facts_.tells_moment = true;
     } else if (key == "LockingClause") {
         facts_.has_row_lock = true;
+        return;  // FOR UPDATE OF names items of FROM, which may be aliases
+    } else if ((key == "VariableSetStmt" || key == "setstmt") &&
+               facts_.kind == statement_kind::ddl) {
+        return;  // the SET clause of a function or role, which may name pg_temp
     } else if (key == "intoClause") {
         facts_.has_into = true;
     } else if (key == "ExecuteStmt") {
@@ -174,10 +196,18 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
             facts_.executed.emplace_back(text_in(node, "name"));
     } else if (key == "ColumnRef") {
         tree_object reference;
-        if (value.get(reference) == simdjson::SUCCESS && names_sequence_column(reference))
-            facts_.may_read_sequence = true;
-    } else if (key == "TypeCast") {
-        if (tree_object cast; value.get(cast) == simdjson::SUCCESS) note_cast(cast);
+        if (value.get(reference) != simdjson::SUCCESS) return;
+        facts_.may_read_sequence |= names_sequence_column(reference);
+        add_fields(reference, "fields", 1);
+    } else if (key == "A_Indirection") {
+        if (tree_object node; value.get(node) == simdjson::SUCCESS)
+            add_fields(node, "indirection", 0);
+    } else if (key == "usingClause" || key == "isNatural" || key == "CaseExpr") {
+        add_symbol("=");
+    } else if (key == "typeName" && facts_.kind != statement_kind::ddl) {
+        if (tree_object type; value.get(type) == simdjson::SUCCESS) add_type(type);
+    } else if (key.starts_with("Json") || key == "MergeSupportFunc") {
+        add_syntax(key, value);
     } else if (key == "sval") {
         std::string_view word;
         if (value.get(word) == simdjson::SUCCESS && word.starts_with("pg_temp")) names_temp_ = true;
@@ -211,7 +241,15 @@ void statement_reader::add_relation(const tree_object& range_var, bool is_target
 
 void statement_reader::add_function(const tree_object& call)
 {
-    const auto name = name_in(call, "funcname");
+    auto name = name_in(call, "funcname");
+    // The grammar of 16 and later qualifies these two by itself. An older server resolves the first
+    // by search_path, and takes the second for a column or a table.
+    const bool is_builtin = name.schema() == "pg_catalog";
+    if (is_builtin && name.last() == "json_object") name = {.parts = {"json_object"}, .count = 1};
+    if (is_builtin && name.last() == "system_user") {
+        facts_.relations.emplace_back("system_user");
+        facts_.tells_moment = true;
+    }
     facts_.functions.push_back(name.joined());
     const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";
     const auto effect = may_be_builtin ? effect_of_builtin(name.last()) : function_effect::unknown;
@@ -241,22 +279,53 @@ void statement_reader::add_function(const tree_object& call)
     }
 }
 
-/// Only operators that the catalog has something to tell about. BETWEEN and its like have words for
-/// names.
+void statement_reader::add_syntax(std::string_view key, const tree_element& value)
+{
+    const auto function = function_of_syntax(key, value);
+    if (function.empty()) return;
+    facts_.functions.emplace_back(function);
+    facts_.asks_functions = true;
+}
+
+/// The names in a list from its item `first` on. The others are stars and subscripts.
+void statement_reader::add_fields(const tree_object& node, std::string_view key, std::size_t first)
+{
+    tree_array items;
+    if (node[key].get(items) != simdjson::SUCCESS) return;
+    std::size_t place = 0;
+    for (const tree_element item : items) {
+        std::string_view name;
+        if (item["String"]["sval"].get(name) != simdjson::SUCCESS) continue;
+        if (place++ >= first) facts_.fields.emplace_back(name);
+        // An older parser takes the keyword for a column.
+        facts_.tells_moment |= name == "system_user";
+    }
+}
+
+void statement_reader::add_symbol(std::string_view symbol)
+{
+    auto& symbols = facts_.symbols;
+    const auto place = std::ranges::lower_bound(symbols, symbol);
+    if (place == symbols.end() || *place != symbol) symbols.emplace(place, symbol);
+}
+
 void statement_reader::add_operator(const tree_object& node, std::string_view key)
 {
     const auto name = name_in(node, key);
     const auto symbol = name.last();
-    if (symbol.empty() || (symbol[0] >= 'A' && symbol[0] <= 'Z')) return;
+    if (symbol.empty()) return;
+    if (symbol[0] >= 'A' && symbol[0] <= 'Z') {  // BETWEEN and its like
+        for (const auto* const each : {"<", "<=", ">", ">="}) add_symbol(each);
+        return;
+    }
     const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";
-    if (may_be_builtin && is_builtin_operator(symbol)) return;
+    if (may_be_builtin && is_builtin_operator(symbol)) return add_symbol(symbol);
     facts_.operators.push_back(name.joined());
 }
 
-void statement_reader::note_cast(const tree_object& cast)
+/// The target of a cast, of RETURNING in SQL/JSON, or the type of a table function's column.
+void statement_reader::add_type(const tree_object& type)
 {
-    tree_object type;
-    if (cast["typeName"].get(type) != simdjson::SUCCESS) return;
     const auto name = name_in(type, "names");
     if (name.last().starts_with("reg")) names_literal_object_ = true;
     const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";

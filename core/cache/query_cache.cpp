@@ -32,6 +32,22 @@ void query_cache::forget_all()
     if (shared) shared->forget_all();
 }
 
+void query_cache::invalidate(std::string_view database, std::uint64_t ticket)
+{
+    pending_writes everything;
+    everything.add(tables.of(database, {}));
+    everything.begin();
+    everything.end(ticket);
+    if (shared) invalidate_shared(*shared, database);
+}
+
+void invalidate_shared(shared_results& shared, std::string_view database)
+{
+    const std::vector names{table_versions::name_of(database, {})};
+    shared.begin_writes(
+        names, [&shared, names](std::string begun) { shared.end_writes(names, std::move(begun)); });
+}
+
 std::unique_ptr<query_cache> query_cache::make(const config::settings& settings, int worker_count,
                                                std::function<std::uint64_t()> ticket_now)
 {

@@ -65,6 +65,9 @@ public:
     /// is not known.
     bool forget(std::string_view database, std::string_view user, std::string_view sql);
     void forget_all();
+    /// Anything in a database may have been written, here or elsewhere; in any, if it is empty.
+    /// `ticket`: see table_version.
+    void invalidate(std::string_view database, std::uint64_t ticket);
 
 private:
     static constexpr std::size_t met_count = 64 * 1024;
@@ -79,6 +82,9 @@ private:
     std::vector<std::unique_ptr<worker_counts>> counts_;
     const std::chrono::system_clock::time_point began_ = std::chrono::system_clock::now();
 };
+
+/// The part of query_cache::invalidate() that others hear of. Any thread.
+void invalidate_shared(shared_results& shared, std::string_view database);
 
 /// Null: it is off.
 cache_report report_of(const query_cache* cache);

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <exception>
 #include <utility>
 
@@ -39,11 +40,12 @@ bool compiles_queries(const server_link& link)
 
 /// The planner knows nothing of how few rows the question has, and in a catalog with a million
 /// relations a wrong guess reads all of it.
-std::string limits_of(const server_link& link, std::chrono::milliseconds time_limit)
+std::string limits_of(const server_link& link, std::chrono::milliseconds time_limit, bool reads_all)
 {
-    return fmt::format("SET statement_timeout TO {}; SET enable_seqscan TO off; SET enable_hashjoin"
-                       " TO off; SET enable_mergejoin TO off{}",
-                       time_limit.count(), compiles_queries(link) ? "; SET jit TO off" : "");
+    constexpr std::string_view by_index =
+        "; SET enable_seqscan TO off; SET enable_hashjoin TO off; SET enable_mergejoin TO off";
+    return fmt::format("SET statement_timeout TO {}{}{}", time_limit.count(),
+                       reads_all ? "" : by_index, compiles_queries(link) ? "; SET jit TO off" : "");
 }
 
 }  // namespace
@@ -81,7 +83,7 @@ void catalog_lookup::on_view_changed()
 task<> catalog_lookup::run()
 {
     constexpr std::chrono::milliseconds spare_limit{10'000};
-    home_.loop.arm(deadline_, order_.space ? home_.settings->catalog_wait_timeout : spare_limit);
+    home_.loop.arm(deadline_, order_.space ? time_limit() : spare_limit);
     failure outcome = look_up_failure::no_server;
     try {
         outcome = co_await ask();
@@ -165,6 +167,14 @@ task<catalog_lookup::failure> catalog_lookup::obtain_link()
     }
 }
 
+/// A large catalog takes longer to read than any statement waits.
+std::chrono::milliseconds catalog_lookup::time_limit() const
+{
+    constexpr std::chrono::milliseconds for_whole_catalogs{10'000};
+    const auto limit = home_.settings->catalog_wait_timeout;
+    return order_.reads_whole_catalogs ? std::max(limit, for_whole_catalogs) : limit;
+}
+
 /// Everything at once: one round trip. What fails makes what follows useless, not harmful.
 void catalog_lookup::send_all()
 {
@@ -176,7 +186,7 @@ void catalog_lookup::send_all()
     // A link that sessions share is as the last of them has left it.
     if (!link_->is_fresh()) add("DISCARD ALL", tag_preparation);
     for (const auto& statement : order_.space->statements) add(statement, tag_preparation);
-    add(limits_of(*link_, home_.settings->catalog_wait_timeout), tag_preparation);
+    add(limits_of(*link_, time_limit(), order_.reads_whole_catalogs), tag_preparation);
     add(asked_.sql, tag_question);
     add("DISCARD ALL", tag_reset);
     link_->send(out.bytes());

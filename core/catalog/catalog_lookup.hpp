@@ -31,6 +31,7 @@ public:
         link_pool::look_up_turn turn;  ///< Taken; returned by the look-up.
         routing::catalog_namespace_ptr
             space;  ///< Null: nothing is asked, a link is made to be parked.
+        bool reads_whole_catalogs = false;
     };
     using failure = std::optional<routing::look_up_failure>;
     /// One SELECT. `take_row` gets each DataRow; false: this is no answer to the question.
@@ -56,6 +57,7 @@ private:
     runtime::task<failure> ask();
     runtime::task<failure> obtain_link();
     runtime::task<bool> wait();
+    std::chrono::milliseconds time_limit() const;
     void send_all();
     failure take_messages();
     failure on_message(const protocol::message_view& message);

@@ -1,6 +1,7 @@
 #include "core/catalog/catalog_service.hpp"
 
 #include "protocol/startup.hpp"
+#include "routing/catalog_stamp.hpp"
 #include "routing/choose_node.hpp"
 #include "routing/function_study.hpp"
 
@@ -61,10 +62,12 @@ std::string key_of(const pool& of, const std::vector<std::string>& statements)
 }  // namespace
 
 catalog_service::catalog_service(link_home& home, catalog_generations& generations,
-                                 std::function<void(std::uint64_t)> on_answered)
+                                 std::function<void(std::uint64_t)> on_answered,
+                                 std::function<void()> on_changed)
     : home_(home),
       generations_(generations),
       on_answered_(std::move(on_answered)),
+      on_changed_(std::move(on_changed)),
       random_(std::random_device{}()),
       cache_(limits_of(*home.settings))
 {
@@ -75,17 +78,18 @@ void catalog_service::reconfigure()
     cache_.set_limits(limits_of(*home_.settings));
 }
 
-const routing::catalog_namespace_ptr& catalog_service::space_of(const pool& of,
-                                                                session_settings& settings)
+const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who)
 {
+    const auto& of = *who.pool;
+    auto& settings = who.settings;
     if (settings.known_namespace()) return settings.known_namespace();
     auto statements = settings.namespace_statements();
     // Most sessions set nothing, and come like the last one.
     const bool is_plain = statements.empty();
     if (!is_plain || last_plain_.pool_key != of.key) {
         auto key = key_of(of, statements);
-        auto space =
-            cache_.space_of(key, of.database, std::move(statements), generations_.of(of.database));
+        auto space = cache_.space_of(key, of.database, std::move(statements),
+                                     {generations_.of(of.database), &who.catalog.generation});
         if (!is_plain) {
             settings.remember_namespace(std::move(space));
             return settings.known_namespace();
@@ -96,11 +100,75 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const pool& of,
     return settings.known_namespace();
 }
 
-const routing::catalog_facts* catalog_service::facts_for(const pool& of, session_settings& settings,
-                                                         const routing::query_facts_ptr& text)
+bool catalog_service::renew(const asker& who)
 {
-    if (!settings.has_certain_namespace()) return nullptr;
-    return cache_.find(space_of(of, settings), text, home_.loop.now());
+    const auto now = home_.loop.now();
+    if (!who.catalog.is_confirmed(now)) return false;
+    if (who.may_connect && who.settings.is_certain() && who.catalog.claim_check(now))
+        (void)check_stamp(who);
+    return true;
+}
+
+/// Has the stamp compared, unless that is under way here. Returns those who wait for it; null: it
+/// can't be asked now.
+std::vector<catalog_service::deferred>* catalog_service::check_stamp(const asker& who)
+{
+    auto* const catalog = &who.catalog;
+    if (const auto found = checks_.find(catalog); found != checks_.end()) return &found->second;
+    const auto now = home_.loop.now();
+    const auto space = space_of(who);
+    // A standby may have the catalog of before.
+    const int primary = home_.view->primary;
+    const bool has_primary = home_.view->is_valid(primary) &&
+                             !home_.view->nodes[static_cast<std::size_t>(primary)].is_closed;
+    const int node = has_primary ? primary : node_to_ask();
+    if (node < 0 || now < space->refused_until) return nullptr;
+    home_.idle.release_pool(*who.pool);
+    const auto turn = home_.links.take_look_up_turn(*who.pool);
+    if (turn == link_pool::look_up_turn::none) return nullptr;
+
+    const auto stamp = std::make_shared<std::string>();
+    const auto take_row = [stamp](std::span<const std::byte> body) {
+        std::array<std::optional<std::string_view>, 1> fields;
+        if (!routing::read_row(body, fields) || !fields[0]) return false;
+        *stamp = *fields[0];
+        return true;
+    };
+    const auto told = [this, catalog, space, stamp,
+                       asked = catalog->begin_check(now)](catalog_lookup::failure outcome) {
+        using enum routing::look_up_failure;
+        if (outcome && *outcome != refused_text) {
+            space->refused_until =
+                home_.loop.now() + (*outcome == not_admitted
+                                        ? routing::relation_cache::long_refusal_time
+                                        : routing::relation_cache::refusal_time);
+        } else if (catalog->end_check(asked, *stamp, home_.settings->catalog_check_interval) ==
+                   database_catalog::finding::changed) {
+            on_changed_();
+        }
+        on_checked(*catalog);
+    };
+    checks_[catalog] = {};
+    start(++last_other_,
+          {.pool = who.pool,
+           .node = node,
+           .turn = turn,
+           .space = std::make_shared<routing::catalog_namespace>(),
+           .reads_whole_catalogs = true},
+          {.sql = routing::stamp_sql(home_.settings->memory_cache_enabled), .take_row = take_row},
+          told);
+    const auto found = checks_.find(catalog);  // it may have failed at once
+    return found == checks_.end() ? nullptr : &found->second;
+}
+
+void catalog_service::on_checked(database_catalog& catalog)
+{
+    const auto waiting = std::move(checks_.extract(&catalog).mapped());
+    for (const auto& each : waiting) {
+        const bool is_asked = catalog.is_confirmed(home_.loop.now()) &&
+                              ask_names(each.of, each.space, each.text, each.session);
+        if (!is_asked) on_answered_(each.session);
+    }
 }
 
 /// The primary; or, when it is so configured, a node as a session would choose it.
@@ -119,16 +187,28 @@ int catalog_service::node_to_ask() const
     return is_there ? node : -1;
 }
 
-bool catalog_service::ask(const std::shared_ptr<pool>& of, session_settings& settings,
-                          const routing::query_facts_ptr& text, std::uint64_t session)
+bool catalog_service::ask(const asker& who, const routing::query_facts_ptr& text,
+                          std::uint64_t session)
 {
-    if (!settings.has_certain_namespace() || home_.settings->catalog_wait_timeout.count() == 0) {
+    if (!who.may_connect || !who.settings.is_certain() ||
+        home_.settings->catalog_wait_timeout.count() == 0) {
         return false;
     }
+    if (is_confirmed(who)) return ask_names(who.pool, space_of(who), text, session);
+    auto* const waiting = check_stamp(who);
+    constexpr std::size_t waiting_count_max = 10'000;
+    if (!waiting || waiting->size() >= waiting_count_max) return false;
+    waiting->push_back({.of = who.pool, .space = space_of(who), .text = text, .session = session});
+    return true;
+}
+
+bool catalog_service::ask_names(const std::shared_ptr<pool>& of,
+                                const routing::catalog_namespace_ptr& space,
+                                const routing::query_facts_ptr& text, std::uint64_t session)
+{
     const int node = node_to_ask();
     if (node < 0) return false;
     using asked = routing::relation_cache::asked;
-    const auto space = space_of(*of, settings);
     routing::relation_cache::look_up started;
     const auto answer = cache_.ask(space, text, session, home_.loop.now(), started);
     if (answer != asked::start) return answer == asked::waiting;
@@ -148,14 +228,13 @@ bool catalog_service::ask(const std::shared_ptr<pool>& of, session_settings& set
     return true;
 }
 
-void catalog_service::ask_sometimes(const std::shared_ptr<pool>& of, session_settings& settings,
-                                    const routing::query_facts_ptr& text)
+void catalog_service::ask_sometimes(const asker& who, const routing::query_facts_ptr& text)
 {
     constexpr unsigned unasked_count_max = 4000;  // a question costs as much as some thousand saves
     constexpr std::uint64_t nobody = 0;
     if (++unasked_count_ < unasked_count_max) return;
     unasked_count_ = 0;
-    (void)ask(of, settings, text, nobody);
+    (void)ask(who, text, nobody);
 }
 
 struct catalog_service::study_under_way {
@@ -166,15 +245,14 @@ struct catalog_service::study_under_way {
     routing::function_study questions;
 };
 
-void catalog_service::study(const std::shared_ptr<pool>& of, session_settings& settings,
-                            const routing::query_facts_ptr& text)
+void catalog_service::study(const asker& who, const routing::query_facts_ptr& text)
 {
-    if (!settings.has_certain_namespace()) return;
-    const auto& space = space_of(*of, settings);
+    if (!who.may_connect || !who.settings.is_certain()) return;
+    const auto& space = space_of(who);
     const auto name = cache_.begin_study(space, *text, home_.loop.now());
     if (!name) return;
     go_on(std::make_shared<study_under_way>(
-        study_under_way{.of = of,
+        study_under_way{.of = who.pool,
                         .space = space,
                         .name = *name,
                         .generation = space->generation->load(std::memory_order_acquire),

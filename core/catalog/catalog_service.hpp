@@ -14,6 +14,7 @@
 #include <optional>
 #include <random>
 #include <unordered_map>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -21,31 +22,46 @@ namespace pgtorii::core {
 /// Home worker only.
 class catalog_service {
 public:
-    /// `on_answered` is told for which sessions an answer may be there.
+    /// `on_answered` is told for which sessions an answer may be there, `on_changed` that a catalog
+    /// has been changed by somebody else.
     catalog_service(link_home& home, catalog_generations& generations,
-                    std::function<void(std::uint64_t session)> on_answered);
+                    std::function<void(std::uint64_t session)> on_answered,
+                    std::function<void()> on_changed);
 
+    /// The session that wants to know.
+    struct asker {
+        const std::shared_ptr<core::pool>& pool;
+        session_settings& settings;
+        database_catalog& catalog;
+        bool may_connect;  ///< False: servers want a password of its user that only the client has.
+    };
+
+    /// Whether facts and cached results of the database may be used. Has that renewed in time.
+    bool is_confirmed(const asker& who)
+    {
+        return !who.catalog.is_due(home_.loop.now()) || renew(who);
+    }
     /// What the catalog says of the names in this text, as the session's settings make them
-    /// resolve. Null: not known (yet), or the session's namespace isn't (a SET in the present
-    /// transaction). One look into a hash table for a text that was answered before. Valid until
-    /// the next call here or to ask().
-    const routing::catalog_facts* facts_for(const pool& of, session_settings& settings,
-                                            const routing::query_facts_ptr& text);
+    /// resolve. Null: not known (yet). One look into a hash table for a text that was answered
+    /// before. Valid until the next call here or to ask().
+    const routing::catalog_facts* facts_for(const asker& who, const routing::query_facts_ptr& text)
+    {
+        if (!who.settings.is_certain()) return nullptr;
+        if (!is_confirmed(who) && !routing::is_nameless(*text)) return nullptr;
+        const auto& space = who.settings.known_namespace();
+        return cache_.find(space ? space : space_of(who), text, home_.loop.now());
+    }
     /// Has the catalog asked what facts_for() doesn't know. True: event_catalog wakes `session`
-    /// (perhaps more than once, perhaps without an answer: then this is to be called again), within
-    /// about catalog_wait_timeout. False: there will be no answer soon, the statement belongs to
-    /// the primary.
-    bool ask(const std::shared_ptr<pool>& of, session_settings& settings,
-             const routing::query_facts_ptr& text, std::uint64_t session);
+    /// (perhaps more than once, perhaps without an answer: then this is to be called again). False:
+    /// there will be no answer soon, the statement belongs to the primary.
+    bool ask(const asker& who, const routing::query_facts_ptr& text, std::uint64_t session);
     /// For a plain read whose way is clear without the catalog, as in front of a single server.
     /// Known as one, it takes a third less work: what is run often is asked soon, with one call in
     /// some thousands.
-    void ask_sometimes(const std::shared_ptr<pool>& of, session_settings& settings,
-                       const routing::query_facts_ptr& text);
+    void ask_sometimes(const asker& who, const routing::query_facts_ptr& text);
     /// Has code looked into that runs behind a name in this text: see function_study. facts_for()
     /// tells the outcome to later statements.
-    void study(const std::shared_ptr<pool>& of, session_settings& settings,
-               const routing::query_facts_ptr& text);
+    void study(const asker& who, const routing::query_facts_ptr& text);
     /// Whether a process of a server still runs. `told`: nothing: it can't be asked now.
     void ask_process(const std::shared_ptr<pool>& of, int node, std::uint32_t pid,
                      std::function<void(std::optional<bool> runs)> told);
@@ -62,7 +78,19 @@ private:
     struct study_under_way;
 
     void go_on(const std::shared_ptr<study_under_way>& study);
-    const routing::catalog_namespace_ptr& space_of(const pool& of, session_settings& settings);
+    const routing::catalog_namespace_ptr& space_of(const asker& who);
+    bool renew(const asker& who);
+    bool ask_names(const std::shared_ptr<pool>& of, const routing::catalog_namespace_ptr& space,
+                   const routing::query_facts_ptr& text, std::uint64_t session);
+    /// A question for names that has to wait for the stamp.
+    struct deferred {
+        std::shared_ptr<pool> of;
+        routing::catalog_namespace_ptr space;
+        routing::query_facts_ptr text;
+        std::uint64_t session;
+    };
+    std::vector<deferred>* check_stamp(const asker& who);
+    void on_checked(database_catalog& catalog);
     int node_to_ask() const;
     void on_told(std::uint64_t id, const routing::catalog_question& question,
                  catalog_lookup::failure outcome);
@@ -72,6 +100,8 @@ private:
     link_home& home_;
     catalog_generations& generations_;
     std::function<void(std::uint64_t)> on_answered_;
+    std::function<void()> on_changed_;
+    std::unordered_map<const database_catalog*, std::vector<deferred>> checks_;  // under way
     mutable std::minstd_rand random_;
     routing::relation_cache cache_;
     /// Of the last session that had set nothing.

@@ -11,6 +11,7 @@
 #include "core/state/session_settings.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "protocol/reply_ledger.hpp"
+#include "routing/verdict.hpp"
 
 #include <cstdint>
 #include <memory>
@@ -84,6 +85,8 @@ public:
     core::custom_names names_before;  ///< The unit at hand.
     /// Of users, which may have told it more, and set more, since it was last asked.
     bool has_run_code = false;
+    /// Why it may have state that no record holds, until its server is asked.
+    routing::doubt doubt = routing::doubt::none;
     bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
@@ -98,7 +101,7 @@ public:
     /// currval() and lastval() may tell numbers that others have taken from sequences.
     bool has_foreign_numbers = false;
     bool has_taken_numbers = false;  ///< Its session has, since it got this link.
-    /// dblink connections outlive DISCARD ALL: nobody else may get this link.
+    /// It has what outlives DISCARD ALL, such as dblink connections: nobody else may get it.
     bool is_for_one = false;
     /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
     void note_sequences_discarded() { sequences_are_new_ = true; }

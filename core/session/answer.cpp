@@ -7,6 +7,7 @@
 #include "core/session/own_messages.hpp"
 #include "core/session/refusals.hpp"
 #include "core/session/statement_log.hpp"
+#include "core/session/traces.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 
@@ -101,15 +102,36 @@ void note_described(session_state& session, server_link& link, char type,
     });
 }
 
+/// Whether the report of application_name that has come is that of a RESET. PostgreSQL 13 reports
+/// while the statement runs, later versions at the end of the unit.
+bool reports_reset(session_state& session, const protocol::step& reply)
+{
+    using routing::setting_change;
+    auto& work = *session.work;
+    const routing::statement_facts* running = nullptr;
+    if (reply.kind == protocol::expected_kind::execute) {
+        const auto* const statement = work.executes.find(reply.tag);
+        if (statement && *statement && (*statement)->facts) running = &(*statement)->facts->first();
+    } else if (work.now.is_query && work.now.has_effects && !work.now.has_failed && work.facts &&
+               work.now.statement_index < work.facts->statements.size()) {
+        running = &work.facts->statements[work.now.statement_index];
+    }
+    const bool was_reset = std::exchange(work.now.name_is_reset, false);
+    if (!running) return was_reset;
+    return running->change != setting_change::none && running->change != setting_change::set &&
+           running->change != setting_change::set_local;
+}
+
 /// It is no part of session_settings: where links are shared, RESET leads a server to the name of
 /// whoever has opened the link, and its reports tell at any time what it has.
-bool on_application_name(session_state& session, server_link& link, std::string_view value)
+bool on_application_name(session_state& session, server_link& link, std::string_view value,
+                         const protocol::step& reply)
 {
     auto& work = *session.work;
     auto& client = session.client;
     link.application_name = value;
     if (work.own.is_at_work || &link != session.lease.main_link()) return false;
-    const bool is_reset = std::exchange(work.now.name_is_reset, false) && client.pool->shares_names;
+    const bool is_reset = reports_reset(session, reply) && client.pool->shares_names;
     const auto now = is_reset ? client.start_name() : value;
     if (now == client.application_name()) return false;
     if (is_reset) {
@@ -143,13 +165,17 @@ bool on_notification(session_state& session, const server_link& link,
 
 /// ParameterStatus: told to the client, but for what only says that this server is a standby, or
 /// what our own work does.
-bool on_parameter(session_state& session, server_link& link, std::span<const std::byte> body)
+bool on_parameter(session_state& session, server_link& link, std::span<const std::byte> body,
+                  const protocol::step& reply)
 {
     const auto told = protocol::read_parameter_status(body);
     if (!told) return false;
-    if (told->name == "application_name") return on_application_name(session, link, told->value);
+    if (told->name == "application_name")
+        return on_application_name(session, link, told->value, reply);
     session.lease.note_role(link.node(), told->name, told->value);
-    if (session.work->own.is_at_work) return false;
+    // Before a Sync, also one of ours, servers report what the client's statements have changed.
+    const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
+    if (session.work->own.is_at_work || is_ours) return false;
     session.client.note_parameter(told->name, told->value);
     const bool is_main = &link == session.lease.main_link();
     const bool tells_role =
@@ -184,7 +210,7 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
 
 /// The end of the unit (or of a statement's implicit transaction). Whether the client is told now:
 /// not when a reader has failed inside a transaction, whose part on the primary has to be failed
-/// first.
+/// first, nor when the server has to be asked about the catalog.
 bool on_ready(session_state& session, server_link& link, char status)
 {
     auto& work = *session.work;
@@ -219,6 +245,9 @@ bool on_ready(session_state& session, server_link& link, char status)
     const char before = record.tracker.status();
     record.tracker.ready(status);
     if (before == 'I') transaction.is_at(link.node());
+    // PostgreSQL 18 answers a Query inside a pipeline so, and a Sync behind that leaves its process
+    // in a state in which the next statement fails.
+    if (work.now.has_query_within && before == 'I' && status == 'T') link.is_for_one = true;
     const auto version_before = record.settings.version();
     if (status == 'I') {
         work.portals.close_all();
@@ -229,13 +258,16 @@ bool on_ready(session_state& session, server_link& link, char status)
         }
     }
     // Before the client is told: another session may be told by it.
-    if (session.writes && (status == 'I' || work.now.has_ended_transaction)) end_writes(session);
-    if ((status == 'I' || work.now.has_ended_transaction) && transaction.touches_data) {
+    const bool has_ended = status == 'I' || work.now.has_ended_transaction;
+    const bool is_held =
+        has_ended && is_main && session.doubts.are_open() && close_verdicts(session, link, status);
+    if (record.tracker.unit_changes_schema()) session.catalog().changed();
+    if (session.writes && has_ended && !is_held) end_writes(session);
+    if (has_ended && transaction.touches_data) {
         session.causal.note_touched();
         // Behind AND CHAIN, what else the unit held may be in the new transaction.
         transaction.touches_data = status != 'I' && !record.tracker.unit_is_single();
     }
-    if (record.tracker.unit_changes_schema()) session.home.forget_catalog(client.database());
     // The server has had the name already that RESET leads to there.
     if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
         client.set_application_name(client.start_name());
@@ -254,7 +286,7 @@ bool on_ready(session_state& session, server_link& link, char status)
                 leave_shared_transaction(session, *each);
         }
     }
-    return true;
+    return !is_held;
 }
 
 /// Takes note of a reply. Whether it is for the client.
@@ -305,7 +337,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         return !is_ours;
     case 's': work.executes.answered(reply.tag); return !is_ours;
     case 'E': return on_error(session, link, body, reply);
-    case 'S': return on_parameter(session, link, body);
+    case 'S': return on_parameter(session, link, body, reply);
     case 'N': return !work.own.is_at_work && !is_ours && !speaks_of_end(body);
     case 'A': return on_notification(session, link, body);
     case 'G':

@@ -5,6 +5,7 @@
 #include "core/session/router.hpp"
 #include "core/session/traces.hpp"
 #include "core/session/unit_end.hpp"
+#include "core/session/verdicts.hpp"
 #include "protocol/message.hpp"
 
 #include <fmt/format.h>
@@ -143,8 +144,10 @@ cache_refusal judge_session(session_state& session, const asked_read& read)
     }
     if (record.tracker.is_pinned() || session.binding.has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
-        may_have_set_more(session))
+        session.doubts.void_facts() || is_in_doubt(session))
         return cache_refusal::session_state;
+    if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
+        return cache_refusal::catalog_unknown;
     if (!read.statement) return cache_refusal::none;
     // Its constants were read under the settings of its Parse.
     const auto& then = read.statement->text_settings;
@@ -171,10 +174,7 @@ std::string_view key_of(session_state& session, const asked_read& read, std::uin
     key.add(pool.key).add(defaults);
     // Any change of the schema may mean another answer, or other types in it. Who shares a
     // memcached hears of it there, and counts other changes than the others.
-    if (!session.home.services.cache->shared) {
-        const auto& space = session.record.settings.known_namespace();
-        key.add(space ? *space->generation : *session.home.services.generations.of(pool.database));
-    }
+    if (!session.home.services.cache->shared) key.add(session.catalog().generation.load());
     if (const auto& settings = session.record.settings.link_settings()) {
         for (const auto& each : *settings) key.add(each.sql);
     }

@@ -3,9 +3,15 @@
 #include "core/session/link_names.hpp"
 #include "core/session/link_state.hpp"
 #include "core/session/own_talk.hpp"
+#include "core/session/router.hpp"
+#include "core/session/traces.hpp"
+#include "core/state/settings_look.hpp"
 
 #include <algorithm>
 #include <array>
+#include <optional>
+#include <utility>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -46,7 +52,8 @@ constexpr std::string_view settings_and_names =
     " (SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
     " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name) FROM pg_catalog.pg_settings WHERE"
     " source OPERATOR(pg_catalog.=) 'session' AND"
-    " name OPERATOR(pg_catalog.!~) '^(application_name$|transaction_)'){})"
+    " name OPERATOR(pg_catalog.!~) "
+    " '^(application_name|transaction_(isolation|read_only|deferrable))$'){})"
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', (SELECT pg_catalog.string_agg(name, E'\\x01') FROM"
     " pg_catalog.pg_prepared_statements WHERE from_sql))";
@@ -84,36 +91,58 @@ audit_answer parts_of(const std::string& value)
 /// Under which looks of settings are known: they differ by what is looked at.
 std::string audited_identity(const session_state& session)
 {
-    return fmt::format("{}\n{}", session.client.user(),
+    return fmt::format("{}\n{}", session.client.pool->key,
                        session.home.custom.id_of(std::string{session.client.database()}));
 }
 
-/// Settings whose look in an audit isn't known yet are looked at while they are certainly what the
-/// record says.
-bool must_learn_settings(session_state& session)
+/// Asks for the custom settings that the record holds: code may have changed or reset them.
+std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
 {
-    auto& record = session.record;
-    if (session.client.settings->pin_unknown_functions != config::unknown_function_policy::audit ||
-        session.binding.is_pinned() || !record.settings.is_certain() ||
-        record.settings.has_uncommitted()) {
-        return false;
+    if (!settings) return {};
+    std::vector<std::string_view> names;
+    for (const auto& each : *settings) {
+        if (each.name.find('.') != std::string::npos) names.emplace_back(each.name);
     }
-    const auto& now = record.settings.link_settings();
-    if (!now || now == record.learned_settings) return false;
-    if (!session.home.audited.find(audited_identity(session), *now)) return true;
-    record.learned_settings = now;
-    return false;
+    return custom_settings::values_sql(names);
 }
 
-/// Settings or prepared statements are on a link that the records do not hold.
-bool has_foreign(session_state& session, const server_link& link, std::string_view settings,
-                 std::string_view statements)
+/// How the record's settings look when nothing else is set. The link is brought to them from the
+/// defaults, in a transaction that is rolled back. Nullopt: the server refuses.
+task<std::optional<std::string>> learn_look(session_state& session, server_link& link,
+                                            const session_settings::link_settings_ptr& settings,
+                                            const std::string& question)
 {
-    const auto& record = session.record.settings.link_settings();
-    const auto plain = fmt::format("{0}\x01{0}", session.client.user());
-    const auto* const wanted =
-        record ? session.home.audited.find(audited_identity(session), *record) : &plain;
-    if (!wanted || *wanted != settings) return true;
+    const bool is_nested = link.status != 'I';
+    if (!co_await run_own(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
+        co_return std::nullopt;
+    bool goes_on =
+        co_await run_own(session, link, "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL");
+    for (const auto& each : *settings) {
+        // No rollback undoes a seed, and no list shows it.
+        if (goes_on && each.name != "seed") goes_on = co_await run_own(session, link, each.sql);
+    }
+    std::optional<std::string> look;
+    if (goes_on && co_await run_own(session, link, question))
+        look = parts_of(session.work->own.value).settings;
+    const auto* const end =
+        is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
+    if (link.is_spoiled || !co_await run_own(session, link, end)) co_return std::nullopt;
+    if (look) session.home.audited.learn(audited_identity(session), *settings, *look);
+    co_return look;
+}
+
+task<std::optional<std::string>> expected_look(session_state& session, server_link& link,
+                                               const std::string& question)
+{
+    const auto settings = session.record.settings.link_settings();
+    if (!settings) co_return fmt::format("{0}\x01{0}", session.client.user());
+    if (const auto* const known = session.home.audited.find(audited_identity(session), *settings))
+        co_return *known;
+    co_return co_await learn_look(session, link, settings, question);
+}
+
+bool has_foreign_statements(const server_link& link, std::string_view statements)
+{
     while (!statements.empty()) {
         const auto end = statements.find('\x01');
         if (!link.statements.contains(std::string{statements.substr(0, end)})) return true;
@@ -122,36 +151,77 @@ bool has_foreign(session_state& session, const server_link& link, std::string_vi
     return false;
 }
 
-/// Learns on a standby, which has nothing but what the record of settings holds, how that looks.
-/// False: it can't be had, and the read at hand will go elsewhere.
-task<bool> learn_settings_at(session_state& session, int reader, const std::string& question)
+enum class finding : std::uint8_t {
+    nothing,
+    locks,  ///< Or LISTEN, or cursors: they keep the link, and are no matter of reads elsewhere.
+    state,  ///< Settings, temporary tables or prepared statements that no record holds.
+    no_answer,
+};
+
+/// Asks a link that has been brought to the record for everything, and ends its doubt if it can.
+task<finding> audit_wholly(session_state& session, server_link& link)
 {
-    auto& lease = session.lease;
-    const auto settings = session.record.settings.link_settings();
-    if (!settings || session.home.audited.find(audited_identity(session), *settings))
-        co_return true;
-    const bool has_transaction = session.status() != 'I';
-    auto* link = lease.link_to(reader);
-    bool is_fit = !link || !link->has_run_code;
-    if (!is_fit && !has_transaction) {
-        session.drop(*link);
-        is_fit = true;
+    const auto* const custom = co_await ask_custom_settings(session, link);
+    if (!custom) co_return finding::no_answer;
+    const bool is_standby = link.node() != session.lease.main_node();
+    // Code that is seen to call set_config() goes to the primary.
+    const bool may_hide_more = custom->may_be_any && !routing::is_remote(link.doubt) && !is_standby;
+    const auto question = audit_question(
+        binding::anything, custom->sql + own_custom_sql(session.record.settings.link_settings()));
+    if (!co_await run_own(session, link, question)) co_return finding::no_answer;
+    const auto answer = parts_of(session.work->own.value);
+    const bool has_tables = answer.found.starts_with("temporary tables");
+    if (!is_standby) session.doubts.has_temporary = has_tables;
+    const auto expected = co_await expected_look(session, link, question);
+    if (!expected || answer.settings.empty()) co_return finding::no_answer;
+    if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
+        co_return finding::state;
+    if (answer.settings != *expected) {
+        if (!is_standby || link.doubt == routing::doubt::none) co_return finding::state;
+        for (const auto& each : settings_between(*expected, answer.settings))
+            session.record.settings.adopt(each);
+        if (!session.record.settings.is_certain() || !co_await bring_settings(session, link))
+            co_return finding::no_answer;
     }
-    if (is_fit && !lease.link_to(reader))
-        (void)co_await lease.obtain(reader, false, is_blind_to_names(session));
-    link = lease.link_to(reader);
-    is_fit = is_fit && link;
-    if (is_fit) is_fit = co_await bring_state(session, *link) == readiness_of_link::ready;
-    if (is_fit) is_fit = co_await run_own(session, *link, question);
-    if (is_fit) {
-        session.home.audited.learn(audited_identity(session), *settings,
-                                   parts_of(session.work->own.value).settings);
-    } else if (has_transaction) {
-        session.record.tracker.keep_transaction();
-    } else {
-        lease.avoid(reader);
-    }
-    co_return is_fit;
+    link.doubt = routing::doubt::none;
+    co_return answer.found.empty() ? finding::nothing : finding::locks;
+}
+
+/// Asks only for the traces that pins have named.
+task<finding> audit_traces(session_state& session, server_link& link)
+{
+    if (!co_await run_own(session, link, audit_question(session.binding.traces(), {})))
+        co_return finding::no_answer;
+    co_return parts_of(session.work->own.value).found.empty() ? finding::nothing : finding::state;
+}
+
+/// With no link in doubt, the record says what names resolve to.
+void end_doubts(session_state& session)
+{
+    if (is_in_doubt(session)) return;
+    session.doubts.of_links = session.doubts.of_namespace = false;
+    if (session.status() == 'I') session.record.settings.observe_namespace({});
+}
+
+task<> audit_standby(session_state& session, server_link& link)
+{
+    const bool is_there = co_await bring_state(session, link) != readiness_of_link::lost;
+    if (!is_there || co_await audit_wholly(session, link) >= finding::state)
+        co_return session.drop(link);
+    co_await learn_names(session, link);
+    session.binding.note_doubt();
+}
+
+task<> audit_primary(session_state& session, server_link& link)
+{
+    auto found = finding::no_answer;
+    if (co_await bring_state(session, link) == readiness_of_link::ready)
+        found = co_await audit_wholly(session, link);
+    if (found >= finding::state) co_return session.record.tracker.pin();
+    co_await learn_names(session, link);
+    if (session.lease.shares_links()) co_return;
+    session.record.tracker.unpin();
+    if (found == finding::nothing && session.status() == 'I') session.binding.forget_state();
 }
 
 }  // namespace
@@ -159,75 +229,52 @@ task<bool> learn_settings_at(session_state& session, int reader, const std::stri
 bool is_audit_due(session_state& session)
 {
     auto& lease = session.lease;
-    if (!lease.shares_links() || lease.links.empty() || session.status() != 'I' ||
-        session.transaction.is_in_unit() || session.stream.drops_until_sync() ||
-        !std::ranges::all_of(lease.links, [](const auto& link) {
-            return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
-        })) {
-        return false;
-    }
-    return session.binding.must_be_asked_about() || must_learn_settings(session);
+    return session.binding.must_be_asked_about() && lease.shares_links() && !lease.links.empty() &&
+           !session.is_open() && !session.stream.drops_until_sync() &&
+           std::ranges::all_of(lease.links, [](const auto& link) {
+               return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
+           });
 }
 
 task<> audit_links(session_state& session)
 {
     auto& lease = session.lease;
     auto& record = session.record;
-    const bool learns = must_learn_settings(session);
     session.binding.note_asked();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    const auto settings = record.settings.link_settings();
-    record.learned_settings = settings;  // or a server that refuses to tell would be asked for ever
-    const bool asks_all = learns || (session.binding.traces() & binding::anything) != 0;
-    bool may_be_any = false;
-    std::string question = audit_question(session.binding.traces(), {});
-    if (asks_all) {
-        const auto* const custom = co_await ask_custom_settings(session, *lease.links.front());
-        if (!custom) co_return;
-        question = audit_question(binding::anything, custom->sql);
-        may_be_any = custom->may_be_any;
-    }
-    for (std::size_t i = 0; i < lease.links.size(); ++i) {
+    const bool asks_all = (session.binding.traces() & binding::anything) != 0;
+    auto worst = finding::nothing;
+    for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
         auto& link = *lease.links[i];
-        const bool is_brought = link.settings_version == record.settings.version();
-        if (!is_brought && learns) continue;
-        // Settings make the server know their names, which has to be noted of the link.
-        if (!is_brought) co_await bring_names(session, link);
-        if (!is_brought && !co_await bring_settings(session, link)) co_return;
-        if (!co_await run_own(session, link, question)) co_return;
-        const auto answer = parts_of(session.work->own.value);
-        if (learns) {
-            session.home.audited.learn(audited_identity(session), *settings, answer.settings);
-            co_return;
+        if (link.settings_version != record.settings.version()) {
+            // Settings make the server know their names, which has to be noted of the link.
+            co_await bring_names(session, link);
+            if (!co_await bring_settings(session, link)) co_return;
         }
-        const bool is_foreign =
-            asks_all && has_foreign(session, link, answer.settings, answer.statements);
-        if (may_be_any || !answer.found.empty() || is_foreign) co_return;
+        worst = std::max(worst, asks_all ? co_await audit_wholly(session, link)
+                                         : co_await audit_traces(session, link));
     }
-    if (learns) co_return;
+    end_doubts(session);
+    if (worst != finding::nothing) co_return;
     for (std::size_t i = 0; i < lease.links.size(); ++i)
         co_await learn_names(session, *lease.links[i]);
     session.binding.unpin();
     session.binding.forget_state();
+    session.doubts.has_temporary = false;
     record.tracker.unpin();
 }
 
-task<> audit_primary(session_state& session, int reader)
+task<> audit_for_unit(session_state& session, const unit_route& way)
 {
-    auto& primary = *session.lease.main_link();
-    bool is_clean = co_await bring_state(session, primary) == readiness_of_link::ready;
-    const custom_settings::known* custom = nullptr;
-    if (is_clean) custom = co_await ask_custom_settings(session, primary);
-    if (!custom || custom->may_be_any) co_return session.record.tracker.pin();
-    const auto question = audit_question(binding::anything, custom->sql);
-    if (!co_await learn_settings_at(session, reader, question)) co_return;
-    is_clean = co_await run_own(session, primary, question);
-    const auto answer = parts_of(session.work->own.value);
-    // Locks and the like are no matter of reads.
-    is_clean = is_clean && !answer.found.starts_with("temporary tables") &&
-               !has_foreign(session, primary, answer.settings, answer.statements);
-    if (!is_clean) co_return session.record.tracker.pin();
-    co_await learn_names(session, primary);
+    auto& lease = session.lease;
+    session.work->way.has_audited = true;
+    for (auto i = lease.links.size(); i > 0 && !session.is_open(); --i) {
+        auto& link = *lease.links[i - 1];
+        if (link.doubt != routing::doubt::none && link.node() != lease.main_node())
+            co_await audit_standby(session, link);
+    }
+    if (wants_primary_audited(session, way)) co_await audit_primary(session, *lease.main_link());
+    end_doubts(session);
 }
 
 }  // namespace pgtorii::core

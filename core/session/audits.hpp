@@ -5,15 +5,17 @@
 
 namespace pgtorii::core {
 
-// What a session may have left on its links beyond what its record holds is asked of the servers
-// before the links change hands: an answer of "nothing" ends a pin.
+// What a session may have left on its links beyond what its record holds is asked of their servers:
+// before the links change hands, before another server serves the session, and before it uses the
+// query cache. An answer of "nothing" ends the doubt, and a pin.
+
 /// The client pauses, and its servers may be asked.
 bool is_audit_due(session_state& session);
 /// Asks the session's servers what they keep of it. When that is nothing but what the record holds,
 /// the pin ends.
 runtime::task<> audit_links(session_state& session);
-/// Where links are not shared: asks the primary whether code of users has set something there. Then
-/// it alone can answer reads, since no record holds that. `reader`: the standby that waits for it.
-runtime::task<> audit_primary(session_state& session, int reader);
+/// Asks the servers that are in doubt, for the unit at hand. What is found set on a standby becomes
+/// part of the record. With what is found on the primary, that alone can answer reads.
+runtime::task<> audit_for_unit(session_state& session, const unit_route& way);
 
 }  // namespace pgtorii::core

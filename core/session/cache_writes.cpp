@@ -1,19 +1,19 @@
 #include "core/session/cache_writes.hpp"
 
 #include "core/cache/query_cache.hpp"
-#include "core/cache/shared_results.hpp"
-#include "core/session/router.hpp"
-#include "core/session/traces.hpp"
 #include "core/session/unfinished_writes.hpp"
+#include "core/session/verdicts.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace pgtorii::core {
 
-using routing::statement_kind;
+using routing::extent;
+using runtime::task;
 
 namespace {
 
@@ -23,122 +23,88 @@ pending_writes& writes_of(session_state& session)
     return *session.writes;
 }
 
-/// Outside of a transaction everything commits, also what the administrator has called a read.
-void begin_if_due(session_state& session)
+/// Calls `use(database, table)` for each version that a verdict's writes end. An empty table stands
+/// for all of the database, an empty database for all of them.
+template <class Use>
+void for_each_written(const session_state& session, const routing::verdict& found, Use use)
 {
-    const auto& tracker = session.record.tracker;
-    if (session.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
-        session.writes->begin();
+    const std::string_view database = session.client.database();
+    if (found.writes == extent::cluster) use({}, {});
+    if (found.writes >= extent::database) use(database, {});
+    if (found.writes != extent::tables) return;
+    for (const auto& each : found.tables) use(database, each);
 }
 
-/// What one statement writes. Roles and their rights are those of all databases.
-enum class written : std::uint8_t { nothing, its_tables, anything, all_databases };
-
-written written_by(const routing::statement_facts& facts, const routing::catalog_facts* catalog)
+/// What the unit at hand runs; null stands for what is not known.
+std::vector<routing::query_facts_ptr> texts_of_unit(const session_state& session, const unit& what)
 {
-    if (!routing::may_touch_data(facts)) return written::nothing;
-    const bool is_definition =
-        facts.kind == statement_kind::ddl || facts.kind == statement_kind::other;
-    if (is_definition && !facts.creates_temp) return written::all_databases;
-    const bool is_harmless =
-        !facts.calls_unknown_function ||
-        (catalog && !catalog->calls_volatile_function && !catalog->leaves_state);
-    const bool is_change = routing::writes_rows(facts);
-    if (facts.kind == statement_kind::select && !is_change && !facts.has_into)
-        return is_harmless && !facts.runs_texts ? written::nothing : written::anything;
-    const bool is_known = is_change && is_harmless && !facts.runs_texts && catalog &&
-                          catalog->tables_are_all && !catalog->writing_runs_code &&
-                          !catalog->passes_writes_on;
-    return is_known ? written::its_tables : written::anything;
+    if (what.type == unit::kind::query) return {session.work->facts};
+    std::vector<routing::query_facts_ptr> texts;
+    for (const auto& item : session.work->items) {
+        if (item.type != 'E') continue;
+        const auto* const run = item.statement.get();
+        const bool is_prepare = run && run->facts && run->is_sql;
+        texts.push_back(is_prepare ? routing::content_of(run->facts) : run ? run->facts : nullptr);
+    }
+    return texts;
 }
 
-/// The same of all statements of a text. `catalog`: is asked if it is null.
-written written_by_all(session_state& session, const routing::query_facts_ptr& facts,
-                       const routing::catalog_facts*& catalog)
+std::uint32_t shared_version_in(const shared_results::sight& seen)
 {
-    const bool may_write = std::ranges::any_of(
-        facts->statements, [](const auto& each) { return routing::may_touch_data(each); });
-    if (!may_write) return written::nothing;
-    const auto content = routing::content_of(facts);
-    if (!content) return written::anything;
-    if (!catalog) catalog = ask_behind(session, content);
-    auto most = written::nothing;
-    for (const auto& each : content->statements) most = std::max(most, written_by(each, catalog));
-    return most;
+    const bool is_known = seen.what == shared_results::sight::kind::known;
+    return is_known ? static_cast<std::uint32_t>(std::hash<std::string>{}(seen.versions.front()))
+                    : 0;
 }
 
-/// The tables that the unit at hand may write; an empty name: any.
-std::vector<std::string> tables_written(session_state& session, const unit& what)
+/// Makes sure that the facts of these texts are not older than DDL through another pgtorii. False:
+/// such DDL is under way.
+task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
 {
-    const auto& database = session.client.database();
-    const std::vector<std::string> any{table_versions::name_of(database, {}),
-                                       table_versions::name_of({}, {})};
-    if (!what.is_whole || !what.has_end || what.type == unit::kind::function_call) return any;
-    std::vector<std::string> tables;
-    const auto add = [&](const routing::query_facts_ptr& facts) {
-        const routing::catalog_facts* catalog = nullptr;
-        const auto most = facts ? written_by_all(session, facts, catalog) : written::anything;
-        if (most >= written::anything) tables.push_back(any[0]);
-        if (most == written::all_databases) tables.push_back(any[1]);
-        if (most != written::its_tables) return;
-        for (const auto& each : catalog->tables)
-            tables.push_back(table_versions::name_of(database, each));
-    };
-    if (what.type == unit::kind::query) {
-        add(session.work->facts);
-    } else {
-        for (const auto& item : session.work->items) {
-            if (item.type == 'E') add(item.statement ? item.statement->facts : nullptr);
+    if (!session.work->way.has_looked_at_shared) {
+        const auto seen = co_await look_at_shared(session, {}, short_name({}));
+        if (seen.what == shared_results::sight::kind::being_written) co_return false;
+    }
+    const auto until = session.home.loop.now() + session.client.settings->catalog_wait_timeout;
+    for (const auto& each : texts) {
+        while (each && lacks_facts(session, each) &&
+               co_await wait_for_facts(session, each, until)) {
         }
     }
-    return tables;
+    co_return true;
 }
 
-}  // namespace
-
-void note_written(session_state& session, const routing::query_facts_ptr& facts,
-                  const routing::catalog_facts* catalog)
+/// The verdict of the whole unit, as far as others have to know.
+task<routing::verdict> verdict_of_unit(session_state& session, const unit& what)
 {
-    auto* const cache = session.home.services.cache;
-    if (!cache) return;
-    const auto most = written_by_all(session, facts, catalog);
-    if (most == written::all_databases) writes_of(session).add(cache->tables.of({}, {}));
-    if (most >= written::anything) return note_all_written(session);
-    if (most == written::its_tables) {
-        for (const auto& each : catalog->tables)
-            writes_of(session).add(cache->tables.of(session.client.database(), each));
+    if (!what.is_whole || !what.has_end || what.type == unit::kind::function_call)
+        co_return routing::verdict{.writes = extent::cluster};
+    const auto texts = texts_of_unit(session, what);
+    auto all = routing::verdict::harmless();
+    const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
+        return each && (each->names_statements || routing::needs_catalog(*each));
+    });
+    if (has_names && !co_await refresh_facts(session, texts))
+        all.add({.doubt = routing::doubt::no_facts});
+    for (const auto& each : texts) {
+        // Names may resolve to something else by the time that this statement runs.
+        constexpr auto moves = routing::verdict::recorded_settings | routing::verdict::namespace_ |
+                               routing::verdict::temporary_tables;
+        if (each && all.leaves(moves) && routing::needs_catalog(*each))
+            all.add({.doubt = routing::doubt::function});
+        all.add(verdict_now(session, each));
     }
-    begin_if_due(session);
+    co_return all;
 }
 
-void note_all_written(session_state& session)
-{
-    auto* const cache = session.home.services.cache;
-    if (!cache) return;
-    writes_of(session).add(cache->tables.of(session.client.database(), {}));
-    begin_if_due(session);
-}
-
-void end_writes(session_state& session)
-{
-    if (!session.writes || session.writes->is_empty()) return;
-    session.writes->end(session.home.services.causal.request());
-}
-
-void leave_writes(session_state& session, const server_link& link)
-{
-    const bool is_writer =
-        session.lease.is_exclusive || link.node() == session.transaction.writing_node();
-    if (is_writer && session.writes && session.writes->may_be_committed())
-        session.home.unfinished().keep(std::move(session.writes), link);
-}
-
-runtime::task<> announce_writes(session_state& session, const unit& what)
+task<> announce(session_state& session, const routing::verdict& found)
 {
     auto& shared = *session.home.services.cache->shared;
-    auto tables = tables_written(session, what);
-    std::erase_if(tables, [&session](const std::string& each) {
-        return session.writes && session.writes->is_announced(each);
+    std::vector<std::string> tables;
+    for_each_written(session, found, [&](std::string_view database, std::string_view table) {
+        auto name = table_versions::name_of(database, table);
+        const bool is_new = std::ranges::find(tables, name) == tables.end() &&
+                            !(session.writes && session.writes->is_announced(name));
+        if (is_new) tables.push_back(std::move(name));
     });
     if (tables.empty()) co_return;
     runtime::awaited_value<std::string> begun{session.home.loop, session.client.events,
@@ -146,6 +112,87 @@ runtime::task<> announce_writes(session_state& session, const unit& what)
     shared.begin_writes(tables, begun.deliver());
     while (!begun.is_there()) session.client.note(co_await session.client.events);
     writes_of(session).note_announced(shared, std::move(tables), begun.take());
+}
+
+/// DDL through another pgtorii may have come between a write's verdict and its commit.
+void watch_for_overtaking_ddl(session_state& session, shared_results& shared)
+{
+    shared.look(
+        {table_versions::name_of({}, {})}, short_name({}),
+        [&shared, version = session.doubts.shared_version,
+         database = std::string{session.client.database()}](const shared_results::sight& seen) {
+            if (seen.what != shared_results::sight::kind::unreachable &&
+                shared_version_in(seen) != version)
+                invalidate_shared(shared, database);
+        });
+}
+
+}  // namespace
+
+void note_written(session_state& session, const routing::verdict& found)
+{
+    auto* const cache = session.home.services.cache;
+    if (!cache) return;
+    for_each_written(session, found, [&](std::string_view database, std::string_view table) {
+        writes_of(session).add(cache->tables.of(database, table));
+    });
+    // Outside of a transaction everything commits, also what the administrator has called a read.
+    const auto& tracker = session.record.tracker;
+    if (session.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
+        session.writes->begin();
+}
+
+task<> note_catalog_written(session_state& session)
+{
+    const auto* const cache = session.home.services.cache;
+    const routing::verdict everything{.writes = extent::cluster};
+    note_written(session, everything);
+    if (cache && cache->shared) co_await announce(session, everything);
+}
+
+void end_writes(session_state& session)
+{
+    const bool has_looked = std::exchange(session.doubts.has_shared_version, false);
+    if (!session.writes || session.writes->is_empty()) return;
+    if (has_looked) watch_for_overtaking_ddl(session, *session.home.services.cache->shared);
+    session.writes->end(session.home.services.causal.request());
+}
+
+void leave_writes(session_state& session, const server_link& link)
+{
+    const bool is_writer =
+        session.lease.is_exclusive || link.node() == session.transaction.writing_node();
+    if (is_writer && session.doubts.of_catalog) session.catalog().doubt();
+    if (is_writer && session.writes && session.writes->may_be_committed())
+        session.home.unfinished().keep(std::move(session.writes), link);
+}
+
+task<> announce_writes(session_state& session, const unit& what, bool is_for_primary)
+{
+    const auto found = co_await verdict_of_unit(session, what);
+    // A read that a standby refuses is announced when it is run again.
+    const bool is_mere_doubt =
+        found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
+    if (is_for_primary || !is_mere_doubt) co_await announce(session, found);
+}
+
+task<shared_results::sight> look_at_shared(session_state& session, std::vector<std::string> tables,
+                                           std::string item)
+{
+    tables.insert(tables.begin(), table_versions::name_of({}, {}));
+    runtime::awaited_value<shared_results::sight> seen{session.home.loop, session.client.events,
+                                                       event_shared};
+    session.home.services.cache->shared->look(std::move(tables), std::move(item), seen.deliver());
+    while (!seen.is_there()) session.client.note(co_await session.client.events);
+    auto found = seen.take();
+    if (found.what != shared_results::sight::kind::known) co_return found;
+    session.catalog().note_shared_version(found.versions.front());
+    session.work->way.has_looked_at_shared = true;
+    auto& doubts = session.doubts;
+    if (session.status() == 'I' || !doubts.has_shared_version)
+        doubts.shared_version = shared_version_in(found);
+    doubts.has_shared_version = true;
+    co_return found;
 }
 
 }  // namespace pgtorii::core

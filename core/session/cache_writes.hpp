@@ -1,17 +1,18 @@
 #pragma once
 
+#include "core/cache/shared_results.hpp"
 #include "core/session/session_home.hpp"
 #include "core/session/session_state.hpp"
+#include "routing/verdict.hpp"
 
 namespace pgtorii::core {
 
 // What the query cache hears of what a session writes.
 
-/// Statements are about to be sent. `catalog`: what it says of their text; null: not known.
-void note_written(session_state& session, const routing::query_facts_ptr& facts,
-                  const routing::catalog_facts* catalog);
-/// So is something that may write anything.
-void note_all_written(session_state& session);
+/// Something with this verdict is about to be sent to the primary.
+void note_written(session_state& session, const routing::verdict& found);
+/// The transaction that has just ended has changed the catalog, perhaps roles too.
+runtime::task<> note_catalog_written(session_state& session);
 /// The end of a transaction, or its loss: to be called before the client hears of it.
 void end_writes(session_state& session);
 
@@ -20,7 +21,12 @@ void end_writes(session_state& session);
 void leave_writes(session_state& session, const server_link& link);
 
 /// The same for others that share a memcached: they have to know before a server may commit.
-/// Returns at once if the unit at hand writes nothing new.
-runtime::task<> announce_writes(session_state& session, const unit& what);
+/// Returns at once if the unit at hand names nothing.
+runtime::task<> announce_writes(session_state& session, const unit& what, bool is_for_primary);
+
+/// What memcached says of the item, and of these tables behind the version of all databases.
+/// If that version is new, another pgtorii may have run DDL, and the catalog is in doubt.
+runtime::task<shared_results::sight>
+look_at_shared(session_state& session, std::vector<std::string> tables, std::string item);
 
 }  // namespace pgtorii::core

@@ -4,7 +4,7 @@
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
 #include "core/session/router.hpp"
-#include "core/session/traces.hpp"
+#include "core/session/verdicts.hpp"
 
 #include <algorithm>
 #include <optional>

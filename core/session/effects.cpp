@@ -135,6 +135,10 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
         session.binding.forget_state();
         // What was sent behind it in the same unit may have pinned anew.
         if (!work.now.pins) session.binding.unpin();
+        if (record.tracker.unit_is_single()) {
+            link.doubt = routing::doubt::none;
+            session.doubts.of_namespace = session.doubts.has_temporary = false;
+        }
     }
     const bool may_tell_names = facts.change != routing::setting_change::none ||
                                 facts.calls_set_config || facts.effects_unknown ||

@@ -166,7 +166,8 @@ void share_links(session_state& session)
     if (!may_share(session)) return;
     for (auto& link : lease.links) {
         if (!may_share(*link)) return;
-        if (link->may_be_struck || is_worn(session, *link)) {
+        // A pin ends with a lost transaction, whatever the other links are in doubt of.
+        if (link->may_be_struck || is_worn(session, *link) || link->doubt != routing::doubt::none) {
             session.drop(*link);
             return share_links(session);
         }
@@ -213,6 +214,7 @@ task<> give_back_links(session_state& session)
             continue;
         }
         link.note_discard_all();
+        link.doubt = routing::doubt::none;
         link.in_shared_transaction = false;
         link.transaction_settings = 0;
         auto clean = std::move(lease.links[i]);

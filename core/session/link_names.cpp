@@ -89,7 +89,7 @@ task<const custom_settings::known*> ask_custom_settings(session_state& session, 
 {
     auto& home = session.home;
     const std::string name{session.client.database()};
-    const std::uint64_t generation = *home.services.generations.of(name);
+    const std::uint64_t generation = session.catalog().generation;
     const auto* const known = home.custom.find(name, generation, home.loop.now());
     if (known) co_return known;
     if (!co_await run_own(session, link, custom_settings::question())) co_return nullptr;

@@ -6,6 +6,7 @@
 #include "core/session/own_messages.hpp"
 #include "core/session/own_talk.hpp"
 #include "core/session/traces.hpp"
+#include "routing/builtin_names.hpp"
 
 #include <charconv>
 #include <cstdint>
@@ -46,7 +47,7 @@ bool must_fix_transaction(const session_state& session)
     const bool changes_it =
         first.kind == routing::statement_kind::set_transaction ||
         first.kind == routing::statement_kind::begin ||
-        (first.kind == routing::statement_kind::set && first.name.starts_with("transaction_"));
+        (first.kind == routing::statement_kind::set && routing::is_transaction_setting(first.name));
     return changes_it && session.transaction.reader_has_queried;
 }
 

@@ -16,7 +16,7 @@ namespace {
 std::uint64_t content_of(session_state& session, const prepared_statement& statement)
 {
     auto& record = session.record;
-    if (!record.settings.has_certain_namespace() || record.settings.has_uncommitted()) return 0;
+    if (!record.settings.is_certain() || record.settings.has_uncommitted()) return 0;
     std::string key = statement.text;
     const auto add = [&key](std::string_view part) {
         key.push_back('\0');
@@ -29,7 +29,7 @@ std::uint64_t content_of(session_state& session, const prepared_statement& state
     for (const auto& sql : record.settings.namespace_statements()) add(sql);
     add(session.client.pool->key);
     // DDL makes a statement's answer another one: a plan of before would be refused (0A000).
-    add(std::to_string(*session.home.services.generations.of(session.client.database())));
+    add(std::to_string(session.catalog().generation));
     return session.home.statement_ids.content_of(std::move(key));
 }
 

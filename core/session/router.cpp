@@ -1,11 +1,12 @@
 #include "core/session/router.hpp"
 
-#include "core/catalog/catalog_service.hpp"
 #include "core/session/named_statements.hpp"
 #include "core/session/remembered_writes.hpp"
 #include "core/session/traces.hpp"
+#include "core/session/verdicts.hpp"
 #include "routing/choose_node.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace pgtorii::core {
@@ -89,9 +90,10 @@ routing::session_traits traits_for(session_state& session, const routing::query_
     auto& home = session.home;
     choose_reader(session);
     auto known = session.record.tracker.traits();
-    known.session_pinned = known.session_pinned || !session.record.settings.is_certain() ||
-                           session.lease.is_exclusive ||
-                           (may_have_set_more(session) && !may_ask_primary(session));
+    known.session_pinned =
+        known.session_pinned || !session.record.settings.is_certain() ||
+        session.lease.is_exclusive ||
+        (is_primary_in_doubt(session) && (work.way.has_audited || !may_ask_primary(session)));
     known.is_extended = is_extended;
     known.prepared = prepared.get();
     known.catalog = catalog_of(session, facts, prepared);
@@ -129,7 +131,6 @@ const routing::catalog_facts* catalog_of(session_state& session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared)
 {
-    session.work->question = nullptr;
     if (!is_balancing_query(session, *facts)) return nullptr;
     const auto kind = facts->first().kind;
     const bool is_name =
@@ -137,10 +138,7 @@ const routing::catalog_facts* catalog_of(session_state& session,
     if (is_name && !prepared) return nullptr;
     const auto& content = routing::content_of(is_name ? prepared : facts);
     if (!content || !session.client.pool) return nullptr;
-    const auto* const known =
-        session.home.catalog().facts_for(*session.client.pool, session.record.settings, content);
-    if (!known) session.work->question = content;
-    return known;
+    return facts_of(session, content);
 }
 
 routing::decision judge(session_state& session, const routing::query_facts_ptr& facts,
@@ -154,7 +152,14 @@ routing::decision judge(session_state& session, const routing::query_facts_ptr& 
     const auto known = traits_for(session, facts, sql, prepared, is_extended);
     session.work->way.plain_read =
         routing::is_plain_read(*facts, known.catalog) ? facts.get() : nullptr;
-    return routing::decide(*facts, known, *session.home.view, *session.client.rules());
+    const auto decided =
+        routing::decide(*facts, known, *session.home.view, *session.client.rules());
+    if (!known.catalog && !session.work->question) {
+        const auto& content = routing::content_of(prepared ? prepared : facts);
+        if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
+            session.work->question = content;
+    }
+    return decided;
 }
 
 unit_route resolve(session_state& session, routing::decision why)
@@ -171,18 +176,38 @@ unit_route resolve(session_state& session, routing::decision why)
     return way;
 }
 
-bool must_ask_primary(session_state& session, const unit_route& way)
+bool wants_primary_audited(session_state& session, const unit_route& way)
 {
-    return way.choice.target == routing::target::balanced &&
-           way.node != session.lease.main_node() && may_have_set_more(session) &&
-           may_ask_primary(session);
+    if (!is_primary_in_doubt(session) || !may_ask_primary(session) ||
+        session.record.tracker.is_pinned_for_certain()) {
+        return false;
+    }
+    if (way.choice.target == target::balanced) return way.node != session.lease.main_node();
+    const auto& facts = session.work->facts;
+    const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
+                         facts->first().kind == statement_kind::select && facts->first().is_read;
+    const bool has_others = session.home.view->nodes.size() > 1;
+    return is_read && session.status() == 'I' &&
+           (session.home.services.cache ||
+            (has_others && way.choice.reason == reason::session_pinned));
+}
+
+bool must_audit(session_state& session, const unit_route& way)
+{
+    if (!session.doubts.of_links || session.work->way.has_audited || session.lease.is_exclusive)
+        return false;
+    const bool has_standby_in_doubt =
+        !session.is_open() && std::ranges::any_of(session.lease.links, [&](const auto& link) {
+            return link->doubt != routing::doubt::none && link->node() != session.lease.main_node();
+        });
+    return has_standby_in_doubt || wants_primary_audited(session, way);
 }
 
 bool must_wait(session_state& session, const unit_route& way)
 {
-    if (must_ask_primary(session, way)) return true;
+    if (must_audit(session, way)) return true;
     return !session.work->way.has_waited &&
-           (way.choice.reason == reason::catalog_unknown ||
+           (session.work->question ||
             (way.choice.reason == reason::not_replayed && session.causal.can_wait()));
 }
 
@@ -212,6 +237,7 @@ unit_route route_query(session_state& session, const unit& what)
 {
     auto& work = *session.work;
     work.items.clear();
+    work.question = nullptr;
     work.way.plain_read = nullptr;
     if (!what.is_whole) {
         work.facts = session.home.unreadable_facts;
@@ -249,7 +275,11 @@ std::vector<std::string> explain_route(session_state& session)
     const auto verdicts =
         routing::explain(*asked.inner, known, *session.home.view, *session.client.rules());
     const bool has_node = way.choice.target != target::local;
-    return routing::lines_of(way.choice, has_node ? way.node : -1, verdicts);
+    auto lines = routing::lines_of(way.choice, has_node ? way.node : -1, verdicts);
+    const bool is_on_primary = way.choice.target != target::balanced;
+    for (auto& each : routing::lines_of(verdict_now(session, asked.inner, is_on_primary)))
+        lines.push_back(std::move(each));
+    return lines;
 }
 
 int spare_reader(session_state& session)

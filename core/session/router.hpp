@@ -15,8 +15,7 @@ inline bool is_read_of_any(routing::reason why)
 const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql);
 /// A node that reads may go to, as far as the view and this session know.
 bool is_fit(const session_state& session, int node);
-/// What the catalog says for a decision about `facts`. Null: not known (work_->question is what is
-/// missing then), or not needed.
+/// What the catalog says for a decision about `facts`. Null: not known, or not needed.
 const routing::catalog_facts* catalog_of(session_state& session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared);
@@ -25,8 +24,11 @@ routing::decision judge(session_state& session, const routing::query_facts_ptr& 
                         std::string_view sql, bool is_extended);
 /// Fills in the node of a decision.
 unit_route resolve(session_state& session, routing::decision why);
-/// A read that may go to a standby unless code of users has set something on the primary.
-bool must_ask_primary(session_state& session, const unit_route& way);
+/// A read that could come from a standby or the cache, unless code has set something on the
+/// primary.
+bool wants_primary_audited(session_state& session, const unit_route& way);
+/// That, or code may have set something on a standby, which any statement would have to see.
+bool must_audit(session_state& session, const unit_route& way);
 /// A decision that may become another one when something else is known.
 bool must_wait(session_state& session, const unit_route& way);
 /// An EXPLAIN (ROUTE) whose statement can't be told more about is still ours to answer.

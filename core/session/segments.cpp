@@ -126,6 +126,7 @@ unit_route route_extended(session_state& session, unit& what)
     work.items.clear();
     work.needed_statements.clear();
     work.facts = nullptr;
+    work.question = nullptr;
     work.judged = nullptr;
     work.way.plain_read = nullptr;
     work.way.is_single_read = false;

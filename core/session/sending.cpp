@@ -1,6 +1,5 @@
 #include "core/session/sending.hpp"
 
-#include "core/catalog/catalog_service.hpp"
 #include "core/runtime/log_text.hpp"
 #include "core/session/brought_statements.hpp"
 #include "core/session/cache_writes.hpp"
@@ -13,6 +12,7 @@
 #include "core/session/traces.hpp"
 #include "core/session/unit_end.hpp"
 #include "core/session/unit_items.hpp"
+#include "core/session/verdicts.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -103,16 +103,30 @@ void show_earlier_reads(session_state& session, server_link& link)
     send_built(session, link);
 }
 
+/// What a verdict means for the session's links, its later reads and the query cache.
+void act_on(session_state& session, server_link& link, const routing::verdict& found)
+{
+    note_verdict(session, link, found);
+    if (link.node() != session.lease.main_node()) return;
+    session.transaction.touches_data |= found.touches_data;
+    note_written(session, found);
+}
+
 /// A FunctionCall is about to be sent.
 void expect_call(session_state& session, server_link& link, std::uint32_t function)
 {
     if (session.lease.links.size() > 1 && !link.ledger.is_skipping())
         end_unit_elsewhere(session, &link);
     session.record.tracker.sent_unknown();
-    note_all_written(session);
-    session.transaction.touches_data = true;
     // Of most functions the number tells nothing.
-    if (!is_of_large_objects(function)) pin(session, "a function call");
+    if (is_of_large_objects(function)) {
+        act_on(
+            session, link,
+            {.state = 0, .catalog = routing::catalog_effect::none, .doubt = routing::doubt::none});
+    } else {
+        pin(session, "a function call");
+        act_on(session, link, {});
+    }
     link.ledger.expect(protocol::expected_kind::function_call);
     session.work->now.is_open_ended = link.ledger.is_skipping();
 }
@@ -126,12 +140,14 @@ void note_execute(session_state& session, server_link& link, const unit_item& it
     if (item.statement && item.statement->facts) {
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
         count_statements(session, link, *item.statement->facts);
-        note_sent(session, link, item.statement->facts);
+        note_sent(session, link, item.statement->facts, item.statement->is_sql);
         log_node_statement(session, link, prefix_of('E'), item.statement->text);
     } else {
         session.record.tracker.sent_unknown();
-        note_all_written(session);
-        session.transaction.touches_data = true;
+        // Without a statement: a cursor that SQL has opened, or nothing.
+        act_on(
+            session, link,
+            {.doubt = item.statement ? routing::doubt::unparsed : routing::doubt::unresolved_name});
         work.now.may_end_refusal = work.now.has_executed = true;
     }
     if (!changes_record(session, item)) return;
@@ -141,11 +157,13 @@ void note_execute(session_state& session, server_link& link, const unit_item& it
 
 }  // namespace
 
-void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts)
+void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts,
+               bool runs_content)
 {
     auto& work = *session.work;
     const bool is_main = link.node() == session.lease.main_node();
     const bool is_plain = facts->is_plain_read && !session.home.services.cache &&
+                          !session.doubts.void_facts() &&
                           (facts.get() == work.way.plain_read ||
                            routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
     if (is_plain) {
@@ -158,10 +176,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     const routing::statement_context context{.catalog = catalog_of(session, facts, prepared),
                                              .prepared = prepared.get(),
                                              .is_on_standby = !is_main};
-    if (facts->is_plain_read && work.question)  // there is nobody to ask for an exclusive session
-        session.home.catalog().ask_sometimes(session.client.pool, session.record.settings, facts);
     session.record.tracker.sent(*facts, *session.client.rules(), context);
-    link.has_run_code |= context.catalog && context.catalog->reading_runs_code;  // of a view
     // What may have been done already must not be done again.
     const bool is_simple = !takes_snapshot(facts->first()) ||
                            facts->first().kind == statement_kind::begin ||
@@ -169,28 +184,16 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     const bool may_repeat =
         is_simple && !facts->is_multi() && !session.record.tracker.unit_writes();
     if (!may_repeat) work.repair.forbid_repetition();
-    // A CALL has its way without the catalog.
-    const bool is_call = facts->first().kind == statement_kind::call && !facts->is_multi() &&
-                         !session.lease.is_exclusive;
-    const auto* const catalog =
-        is_call
-            ? session.home.catalog().facts_for(*session.client.pool, session.record.settings, facts)
-            : context.catalog;
+    if (facts->is_plain_read && !context.catalog) ask_sometimes(session, facts);
     for (const auto& each : facts->statements) {
         // Our own idle links must not keep it from being done (of DROP Pgpool-II: the same).
         if (each.wants_database_alone) session.home.services.leave_database(each.name);
-        if (is_main && routing::may_touch_data(each)) session.transaction.touches_data = true;
         if (may_end_refusal(each)) work.now.may_end_refusal = true;
-        if (!facts->is_stateless) note_pins(session, link, each, catalog, facts->is_parsed);
+        if (!facts->is_stateless) note_names_told(session, link, each);
         if (!is_main && takes_snapshot(each)) session.transaction.reader_has_queried = true;
     }
-    if (is_main) note_written(session, facts, context.catalog);
-    if (is_main && session.lease.shares_links()) {
-        note_code_behind(session, link, routing::content_of(prepared ? prepared : facts),
-                         context.catalog);
-    }
-    if (is_main && !session.lease.is_exclusive)
-        study_functions(session, routing::content_of(prepared ? prepared : facts));
+    act_on(session, link,
+           verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
 }
 
 void begin_unit(session_state& session)
@@ -234,7 +237,8 @@ void send_query(session_state& session, server_link& link, const unit& what,
     if (what.is_whole) {
         const std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, total - 6};
         count_statements(session, link, *work.facts);
-        if (!work.facts->is_stateless && must_discard_sequences(session, link, work.facts))
+        if (work.facts.get() != work.way.plain_read &&
+            must_discard_sequences(session, link, work.facts))
             send_own_query(session, link, "DISCARD SEQUENCES");
         note_sent(session, link, work.facts);
         work.now.has_effects = routing::has_session_effects(*work.facts);

@@ -7,7 +7,9 @@ namespace pgtorii::core {
 // A unit's way to its link: what is expected back, and what the session has to remember.
 
 /// What the session has to remember of statements that are about to be sent.
-void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts);
+/// `runs_content`: it is a PREPARE whose statement a Bind has named.
+void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts,
+               bool runs_content = false);
 /// What was noted of the last unit is forgotten.
 void begin_unit(session_state& session);
 /// One more part of a Query that is too long to be kept. At its end it has told whether it was a

@@ -1,9 +1,9 @@
 #include "core/session/sequence_numbers.hpp"
 
-#include "core/catalog/catalog_service.hpp"
 #include "core/session/named_statements.hpp"
 #include "core/session/own_messages.hpp"
 #include "core/session/traces.hpp"
+#include "core/session/verdicts.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -15,38 +15,25 @@ namespace {
 /// What a text may do with numbers of sequences.
 struct sequence_use {
     bool takes = false;
-    bool tells = false;  ///< It asks for those that were taken before.
+    bool tells = false;        ///< It asks for those that were taken before.
+    bool is_unlikely = false;  ///< A read that only can't be proven to take none.
 };
 
 sequence_use sequence_use_of(session_state& session, const routing::query_facts_ptr& sent)
 {
-    sequence_use found;
-    bool calls_unknown = false;
+    using routing::verdict;
+    const auto found = verdict_now(session, routing::content_of(sent));
+    sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything)};
+    bool is_read = true;
     for (const auto& statement : sent->statements) {
         look_at_parts(session, statement, [&](const routing::statement_facts& each) {
-            found.tells |= each.tells_numbers;
-            found.takes |= each.takes_numbers || each.effects_unknown ||
-                           (each.writes_unknown && !each.calls_unknown_function) ||
-                           each.changes_schema || each.kind == routing::statement_kind::explain;
-            calls_unknown |= each.calls_unknown_function;
+            use.tells |= each.tells_numbers;
+            is_read = is_read && each.is_read;
         });
     }
-    if (found.takes) return found;
-    const auto prepared = prepared_facts(session, *sent);
-    const auto& facts = routing::content_of(prepared ? prepared : sent);
-    const bool writes = std::ranges::any_of(facts->statements, routing::writes_rows);
-    const auto* const catalog = writes ? ask_behind(session, facts)
-                                       : session.home.catalog().facts_for(
-                                             *session.client.pool, session.record.settings, facts);
-    if (catalog) {
-        const bool runs_code = (writes && catalog->writing_runs_code) ||
-                               catalog->reading_runs_code || catalog->leaves_state;
-        const bool code_takes_none = catalog->code_is_clean && !catalog->code_takes_numbers;
-        found.takes = (writes && catalog->numbers_rows) || (runs_code && !code_takes_none);
-    } else {
-        found.takes = writes || calls_unknown;
-    }
-    return found;
+    use.is_unlikely =
+        is_read && !found.leaves(verdict::sequence_values) && routing::is_remote(found.doubt);
+    return use;
 }
 
 }  // namespace
@@ -55,8 +42,7 @@ bool must_discard_sequences(session_state& session, server_link& link,
                             const routing::query_facts_ptr& sent)
 {
     auto& lease = session.lease;
-    if (!lease.shares_links() || sent->is_stateless || link.node() != lease.main_node() ||
-        session.status() == 'E')
+    if (!lease.shares_links() || link.node() != lease.main_node() || session.status() == 'E')
         return false;
     const auto use = sequence_use_of(session, sent);
     if (use.tells && lease.has_left_numbers() && !link.has_taken_numbers &&
@@ -64,7 +50,8 @@ bool must_discard_sequences(session_state& session, server_link& link,
         lease.note_numbers_missed();
     if (use.takes) {
         link.has_taken_numbers = true;
-        if (session.client.settings->pin_sequence_numbers) pin(session, "numbers from sequences");
+        if (session.client.settings->pin_sequence_numbers && !use.is_unlikely)
+            pin(session, "numbers from sequences");
     }
     return (use.takes || use.tells) && std::exchange(link.has_foreign_numbers, false);
 }

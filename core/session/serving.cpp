@@ -4,6 +4,7 @@
 #include "core/session/audits.hpp"
 #include "core/session/cache_writes.hpp"
 #include "core/session/cached_reads.hpp"
+#include "core/session/catalog_checks.hpp"
 #include "core/session/handing_on.hpp"
 #include "core/session/idle_events.hpp"
 #include "core/session/link_state.hpp"
@@ -247,7 +248,7 @@ task<bool> clear_way(session_state& session, unit& what)
 task<bool> answer_with_others(session_state& session, const unit& what, const unit_route& way)
 {
     if (co_await answer_from_shared(session, what, way)) co_return true;
-    co_await announce_writes(session, what);
+    co_await announce_writes(session, what, way.choice.target == routing::target::primary);
     co_return session.client.is_over();
 }
 
@@ -268,7 +269,7 @@ bool is_as_left(const session_state& session, const server_link& link)
 unit_route begin_way(session_state& session, unit& what)
 {
     auto& way = session.work->way;
-    way.has_waited = way.has_drawn = false;
+    way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
     session.causal.take_ticket();
     return route_unit(session, what);
 }
@@ -401,6 +402,11 @@ task<bool> serve_unit(session_state& session, unit what)
         if (std::exchange(client.wants_cancel, false)) session.lease.cancel(*link);
     }
 
+    if (work.now.check_is_due) {
+        co_await check_catalog(session, is_lost ? nullptr : link);
+        // The unit has been answered. The link's end is found as that of an idle one.
+        if (std::exchange(is_lost, false)) link->is_lost = true;
+    }
     if (!end_unit(session)) co_return false;
     if (is_lost && !co_await lose_link(session, *link)) co_return false;
     if (!is_lost) note_answered(session, link, watch, was_in_transaction);

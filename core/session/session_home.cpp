@@ -1,5 +1,6 @@
 #include "core/session/session_home.hpp"
 
+#include "core/cache/query_cache.hpp"
 #include "core/catalog/catalog_service.hpp"
 #include "core/links/connection_budget.hpp"
 #include "core/session/unfinished_writes.hpp"
@@ -23,7 +24,8 @@ session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
       unreadable_facts(std::make_shared<const routing::query_facts>(routing::unreadable({}))),
       random(std::random_device{}()),
       catalog_(std::make_unique<catalog_service>(
-          *this, shared.generations, [this](std::uint64_t id) { wake(id, event_catalog); })),
+          *this, shared.generations, [this](std::uint64_t id) { wake(id, event_catalog); },
+          [this] { invalidate_results({}); })),
       unfinished_(std::make_unique<unfinished_writes>(*this, shared.causal, *catalog_))
 {
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
@@ -169,6 +171,11 @@ void session_home::on_causal_sample()
 void session_home::end_sessions()
 {
     for (auto& [id, session] : sessions_) session->wake(event_end);
+}
+
+void session_home::invalidate_results(std::string_view database)
+{
+    if (services.cache) services.cache->invalidate(database, services.causal.request());
 }
 
 }  // namespace pgtorii::core

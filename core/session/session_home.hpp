@@ -194,7 +194,9 @@ public:
     unfinished_writes& unfinished() { return *unfinished_; }
     /// The schema of this database has changed, and the change is committed: what any worker knows
     /// of it holds no more.
-    void forget_catalog(std::string_view database) { services.generations.changed(database); }
+    void forget_catalog(std::string_view database) { services.generations.of(database)->changed(); }
+    /// Ends the cached results of a database, here and in memcached. Empty: of all databases.
+    void invalidate_results(std::string_view database);
 
     void publish(settings_ptr new_settings, login_rules_ptr new_login);
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }

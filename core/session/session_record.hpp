@@ -21,8 +21,6 @@ struct session_record {
         rules_ptr rules;
     };
     std::unique_ptr<unnamed_statement> last_unnamed;  ///< Null: none was made.
-    /// Whose look in an audit is known.
-    session_settings::link_settings_ptr learned_settings;
 };
 
 }  // namespace pgtorii::core

@@ -11,6 +11,7 @@
 #include "core/session/silence.hpp"
 #include "core/session/transaction.hpp"
 #include "core/state/client_stream.hpp"
+#include "core/state/doubts.hpp"
 #include "core/state/unit_at_work.hpp"
 
 #include <cstdint>
@@ -47,12 +48,21 @@ struct session_state {
     core::silence silence{client};
     client_stream stream;
     int balanced_node = -1;  ///< Its load balance node.
+    core::doubts doubts;
+    database_catalog* known_catalog = nullptr;  ///< See catalog().
     /// Of the unit at hand; null only while the session waits for one.
     std::unique_ptr<unit_at_work> work;
     // For the query cache; null: nothing.
     std::unique_ptr<recording> recorded;     ///< The answer at hand, which may be kept.
     std::unique_ptr<pending_writes> writes;  ///< Of the transaction.
 
+    /// Of its database.
+    database_catalog& catalog()
+    {
+        if (!known_catalog) [[unlikely]]
+            known_catalog = home.services.generations.of(client.database()).get();
+        return *known_catalog;
+    }
     /// As the last ReadyForQuery told it: I, T or E.
     char status() const { return transaction.status(); }
     /// The client keeps something open.
@@ -65,6 +75,8 @@ struct session_state {
     {
         work->lost_error = nullptr;
         work->portals.forget(link.node());
+        if (link.doubt != routing::doubt::none && &link == lease.main_link())
+            record.settings.observe_namespace({});
         lease.drop(link);
         client.is_in_message = lease.is_message_under_way();
     }

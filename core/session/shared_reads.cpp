@@ -3,7 +3,9 @@
 #include "core/cache/query_cache.hpp"
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
+#include "core/session/cache_writes.hpp"
 #include "core/session/cached_reads.hpp"
+#include "core/session/verdicts.hpp"
 
 #include <functional>
 #include <utility>
@@ -22,19 +24,14 @@ task<shared_results::sight> look(session_state& session, const routing::catalog_
     auto& cache = *session.home.services.cache;
     const auto& database = session.client.database();
     std::vector<std::string> tables;
-    std::vector<table_versions::pointer> known;
+    std::vector known{cache.tables.of({}, {})};
     const auto add = [&](std::string_view where, std::string_view name) {
         tables.push_back(table_versions::name_of(where, name));
         known.push_back(cache.tables.of(where, name));
     };
-    add({}, {});
     add(database, {});
     for (const auto& each : catalog.tables) add(database, each);
-    runtime::awaited_value<shared_results::sight> seen{session.home.loop, session.client.events,
-                                                       event_shared};
-    cache.shared->look(tables, std::move(item), seen.deliver());
-    while (!seen.is_there()) session.client.note(co_await session.client.events);
-    auto found = seen.take();
+    auto found = co_await look_at_shared(session, std::move(tables), std::move(item));
     // What another pgtorii has written a standby of ours may not have yet.
     for (std::size_t i = 0; i < found.versions.size(); ++i) {
         if (known[i]->is_new_elsewhere(std::hash<std::string>{}(found.versions[i])))
@@ -53,6 +50,7 @@ task<cache_refusal> answer(session_state& session, const unit& what, const unit_
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
     const auto catalog = *judged.catalog;  // it may be forgotten meanwhile
+    const std::uint64_t generation = session.catalog().generation;
     const auto defaults = defaults_at(session, way.node);
     std::string key{key_of(session, read, defaults)};
     const auto item = short_name(key);
@@ -61,6 +59,10 @@ task<cache_refusal> answer(session_state& session, const unit& what, const unit_
     if (seen.what == shared_results::sight::kind::unreachable) co_return cache_refusal::unreachable;
     if (seen.what == shared_results::sight::kind::being_written)
         co_return cache_refusal::being_written;
+    const bool are_facts_old =
+        generation != session.catalog().generation || !is_catalog_confirmed(session);
+    if (are_facts_old && !routing::is_nameless(**asked_read_of(session, what)->facts))
+        co_return cache_refusal::catalog_unknown;
     read = *asked_read_of(session, what);  // the client's input may be elsewhere
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
     is_told = known && tell_result(session, read, *known);
@@ -83,6 +85,14 @@ task<bool> answer_from_shared(session_state& session, const unit& what, const un
     auto why = judge_session(session, *read);
     bool is_told = false;
     if (why == cache_refusal::none) why = co_await answer(session, what, way, is_told);
+    if (why == cache_refusal::catalog_unknown && session.work->way.has_looked_at_shared) {
+        // memcached has told of DDL through another pgtorii.
+        const auto text = *asked_read_of(session, what)->facts;
+        const auto until = session.home.loop.now() + session.client.settings->catalog_wait_timeout;
+        while (lacks_facts(session, text) && co_await wait_for_facts(session, text, until)) {
+        }
+        if (!session.client.is_over()) why = co_await answer(session, what, way, is_told);
+    }
     if (!is_told) session.home.services.cache->count_miss(session.home.loop.index(), why);
     co_return is_told;
 }

@@ -55,6 +55,7 @@ void note_query_within(session_state& session, server_link& link, std::span<cons
     work.now.has_effects = is_whole && routing::has_session_effects(*work.facts);
     work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
     work.now.statement_index = 0;
+    work.now.has_query_within = true;
     work.portals.close({});
     link.statements.erase(std::string{});  // as any Query does
 }

@@ -1,13 +1,16 @@
 #include "core/session/traces.hpp"
 
-#include "core/catalog/catalog_service.hpp"
 #include "core/session/named_statements.hpp"
+#include "core/session/verdicts.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace pgtorii::core {
 
+using routing::doubt;
 using routing::statement_kind;
+using routing::verdict;
 
 namespace {
 
@@ -25,68 +28,67 @@ bool may_end_pin(const routing::statement_facts& facts)
            facts.kind == statement_kind::deallocate;
 }
 
-bool names_any(const std::vector<std::string>& names, std::string_view wanted)
+/// pin_unknown_functions = trust is the administrator's word for functions, not for texts.
+bool is_trusted(const session_state& session, doubt why)
 {
-    return std::ranges::any_of(names, [wanted](std::string_view each) {
-        const auto dot = each.rfind('.');
-        return each.substr(dot == std::string_view::npos ? 0 : dot + 1) == wanted;
-    });
+    return why <= doubt::function &&
+           session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
 }
 
-/// UPDATE pg_settings is SET.
-bool writes_settings(const routing::statement_facts& facts)
+/// For SHOW POOL_PINS.
+const char* cause_of(doubt why)
 {
-    return names_any(facts.targets, "pg_settings");
-}
-
-/// Connections that PostgreSQL doesn't know of, and no reset ends.
-bool opens_connection(const routing::statement_facts& facts)
-{
-    return names_any(facts.functions, "dblink_connect") ||
-           names_any(facts.functions, "dblink_connect_u");
-}
-
-/// Functions behind the tables of such a statement run.
-bool may_run_code(const routing::statement_facts& facts)
-{
-    return !facts.relations.empty() &&
-           (routing::writes_rows(facts) || facts.kind == statement_kind::select ||
-            facts.kind == statement_kind::copy_to || facts.kind == statement_kind::declare_cursor);
-}
-
-/// Builtin functions whose effect stays with the server's session, and which no other fact tells.
-const char* state_keeper(const routing::statement_facts& facts)
-{
-    if (facts.change == routing::setting_change::set && facts.name == "seed") {
-        return "the seed of random()";
+    switch (why) {
+    case doubt::no_facts:
+    case doubt::unresolved_name: return "a function behind a table, perhaps";
+    case doubt::event_trigger: return "a trigger, perhaps";
+    case doubt::code_of_table: return "a function behind a table";
+    case doubt::function: return "a function of users";
+    default: return "a statement that may have any effect";
     }
-    if (names_any(facts.functions, "setseed")) return "the seed of random()";
-    constexpr std::array<std::string_view, 9> keepers{"pg_backup_start",
-                                                      "pg_start_backup",
-                                                      "pg_create_physical_replication_slot",
-                                                      "pg_create_logical_replication_slot",
-                                                      "pg_copy_physical_replication_slot",
-                                                      "pg_copy_logical_replication_slot",
-                                                      "pg_replication_origin_session_setup",
-                                                      "pg_replication_origin_xact_setup",
-                                                      "pg_replication_origin_session_reset"};
-    const bool keeps = std::ranges::any_of(
-        keepers, [&](std::string_view each) { return names_any(facts.functions, each); });
-    return keeps ? "a function whose effect stays with its session" : nullptr;
 }
 
-void note_audit(session_state& session, const routing::statement_facts& facts)
+/// For what is known to stay. Temporary tables and the like pin when they have been made.
+void pin_for_state(session_state& session, const verdict& found)
 {
-    if (session.binding.is_pinned() && may_end_pin(facts)) session.binding.note_doubt();
+    if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
+    if (found.leaves(verdict::advisory_locks))
+        pin(session, "advisory locks", pin_end::audit, binding::advisory_locks);
+    if (found.leaves(verdict::custom_settings)) pin(session, "set_config() of a custom setting");
+    if (found.leaves(verdict::settings)) pin(session, "set_config()", pin_end::audit);
+    if (found.leaves(verdict::random_seed)) pin(session, "the seed of random()");
+    if (found.leaves(verdict::library)) pin(session, "LOAD");
+    if (found.leaves(verdict::process_state))
+        pin(session, "a function whose effect stays with its session");
 }
 
-/// The code behind the names has been read, and leaves nothing. What the transaction has changed
-/// there is not in it.
-bool is_studied(const session_state& session, const routing::catalog_facts* catalog)
+void pin_for_doubt(session_state& session, doubt why)
 {
-    const auto& tracker = session.record.tracker;
-    return catalog && catalog->code_is_clean && end_of_unknown(session) == pin_end::audit &&
-           !tracker.unit_changes_schema() && !tracker.traits().transaction_has_ddl;
+    const auto& work = *session.work;
+    const bool is_long = work.facts == session.home.unreadable_facts;
+    const bool is_asked =
+        routing::is_remote(why) || (why == doubt::unparsed && is_trusted(session, doubt::function));
+    pin(session, is_long ? "a text longer than analyze_bytes_max" : cause_of(why),
+        is_asked ? pin_end::audit : end_of_unknown(session));
+}
+
+/// `why`: the link may have settings that the record does not hold.
+void put_in_doubt(session_state& session, server_link& link, doubt why)
+{
+    link.doubt = std::max(link.doubt, why);
+    session.doubts.of_links = true;
+}
+
+void note_unknown_state(session_state& session, server_link& link, doubt why)
+{
+    if (routing::is_remote(why) && !needs_verdicts(session)) return;
+    (routing::is_remote(why) ? link.has_written_rows : link.has_run_code) = true;
+    if (is_trusted(session, why)) return;
+    put_in_doubt(session, link, why);
+    pin_for_doubt(session, why);
+    if (!needs_verdicts(session)) return;
+    session.doubts.of_namespace = true;
+    session.doubts.of_end |= link.node() == session.lease.main_node();
 }
 
 /// A statement is about to be sent that may tell a name. The session has told it when the server
@@ -123,108 +125,77 @@ void note_hidden_pin(session_state& session)
         pin(session, "a statement that may have any effect", end_of_unknown(session));
 }
 
-void note_pins(session_state& session, server_link& link, const routing::statement_facts& facts,
-               const routing::catalog_facts* catalog, bool is_parsed)
+void note_verdict(session_state& session, server_link& link, const verdict& found)
 {
-    const auto of_function = end_of_unknown(session);
-    const bool is_clean = is_studied(session, catalog);
-    // Without the catalog's word, whatever isn't known.
-    const auto may_leave_state = [catalog, is_clean](const routing::statement_facts& each) {
-        return catalog ? catalog->leaves_state && !is_clean : each.calls_unknown_function;
-    };
-    look_at_parts(session, facts, [&](const auto& each) {
-        link.is_for_one |= opens_connection(each);
-        note_custom_names(session, link, each);
-        link.has_run_code |= may_leave_state(each) || each.effects_unknown ||
-                             (each.writes_unknown && !each.calls_unknown_function) ||
-                             each.runs_texts || writes_settings(each);
-        link.has_written_rows |= routing::writes_rows(each);
-    });
-    if (!session.lease.shares_links()) return;
-    if (link.is_for_one) pin(session, "dblink_connect()");
-    const bool pins_functions =
-        session.client.settings->pin_unknown_functions != config::unknown_function_policy::trust;
-    look_at_parts(session, facts, [&](const routing::statement_facts& each) {
-        if (each.takes_advisory_lock)
-            pin(session, "advisory locks", pin_end::audit, binding::advisory_locks);
-        if (each.keeps_custom_setting) pin(session, "set_config() of a custom setting");
-        // What EXECUTE sets is in no record.
-        const bool sets = each.calls_set_config || writes_settings(each) ||
-                          (&each != &facts && routing::is_set_by_select(each));
-        if (sets) pin(session, "set_config()", pin_end::audit);
-        if (const char* const why = state_keeper(each)) pin(session, why);
-        if (may_leave_state(each)) {
-            if (pins_functions) pin(session, "a function of users", of_function);
-        } else if (each.writes_unknown && !each.calls_unknown_function && is_parsed) {
-            pin(session, "a statement that may have any effect", of_function);
+    auto& doubts = session.doubts;
+    if (found.state != 0) {
+        link.is_for_one |= found.leaves(verdict::connections);
+        doubts.has_temporary |= found.leaves(verdict::temporary_tables);
+        pin_for_state(session, found);
+        if (found.leaves(verdict::settings | verdict::custom_settings)) {
+            link.has_run_code = true;
+            put_in_doubt(session, link, doubt::function);
         }
-        // Of TRUNCATE, or of events: nobody asks the catalog about these, and they are rare.
-        const bool is_known = each.kind != statement_kind::ddl || each.creates_temp;
-        if (!is_known && of_function == pin_end::audit)
-            pin(session, "a trigger, perhaps", pin_end::audit);
-        note_audit(session, each);
+        if (found.leaves(verdict::custom_settings))
+            session.record.tracker.pin();  // no audit sees them
+        if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
+    }
+    const bool pins_code =
+        session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
+    if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
+    if (link.node() != session.lease.main_node() || !needs_verdicts(session)) return;
+    doubts.of_namespace |= found.leaves(verdict::namespace_);
+    doubts.of_catalog |= found.catalog != routing::catalog_effect::none;
+    const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
+    if (is_by_facts && !std::exchange(doubts.has_generation, true))
+        doubts.generation = static_cast<std::uint32_t>(session.catalog().generation);
+}
+
+void note_names_told(session_state& session, server_link& link,
+                     const routing::statement_facts& facts)
+{
+    look_at_parts(session, facts, [&](const routing::statement_facts& each) {
+        note_custom_names(session, link, each);
+        link.has_written_rows |= routing::writes_rows(each);
+        if (session.binding.is_pinned() && may_end_pin(each)) session.binding.note_doubt();
     });
 }
 
-const routing::catalog_facts* ask_behind(session_state& session,
-                                         const routing::query_facts_ptr& facts)
+bool close_verdicts(session_state& session, server_link& link, char status)
 {
-    auto& client = session.client;
-    const auto* const known =
-        session.home.catalog().facts_for(*client.pool, session.record.settings, facts);
-    if (!known)
-        (void)session.home.catalog().ask(client.pool, session.record.settings, facts, client.id);
-    return known;
+    auto& doubts = session.doubts;
+    auto& now = session.work->now;
+    const bool has_ddl = session.record.tracker.unit_changes_schema();
+    // What a statement has run may be newer than the facts that it was judged by.
+    const bool is_overtaken =
+        std::exchange(doubts.has_generation, false) &&
+        doubts.generation != static_cast<std::uint32_t>(session.catalog().generation);
+    if (is_overtaken) {
+        session.home.invalidate_results(session.client.database());
+        doubts.of_catalog = true;
+    }
+    if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))
+        note_unknown_state(session, link, doubt::no_facts);
+    doubts.of_end = doubts.of_end && status != 'I';
+    if (has_ddl && status == 'I') doubts.of_catalog = false;  // that is known, and costs a stamp
+    if (!doubts.void_facts()) return false;
+    now.check_is_due = status == 'I' && link.ledger.is_idle() && !now.is_open_ended &&
+                       !session.client.is_over() && !session.work->own.is_at_work;
+    if (!now.check_is_due && doubts.of_catalog) session.catalog().doubt();
+    return now.check_is_due;
+}
+
+bool is_in_doubt(const session_state& session)
+{
+    return session.doubts.of_links &&
+           std::ranges::any_of(session.lease.links,
+                               [](const auto& link) { return link->doubt != doubt::none; });
 }
 
 bool may_ask_primary(const session_state& session)
 {
     return (!session.lease.shares_links() || session.status() == 'T') && session.status() != 'E' &&
            !session.transaction.is_in_unit() && !session.record.settings.has_uncommitted();
-}
-
-bool trusts_code(const session_state& session)
-{
-    if (session.lease.is_exclusive) return true;
-    if (session.lease.shares_links()) return !session.binding.is_pinned();
-    return session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
-}
-
-void note_code_behind(session_state& session, server_link& link,
-                      const routing::query_facts_ptr& facts, const routing::catalog_facts* catalog)
-{
-    auto& client = session.client;
-    if (std::ranges::none_of(facts->statements, may_run_code) ||
-        client.settings->pin_unknown_functions == config::unknown_function_policy::trust) {
-        return;
-    }
-    const bool writes = std::ranges::any_of(facts->statements, routing::writes_rows);
-    // Of a read whose way was clear without it, the catalog isn't asked for this alone.
-    if (!catalog)
-        catalog =
-            writes ? ask_behind(session, facts)
-                   : session.home.catalog().facts_for(*client.pool, session.record.settings, facts);
-    if (catalog && (catalog->reading_runs_code || (writes && catalog->writing_runs_code))) {
-        if (is_studied(session, catalog)) return;
-        link.has_run_code = true;
-        pin(session, "a function behind a table", end_of_unknown(session));
-        if (end_of_unknown(session) == pin_end::audit)
-            session.home.catalog().study(client.pool, session.record.settings, facts);
-    } else if (!catalog && writes && session.record.settings.has_certain_namespace() &&
-               client.settings->catalog_wait_timeout.count() > 0) {
-        // The answer comes too late for this one. Where names can't be asked for, since the
-        // transaction has changed what they mean, each would cost an audit.
-        link.has_run_code = true;
-        pin(session, "a function behind a table, perhaps", pin_end::audit);
-    }
-}
-
-void study_functions(session_state& session, const routing::query_facts_ptr& facts)
-{
-    if (!facts->runs_hidden_code || end_of_unknown(session) != pin_end::audit) return;
-    const auto* const known = ask_behind(session, facts);
-    if (known && known->leaves_state && !known->code_is_clean)
-        session.home.catalog().study(session.client.pool, session.record.settings, facts);
 }
 
 std::vector<std::string> foreign_statements(const session_state& session, const server_link& link,
@@ -253,7 +224,7 @@ std::vector<std::string> foreign_statements(const session_state& session, const 
         const bool is_deallocate = each.kind == statement_kind::deallocate;
         means_all |= each.effects_unknown || each.lists_statements || each.runs_texts ||
                      (is_deallocate && (each.name.empty() || each.name == "all"));
-        may_mean_any |= each.calls_unknown_function;
+        may_mean_any |= each.calls_unknown_function || each.kind == statement_kind::unparsed;
         if (names_one(each.kind)) add_if_foreign(each.name);
         for (const auto& name : each.executed) add_if_foreign(name);
     };

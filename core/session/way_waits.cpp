@@ -1,42 +1,13 @@
 #include "core/session/way_waits.hpp"
 
-#include "core/catalog/catalog_service.hpp"
 #include "core/session/audits.hpp"
 #include "core/session/router.hpp"
 #include "core/session/segments.hpp"
+#include "core/session/verdicts.hpp"
 
 namespace pgtorii::core {
 
-using routing::reason;
 using runtime::task;
-
-namespace {
-
-/// Until the catalog has answered work_->question, or will not.
-task<> wait_for_catalog(session_state& session, clock::time_point until, bool& is_answered)
-{
-    auto& client = session.client;
-    auto& home = session.home;
-    is_answered = false;
-    const auto left = until - home.loop.now();
-    if (left <= clock::duration::zero() || !session.work->question ||
-        !home.catalog().ask(client.pool, session.record.settings, session.work->question,
-                            client.id)) {
-        co_return;
-    }
-    home.loop.arm(client.deadline, std::chrono::ceil<std::chrono::milliseconds>(left));
-    while (!is_answered && !client.is_over() && !client.wants_cancel &&
-           !client.deadline_has_passed) {
-        const auto events = co_await client.events;
-        client.note(events);
-        client.flush();
-        is_answered = (events & event_catalog) != 0;
-    }
-    client.deadline.disarm();
-    client.deadline_has_passed = false;
-}
-
-}  // namespace
 
 task<unit_route> wait_to_route(session_state& session, unit& what)
 {
@@ -47,12 +18,10 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
     const auto catalog_until = start + client.settings->catalog_wait_timeout;
     const auto replay_until = start + client.settings->causal_reads_timeout;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, way)) {
-        if (must_ask_primary(session, way)) {
-            co_await audit_primary(session, way.node);
-        } else if (way.choice.reason == reason::catalog_unknown) {
-            bool is_answered = false;
-            co_await wait_for_catalog(session, catalog_until, is_answered);
-            work.way.has_waited = !is_answered;
+        if (must_audit(session, way)) {
+            co_await audit_for_unit(session, way);
+        } else if (work.question) {
+            work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
         } else {
             co_await session.causal.wait_for_sample(work.way.reader_node, replay_until);
             work.way.has_waited = session.home.loop.now() >= replay_until;

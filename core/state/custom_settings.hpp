@@ -3,6 +3,7 @@
 #include "core/base/clock.hpp"
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -21,6 +22,9 @@ public:
         bool may_be_any = false;  ///< A function sets one by a name that it is given.
         std::uint64_t id = 0;     ///< Another one for other names.
     };
+
+    /// Like known::sql, for these names.
+    static std::string values_sql(std::span<const std::string_view> names);
 
     /// What to ask a server, and its answer to take to learn().
     static std::string_view question();

@@ -1,6 +1,7 @@
 #include "core/state/session_settings.hpp"
 
 #include "core/state/setting_kinds.hpp"
+#include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
 #include "routing/text_outline.hpp"
 
@@ -96,15 +97,12 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
     case statement_kind::rollback_to_savepoint: leave_savepoint(facts.name, false); return;
     default: break;
     }
-    if (facts.change == setting_change::set_local && is_of_namespace(facts.name)) {
-        namespace_is_local_ = true;
-    }
     // Servers report it, and it is brought by what they report.
     if (facts.name == "application_name") return;
     // transaction_read_only and its like are over with the transaction, too.
     const bool is_local =
         facts.change == setting_change::set_local ||
-        (facts.change == setting_change::set && facts.name.starts_with("transaction_"));
+        (facts.change == setting_change::set && routing::is_transaction_setting(facts.name));
     if (facts.change == setting_change::none || (is_local && !in_transaction)) return;
     if (text.size() > text_bytes_max || keeps_present_value(text)) {
         is_certain_ = false;
@@ -162,12 +160,13 @@ void session_settings::note_savepoint(const std::string& name)
 void session_settings::note_uncommitted(change&& made)
 {
     auto& changes = changeable().uncommitted;
+    if (moves_names(made)) namespace_.reset();
     forget_earlier(made);
     if (changes.size() >= entry_count_max) {
         is_overfull_ = true;
         const bool is_over = made.kind == setting_change::none ||
                              (made.kind == setting_change::set_local && !is_of_texts(made.name) &&
-                              !is_of_namespace(made.name));
+                              !routing::is_namespace_setting(made.name));
         has_lost_any_ |= !is_over;
         return;
     }
@@ -233,9 +232,10 @@ void session_settings::end_transaction()
 {
     if (!kept().uncommitted.empty()) {
         text_settings_are_known_ = false;
+        if (std::ranges::any_of(record_->uncommitted, moves_names)) namespace_.reset();
         record_->uncommitted.clear();
     }
-    namespace_is_local_ = is_overfull_ = has_lost_any_ = has_savepoint_ = false;
+    is_overfull_ = has_lost_any_ = has_savepoint_ = false;
     change_count_ = 0;
 }
 
@@ -253,6 +253,7 @@ void session_settings::leave_savepoint(const std::string& name, bool keeps_chang
     // Without a mark: it stands in front of all settings.
     const auto behind = changes.begin() + static_cast<std::ptrdiff_t>(at);
     if (!keeps_changes) {
+        namespace_.reset();
         changes.erase(behind, changes.end());
         return;
     }
@@ -269,14 +270,16 @@ void session_settings::apply(const change& what)
 {
     ++version_;
     const bool names_one = what.kind == setting_change::set || what.kind == setting_change::reset;
-    if (!names_one || is_of_namespace(what.name)) namespace_.reset();
+    if (!names_one || routing::is_namespace_setting(what.name)) namespace_.reset();
     if (!names_one || is_of_texts(what.name)) text_settings_are_known_ = false;
     auto& entries = changeable().entries;
+    if (!record_->observed.empty() && moves_names(what)) follow_observed(what);
     switch (what.kind) {
     case setting_change::none:
     case setting_change::set_local: return;
     case setting_change::discard_all:
         entries.clear();
+        record_->observed.clear();
         discarded_at_ = version_;
         is_certain_ = true;
         return;
@@ -335,13 +338,36 @@ std::string session_settings::statement_now(const std::string& name) const
     return sql;
 }
 
-bool session_settings::has_certain_namespace() const
+bool session_settings::moves_names(const change& what)
 {
-    if (!is_certain() || namespace_is_local_) return false;
-    return std::ranges::none_of(kept().uncommitted, [](const change& each) {
-        return each.kind == setting_change::reset_all ||
-               (each.kind != setting_change::none && is_of_namespace(each.name));
-    });
+    return what.kind == setting_change::reset_all ||
+           (what.kind != setting_change::none && routing::is_namespace_setting(what.name));
+}
+
+void session_settings::adopt(const found_setting& found)
+{
+    const bool is_reset = found.sql.empty();
+    apply({is_reset ? setting_change::reset : setting_change::set, found.name,
+           is_reset ? reset_of(found.name) : found.sql, origin_of(found.name)});
+}
+
+void session_settings::observe_namespace(std::vector<std::string> statements)
+{
+    if (statements.empty() && !record_) return;
+    std::vector<setting> observed;
+    observed.reserve(statements.size());
+    for (auto& each : statements) observed.push_back({{}, std::move(each)});
+    if (observed == kept().observed) return;
+    changeable().observed = std::move(observed);
+    namespace_.reset();
+}
+
+/// The last statement for each setting counts.
+void session_settings::follow_observed(const change& what)
+{
+    const std::string name = what.kind == setting_change::reset_all ? "reset all" : what.name;
+    std::erase_if(record_->observed, [&name](const setting& each) { return each.name == name; });
+    record_->observed.push_back({name, what.sql});
 }
 
 }  // namespace pgtorii::core

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/state/settings_look.hpp"
 #include "routing/relation_cache.hpp"
 #include "routing/statement_facts.hpp"
 
@@ -53,6 +54,8 @@ public:
     std::vector<std::string> give_up(std::string_view sql);
     /// The session has lost who it was (the role is gone), and is about to be somebody else.
     void forget_identity();
+    /// Code has made this setting on one of the session's servers, outside of a transaction.
+    void adopt(const found_setting& found);
 
     /// What a link has that was brought to a record, apart from the session: setting and statement,
     /// in the order in which they are to be made. A name stands there more than once if the setting
@@ -77,10 +80,11 @@ public:
 
     /// The part of the record by which names in SQL resolve (search_path, role, session user, the
     /// encoding of the names), in order: a fresh link that runs these finds what the session finds.
+    /// With what the present transaction has set. The record must be certain.
     std::vector<std::string> namespace_statements() const;
-    /// False: something inside the present transaction, or a record that isn't certain, keeps the
-    /// namespace from being known.
-    bool has_certain_namespace() const;
+    /// Code has changed these on the primary, or may have, and the server has told how they are: it
+    /// takes the place of the record in namespace_statements(). Empty: the record is right again.
+    void observe_namespace(std::vector<std::string> statements);
     /// The worker's object for this namespace, kept here so that a query needn't look for it; null
     /// after a change of it.
     const routing::catalog_namespace_ptr& known_namespace() const { return namespace_; }
@@ -129,6 +133,7 @@ private:
         /// In order. A change of kind `none` marks a savepoint; those in front of all settings have
         /// no mark.
         std::vector<change> uncommitted;
+        std::vector<setting> observed;  // with what was set since
     };
     const record& kept() const;
     std::string statement_now(const std::string& name) const;
@@ -136,6 +141,8 @@ private:
     origin_ptr origin_of(std::string_view name) const;
     static void go(std::vector<setting>& way, origin& at, const origin& to);
     record& changeable();
+    static bool moves_names(const change& what);
+    void follow_observed(const change& what);
     void note_savepoint(const std::string& name);
     void note_uncommitted(change&& made);
     void forget_earlier(const change& made);
@@ -159,8 +166,7 @@ private:
     bool is_overfull_ = false;   // more was set in this transaction than is kept
     bool has_lost_any_ = false;  // ... and some of that lasts
     bool has_savepoint_ = false;
-    bool is_in_order_ = true;          // as of link_settings_version_
-    bool namespace_is_local_ = false;  // SET LOCAL in this transaction
+    bool is_in_order_ = true;  // as of link_settings_version_
     bool text_settings_are_known_ = true;
 };
 

@@ -6,13 +6,6 @@
 
 namespace pgtorii::core {
 
-/// Settings that decide what a name means.
-inline bool is_of_namespace(std::string_view name)
-{
-    return name == "search_path" || name == "role" || name == "session_authorization" ||
-           name == "client_encoding";
-}
-
 /// Settings that decide what a text means when it is parsed: constants become values then, and stay
 /// so in a prepared statement.
 inline bool is_of_texts(std::string_view name)

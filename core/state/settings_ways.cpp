@@ -3,6 +3,7 @@
 #include "core/state/session_settings.hpp"
 
 #include "core/state/setting_kinds.hpp"
+#include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
 #include "routing/text_outline.hpp"
 
@@ -44,6 +45,7 @@ constexpr auto everybodys = std::to_array<std::string_view>({"bytea_output",
                                                              "statement_timeout",
                                                              "synchronous_commit",
                                                              "timezone",
+                                                             "transaction_timeout",
                                                              "work_mem"});
 static_assert(std::ranges::is_sorted(everybodys));
 
@@ -104,11 +106,16 @@ std::vector<std::string> session_settings::namespace_statements() const
     // forgotten here.
     std::vector<const entry*> deciding;
     for (const auto& [name, each] : kept().entries) {
-        if (is_of_namespace(name) && !each.is_reset) deciding.push_back(&each);
+        if (routing::is_namespace_setting(name) && !each.is_reset) deciding.push_back(&each);
     }
     std::ranges::sort(deciding, {}, [](const entry* each) { return each->version; });
     std::vector<std::string> statements;
+    if (!kept().observed.empty()) deciding.clear();
     for (const auto* each : deciding) statements.push_back(each->sql);
+    for (const auto& each : kept().observed) statements.push_back(each.sql);
+    for (const auto& each : kept().uncommitted) {
+        if (moves_names(each)) statements.push_back(as_lasting(each.sql));
+    }
     return statements;
 }
 

@@ -87,11 +87,13 @@ struct unit_route {
 /// The way of the unit at hand, or of its segment, as far as it is decided.
 struct unit_way {
     routing::reason reason = routing::reason::read_balanced;
-    int reader_node = -1;         ///< To which a read would go.
-    bool has_end = true;          ///< What is routed is all of the unit.
-    bool has_drawn = false;       ///< A load balance node, for this unit.
-    bool has_waited = false;      ///< For what the way depends on: it takes what there is.
-    bool is_single_read = false;  ///< The items are those of single_reads.hpp.
+    int reader_node = -1;               ///< To which a read would go.
+    bool has_end = true;                ///< What is routed is all of the unit.
+    bool has_drawn = false;             ///< A load balance node, for this unit.
+    bool has_waited = false;            ///< For what the way depends on: it takes what there is.
+    bool has_audited = false;           ///< Servers in doubt have been asked for it.
+    bool has_looked_at_shared = false;  ///< And so has heard of DDL through other pgtorii.
+    bool is_single_read = false;        ///< The items are those of single_reads.hpp.
     /// The last text that was judged and is a plain read, as long as nobody has waited since: it
     /// asks nothing of the parts of the session. Only to be compared.
     const routing::query_facts* plain_read = nullptr;
@@ -108,7 +110,8 @@ struct unit_progress {
     bool pins = false;                ///< Something in it pins the session.
     bool may_end_refusal = false;     ///< What has been sent of it, as far as is known.
     bool has_ended_transaction = false;
-    bool has_executed = false;  ///< An Execute has been sent to a server.
+    bool has_executed = false;      ///< An Execute has been sent to a server.
+    bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
     bool has_failed = false;
     bool has_failed_on_main = false;  ///< By an error of ours: another part of it has failed.
     /// What was sent changes what later messages mean, and is not answered.
@@ -116,6 +119,7 @@ struct unit_progress {
     bool replies_are_asked_for = false;  ///< Since something was sent of it.
     /// A reader has failed: its ReadyForQuery waits for the primary's part to be failed.
     bool ready_is_held = false;
+    bool check_is_due = false;  ///< Its ReadyForQuery waits for check_catalog().
     bool settings_changed = false;
     bool name_is_reset = false;  ///< application_name.
 };
@@ -173,7 +177,7 @@ struct unit_at_work {
 
     clock::time_point transaction_began{};  ///< While there is one.
     routing::query_facts_ptr facts;
-    /// What the catalog was not known to say of the last time.
+    /// The first text of the unit that is waiting for the catalog.
     routing::query_facts_ptr question;
     /// Of a Query that is passed on as it comes.
     std::optional<routing::statement_scan> long_text;

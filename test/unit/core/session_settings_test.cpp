@@ -468,7 +468,7 @@ TEST_CASE("The namespace of a session is what decides how names resolve")
     CHECK(record.known_namespace() == nullptr);
     const texts in_order{"SET ROLE r", "SET search_path TO b"};
     CHECK(record.namespace_statements() == in_order);
-    CHECK(record.has_certain_namespace());
+    CHECK(record.is_certain());
     SECTION("RESET ALL leaves the role")
     {
         record.remember_namespace(space);
@@ -481,26 +481,42 @@ TEST_CASE("The namespace of a session is what decides how names resolve")
         record.completed(setting(setting_change::discard_all), "DISCARD ALL", false);
         CHECK(record.namespace_statements().empty());
     }
-    SECTION("inside a transaction it is not certain until the end")
+    SECTION("what a transaction has set counts until its end")
     {
+        record.remember_namespace(space);
         set("work_mem", "SET work_mem TO 2", true);
-        CHECK(record.has_certain_namespace());
+        CHECK(record.known_namespace() == space);
         set("search_path", "SET search_path TO c", true);
-        CHECK_FALSE(record.has_certain_namespace());
+        CHECK(record.known_namespace() == nullptr);
+        CHECK(record.namespace_statements().back() == "SET search_path TO c");
+        record.remember_namespace(space);
         record.rolled_back();
-        CHECK(record.has_certain_namespace());
+        CHECK(record.known_namespace() == nullptr);
         CHECK(record.namespace_statements() == in_order);
     }
     SECTION("a SET LOCAL counts to the end of its transaction")
     {
         record.completed(setting(setting_change::set_local, "role"), "SET LOCAL ROLE x", true);
-        CHECK_FALSE(record.has_certain_namespace());
+        CHECK(record.namespace_statements().back() == "SET ROLE x");
+        record.remember_namespace(space);
         record.committed();
-        CHECK(record.has_certain_namespace());
+        CHECK(record.known_namespace() == nullptr);
+        CHECK(record.namespace_statements() == in_order);
+    }
+    SECTION("what a server has told takes the place of the record")
+    {
+        record.remember_namespace(space);
+        record.observe_namespace({"observed"});
+        CHECK(record.known_namespace() == nullptr);
+        set("search_path", "SET search_path TO c", false);
+        set("search_path", "SET search_path TO d", false);
+        CHECK(record.namespace_statements() == texts{"observed", "SET search_path TO d"});
+        record.observe_namespace({});
+        CHECK(record.namespace_statements() == texts{"SET ROLE r", "SET search_path TO d"});
     }
     SECTION("a record that isn't certain has no namespace")
     {
         set("a", std::string(10'000, 'x'), false);
-        CHECK_FALSE(record.has_certain_namespace());
+        CHECK_FALSE(record.is_certain());
     }
 }

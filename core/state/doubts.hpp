@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstdint>
+
+namespace pgtorii::core {
+
+/// What statements with an unknown verdict have left open in a session, until a server is asked.
+/// What may be left on a connection is in server_link::doubt.
+struct doubts {
+    /// Of the catalog, when a verdict of this transaction first relied on it.
+    std::uint32_t generation = 0;
+    /// Of what memcached said of all databases then.
+    std::uint32_t shared_version = 0;
+    bool has_generation = false;
+    bool has_shared_version = false;
+    /// The transaction may have changed the catalog.
+    bool of_catalog = false;
+    /// search_path or the role may differ from what the record of settings says.
+    bool of_namespace = false;
+    /// A link may be in doubt.
+    bool of_links = false;
+    /// The transaction has run unknown code, which may run again as it ends: deferred triggers,
+    /// cursors WITH HOLD.
+    bool of_end = false;
+    /// The session may have temporary objects, which hide permanent ones of the same name.
+    bool has_temporary = false;
+
+    /// The catalog's facts may not describe the session's next statement.
+    bool void_facts() const { return of_catalog || of_namespace; }
+    /// The end of the transaction has something to look at.
+    bool are_open() const { return void_facts() || has_generation || of_end; }
+};
+
+}  // namespace pgtorii::core

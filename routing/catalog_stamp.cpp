@@ -1,0 +1,133 @@
+#include "routing/catalog_stamp.hpp"
+
+#include <fmt/format.h>
+
+#include <array>
+
+namespace pgtorii::routing {
+
+namespace {
+
+/// A catalog that facts or results depend on.
+struct watched {
+    std::string_view catalog;
+    /// The column with the oid of the object that a row belongs to; empty: all rows count.
+    std::string_view object;
+    bool is_of_relation = false;  ///< Then it may be a temporary one, which does not count.
+    std::string_view condition = "true";
+};
+
+constexpr auto watched_catalogs = std::to_array<watched>({
+    {"pg_class", "oid", true},
+    {"pg_attribute", "attrelid", true},
+    {"pg_attrdef", "adrelid", true},
+    {"pg_inherits", "inhrelid", true},
+    {"pg_index", "indrelid", true},
+    {"pg_policy", "polrelid", true},
+    {"pg_rewrite", "ev_class", true},
+    {"pg_trigger", "tgrelid", true},
+    {"pg_constraint", "", false, "NOT x.conrelid OPERATOR(pg_catalog.=) ANY (TABLE temporary)"},
+    {"pg_type", "oid", false,
+     "x.typrelid OPERATOR(pg_catalog.=) 0::pg_catalog.oid"
+     " AND x.typelem OPERATOR(pg_catalog.=) 0::pg_catalog.oid"},
+    {"pg_namespace", "", false, "x.nspname OPERATOR(pg_catalog.!~) '^pg_(toast_)?temp_'"},
+    {"pg_proc", "oid"},
+    {"pg_operator", "oid"},
+    {"pg_cast", "oid"},
+    {"pg_enum", ""},
+    {"pg_auth_members", ""},
+    {"pg_db_role_setting", ""},
+});
+
+/// Every new version of a row has a later xmin, so the count or the sum changes.
+std::string part_of(const watched& each)
+{
+    std::string condition{each.condition};
+    if (!each.object.empty())
+        condition +=
+            fmt::format(" AND x.{} OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid", each.object);
+    if (each.is_of_relation) {
+        condition +=
+            fmt::format(" AND NOT x.{} OPERATOR(pg_catalog.=) ANY (TABLE temporary)", each.object);
+    }
+    return fmt::format("(SELECT pg_catalog.concat(pg_catalog.count(*), ':',"
+                       " pg_catalog.sum(x.xmin::pg_catalog.text::pg_catalog.int8))"
+                       " FROM pg_catalog.{} x WHERE {})",
+                       each.catalog, condition);
+}
+
+std::string make_stamp_sql(bool with_columns)
+{
+    // Only superusers may read pg_authid, and its view has no xmin.
+    std::string sql =
+        "WITH temporary AS (SELECT c.oid FROM pg_catalog.pg_class c"
+        " WHERE c.relpersistence OPERATOR(pg_catalog.=) 't')"
+        " SELECT pg_catalog.concat_ws(' ', 'stamp', (SELECT pg_catalog.sum(pg_catalog.hashtext("
+        "pg_catalog.concat(r.oid, r.rolsuper, r.rolinherit, r.rolbypassrls, pg_catalog.encode("
+        "pg_catalog.convert_to(r.rolname::pg_catalog.text, 'SQL_ASCII'), 'hex'))))"
+        " FROM pg_catalog.pg_roles r)";
+    for (const auto& each : watched_catalogs) {
+        if (with_columns || each.catalog != "pg_attribute") sql += ", " + part_of(each);
+    }
+    return sql + ')';
+}
+
+/// Rows written to the catalog `c`: "xact_" for those that this connection has not reported yet.
+std::string rows_written(std::string_view scope)
+{
+    return fmt::format("pg_catalog.sum(pg_catalog.pg_stat_get_{0}tuples_inserted(c)"
+                       " OPERATOR(pg_catalog.+) pg_catalog.pg_stat_get_{0}tuples_updated(c)"
+                       " OPERATOR(pg_catalog.+) pg_catalog.pg_stat_get_{0}tuples_deleted(c))",
+                       scope);
+}
+
+/// A connection's own changes are either still pending there, or part of the shared counters.
+std::string make_aftermath_sql()
+{
+    std::string catalogs = "pg_catalog.pg_authid";
+    for (const auto& each : watched_catalogs)
+        catalogs += fmt::format(",pg_catalog.{}", each.catalog);
+    return fmt::format(
+        "SELECT pg_catalog.concat(CASE WHEN "
+        "pg_catalog.current_setting('track_counts')::pg_catalog.bool"
+        " AND pg_catalog.current_setting('server_version_num')::pg_catalog.int4"
+        " OPERATOR(pg_catalog.>=) 150000 THEN (SELECT pg_catalog.concat({}, ' ',"
+        " pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())::pg_catalog.int8)"
+        " FROM pg_catalog.unnest('{{{}}}'::pg_catalog.regclass[]) AS c"
+        " HAVING {} OPERATOR(pg_catalog.=) 0::pg_catalog.numeric) END,"
+        " pg_catalog.format(E'\\nSET client_encoding TO %L\\nSELECT"
+        " pg_catalog.set_config(''session_authorization'', %L, false),"
+        " pg_catalog.set_config(''role'', %L, false), pg_catalog.set_config(''search_path'', %L, "
+        "false)',"
+        " pg_catalog.current_setting('client_encoding'), session_user,"
+        " pg_catalog.current_setting('role'), pg_catalog.current_setting('search_path')))",
+        rows_written(""), catalogs, rows_written("xact_"));
+}
+
+}  // namespace
+
+const std::string& stamp_sql(bool with_columns)
+{
+    static const auto whole = make_stamp_sql(true);
+    static const auto without_columns = make_stamp_sql(false);
+    return with_columns ? whole : without_columns;
+}
+
+const std::string& aftermath::sql()
+{
+    static const auto text = make_aftermath_sql();
+    return text;
+}
+
+std::optional<aftermath> aftermath::read(std::string_view answer)
+{
+    const auto first = answer.find('\n');
+    const auto second = first == std::string_view::npos ? first : answer.find('\n', first + 1);
+    if (second == std::string_view::npos) return std::nullopt;
+    return aftermath{
+        .counters = std::string{answer.substr(0, first)},
+        .namespace_statements = {std::string{answer.substr(first + 1, second - first - 1)},
+                                 std::string{answer.substr(second + 1)}}};
+}
+
+}  // namespace pgtorii::routing
