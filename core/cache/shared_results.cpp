@@ -19,6 +19,8 @@ namespace {
 
 constexpr std::string_view generation_item = "pgtorii:generation";
 constexpr std::chrono::seconds rest_after_failure{1};
+/// Keeps the connection below the shortest idle_timeout of memcached, and shows when it is closed.
+constexpr std::chrono::milliseconds beat_period{500};
 constexpr std::size_t errand_count_max = 10'000;
 constexpr std::size_t batch_count_max = 64;
 constexpr int try_count_max = 4;
@@ -102,11 +104,18 @@ void shared_results::add(errand what)
 {
     boost::asio::post(control_, [this, what = std::move(what)]() mutable {
         // Whoever is not heard may be one who writes: then all has to be forgotten.
-        if (errands_.size() == errand_count_max) give_up();
-        if (!connection_) {
+        if (errands_.size() >= errand_count_max) {
+            is_silent_ = true;
+            give_up();
+        }
+        // memcached may be back, and the other pgtorii may have found it first.
+        const bool may_connect = !is_silent_ && (what.is_write || is_reachable());
+        if (tasks_.is_stopped() || (!connection_ && !may_connect)) {
             if (what.told) what.told({}, nullptr);
             return;
         }
+        if (std::exchange(is_unhurried_, false) && connection_)
+            connection_->limit_to(clock::now() + patience);
         errands_.push_back(std::move(what));
         wake_.cancel();
     });
@@ -176,7 +185,8 @@ void shared_results::begin_writes(std::vector<std::string> tables,
              [told = std::move(told)](const std::string& generation, const values*) {
                  told(generation);
                  return true;
-             }});
+             },
+         .is_write = true});
 }
 
 /// The new version first: who finds no write under way finds that. A generation that is new since
@@ -193,7 +203,8 @@ void shared_results::end_writes(std::vector<std::string> tables, std::string beg
                  }
                  return commands + ask_generation();
              },
-         .told = [](const std::string&, const values*) { return true; }});
+         .told = [](const std::string&, const values*) { return true; },
+         .is_write = true});
 }
 
 void shared_results::forget_all()
@@ -203,44 +214,83 @@ void shared_results::forget_all()
     }});
 }
 
+shared_results::errand shared_results::heartbeat()
+{
+    return {.text = [](const std::string&, bool) { return ask_generation(); }};
+}
+
 awaitable<> shared_results::serve()
 {
+    bool is_second_try = false;
     while (!tasks_.is_stopped()) {
-        const bool is_there = connection_ || co_await open();
-        if (!is_there || errands_.empty()) {
-            wake_.expires_at(is_there ? clock::time_point::max()
-                                      : clock::now() + rest_after_failure);
-            const auto woken = co_await wake_.async_wait(tuple_token);
-            static_cast<void>(woken);
-            continue;
+        if (!connection_ && !co_await open()) {
+            give_up();
+            co_await rest_until(clock::now() + rest_after_failure);
+        } else if (errands_.empty() && clock::now() < beat_at_) {
+            co_await rest_until(beat_at_);
+        } else if (co_await ask_next()) {
+            is_second_try = false;
+        } else if (!is_silent_ && !tasks_.is_stopped() && !std::exchange(is_second_try, true)) {
+            // memcached has closed the connection. Commands that it has run already do no harm:
+            // the next connection has another generation.
+            disconnect();
+        } else {
+            is_silent_ = true;
+            give_up();
+            if (tasks_.is_stopped()) break;
+            log(config::message_level::warning, "memcached does not answer",
+                "Servers answer all reads until it does.");
+            co_await rest_until(clock::now() + rest_after_failure);
         }
-        std::deque<errand> some;
-        while (!errands_.empty() && some.size() < batch_count_max) {
-            some.push_back(std::move(errands_.front()));
-            errands_.pop_front();
-        }
-        if (co_await ask(some)) continue;
-        std::ranges::move(errands_, std::back_inserter(some));
-        errands_ = std::move(some);
-        give_up();
-        if (tasks_.is_stopped()) break;
-        log(config::message_level::warning, "memcached does not answer",
-            "Servers answer all reads until it does.");
-        wake_.expires_after(rest_after_failure);
-        const auto rested = co_await wake_.async_wait(tuple_token);
-        static_cast<void>(rested);
     }
+}
+
+/// A new errand ends the rest.
+awaitable<> shared_results::rest_until(clock::time_point until)
+{
+    wake_.expires_at(until);
+    const auto woken = co_await wake_.async_wait(tuple_token);
+    static_cast<void>(woken);
+}
+
+/// Asks the errands at the head of the queue, and a heartbeat if one is due. Returns false if the
+/// connection has failed; errands without an answer are in the queue again then.
+awaitable<bool> shared_results::ask_next()
+{
+    is_unhurried_ = errands_.empty();
+    std::deque<errand> some;
+    if (const auto now = clock::now(); now >= beat_at_) {
+        beat_at_ = now + beat_period;
+        some.push_back(heartbeat());
+    }
+    while (!errands_.empty() && some.size() < batch_count_max) {
+        some.push_back(std::move(errands_.front()));
+        errands_.pop_front();
+    }
+    const auto with = connection_;
+    const bool is_answered = co_await ask(some);
+    is_unhurried_ = false;
+    if (is_answered) co_return true;
+    if (with->is_late()) is_silent_ = true;
+    std::ranges::move(errands_, std::back_inserter(some));
+    errands_ = std::move(some);
+    co_return false;
 }
 
 /// Whatever was written while it could not be reached is unknown to the others.
 awaitable<bool> shared_results::open()
 {
-    const auto until = clock::now() + rest_after_failure;
-    const auto found = co_await addresses_.resolve(until);
-    if (!found) co_return false;
+    const auto began = clock::now();
+    const std::chrono::milliseconds limit = is_silent_ ? rest_after_failure : patience;
+    const auto found = co_await addresses_.resolve(began + limit);
+    if (!found) {
+        is_silent_ = true;
+        co_return false;
+    }
     const auto made = std::make_shared<ha::probe_connection>(control_.get_executor());
     const auto failure =
-        co_await ha::connect(*made, *found, hostname_, nullptr, rest_after_failure, until);
+        co_await ha::connect(*made, *found, hostname_, nullptr, limit, began + limit);
+    is_silent_ = failure && clock::now() - began >= patience;
     if (failure || tasks_.is_stopped()) co_return false;
     connection_ = made;
     input_.clear();
@@ -249,9 +299,10 @@ awaitable<bool> shared_results::open()
     first.push_back({.text = [](const std::string& generation, bool) {
         return set_command(generation_item, generation) + ask_generation();
     }});
-    is_reachable_ = co_await ask(first);
-    if (!is_reachable_) give_up();
-    co_return is_reachable_;
+    const bool is_answered = co_await ask(first);
+    if (made->is_late()) is_silent_ = true;
+    is_reachable_ = is_answered && connection_;
+    co_return is_reachable();
 }
 
 /// Sends all at once and takes their answers in order. False: the connection is of no use any more,
@@ -260,7 +311,7 @@ awaitable<bool> shared_results::ask(std::deque<errand>& some)
 {
     const auto with = connection_;
     const auto asked = generation_;
-    with->limit_to(clock::now() + patience);
+    with->limit_to(clock::now() + (is_unhurried_ ? rest_after_failure : patience));
     std::string out;
     for (const auto& each : some) out += each.text(asked, each.tries > 0);
     if (co_await with->send(std::as_bytes(std::span{out}))) co_return false;
@@ -280,6 +331,7 @@ awaitable<bool> shared_results::read_answer(memcached_answer& into)
     std::array<std::byte, 16 * 1024> buffer;
     const auto with = connection_;
     while (!into.take(input_)) {
+        if (into.is_broken()) is_silent_ = true;
         if (into.is_broken() || !with) co_return false;
         const auto got = co_await with->receive(buffer);
         if (!got || tasks_.is_stopped()) co_return false;
@@ -302,11 +354,16 @@ void shared_results::settle(errand done, const values& found, const std::string&
     }
 }
 
+void shared_results::disconnect()
+{
+    if (connection_) connection_->drop();
+    connection_.reset();
+}
+
 void shared_results::give_up()
 {
     is_reachable_ = false;
-    if (connection_) connection_->drop();
-    connection_.reset();
+    disconnect();
     for (const auto& each : std::exchange(errands_, {})) {
         if (each.told) each.told({}, nullptr);
     }

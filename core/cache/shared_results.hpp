@@ -30,7 +30,8 @@ namespace pgtorii::core {
 ///
 /// Invariants:
 /// - Nothing is given out that depends on a table while somebody may commit a write of it.
-/// - Whoever asks hears within `patience`, whatever memcached does.
+/// - No step that a session waits for takes longer than `patience`, whatever memcached does.
+/// - A write goes unheard only if memcached has just refused a connection, or is silent.
 class shared_results {
 public:
     /// What is in memcached at one moment.
@@ -73,15 +74,20 @@ private:
         /// Null: memcached can't be reached. False: it is to be asked again. Empty: nobody waits,
         /// and no generation is better than another.
         std::function<bool(const std::string& generation, const values* found)> told{};
+        bool is_write = false;  ///< Without a connection, it is worth an attempt to make one.
         int tries = 0;
     };
 
     void add(errand what);
+    errand heartbeat();
     runtime::awaitable<> serve();
+    runtime::awaitable<> rest_until(clock::time_point until);
+    runtime::awaitable<bool> ask_next();
     runtime::awaitable<bool> open();
     runtime::awaitable<bool> ask(std::deque<errand>& some);
     runtime::awaitable<bool> read_answer(memcached_answer& into);
     void settle(errand done, const values& found, const std::string& asked);
+    void disconnect();
     void give_up();
 
     boost::asio::io_context& control_;
@@ -91,6 +97,10 @@ private:
     const std::string hostname_;
     std::shared_ptr<ha::probe_connection> connection_;  // null: there is none
     std::atomic<bool> is_reachable_{false};             // there is one
+    /// memcached was too slow or made no sense, or has not been tried: no session waits for it.
+    bool is_silent_ = true;
+    bool is_unhurried_ = false;  // a heartbeat is under way, and no session waits behind it
+    clock::time_point beat_at_{};
     std::string input_;
     std::string generation_;
     std::deque<errand> errands_;
