@@ -261,6 +261,17 @@ std::vector<diagnostic> judge_cluster(const configuration& of, const cluster_fac
     return cluster_judge{of, facts}.take();
 }
 
+std::vector<diagnostic> judge_cache(const configuration& of, const cluster_facts& facts)
+{
+    if (facts.memcached_failure.empty()) return {};
+    return {finding(
+        severity::warning, of.file,
+        fmt::format("could not connect to memcached on \"{}:{}\", so no result is cached: {}",
+                    of.values.memqcache_memcached_host, of.values.memqcache_memcached_port,
+                    facts.memcached_failure),
+        "Start it, or correct memqcache_memcached_host and memqcache_memcached_port.")};
+}
+
 std::vector<diagnostic> judge_recovery(const configuration& of, const cluster_facts& facts)
 {
     std::vector<diagnostic> found;

@@ -11,6 +11,9 @@ namespace pgtorii::admin::doctor {
 /// roles, what connects them, and what sr_check_user may not do.
 std::vector<config::diagnostic> judge_cluster(const configuration& of, const cluster_facts& facts);
 
+/// Reports a memcached that the query cache can't reach.
+std::vector<config::diagnostic> judge_cache(const configuration& of, const cluster_facts& facts);
+
 /// What an online recovery would fail for.
 std::vector<config::diagnostic> judge_recovery(const configuration& of, const cluster_facts& facts);
 

@@ -77,6 +77,7 @@ struct cluster_facts {
     std::vector<secret_facts> secrets;
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;
+    std::string memcached_failure;  ///< Empty: it answers, or the query cache does not use one.
 };
 
 /// The configuration as it is judged.

@@ -58,6 +58,7 @@ int run_doctor(const core::command_line& call, std::ostream& out)
         if (!call.is_witness) add(doctor::judge_watchdog(of, who));
         add(doctor::judge_secrets(of, facts));
         add(doctor::judge_cluster(of, facts));
+        add(doctor::judge_cache(of, facts));
         add(doctor::judge_failover(of, facts));
         add(doctor::judge_logins(of, facts));
         add(doctor::judge_recovery(of, facts));

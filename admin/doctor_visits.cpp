@@ -1,6 +1,7 @@
 #include "admin/doctor_visits.hpp"
 
 #include "config/text.hpp"
+#include "core/cache/memcached_words.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/task_group.hpp"
 #include "ha/client/address_source_io.hpp"
@@ -15,8 +16,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <map>
+#include <memory>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -28,6 +32,7 @@ using runtime::awaitable;
 
 constexpr std::chrono::seconds usual_limit{10};    // where the configuration has none
 constexpr std::chrono::seconds secrets_limit{20};  // for all of them
+constexpr std::chrono::seconds memcached_limit{2};
 constexpr std::size_t secret_count_max = 200;
 
 std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column)
@@ -88,11 +93,41 @@ private:
             const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
             if (!answer.failure.empty()) facts_.patroni_failures.push_back(answer.failure);
         }
+        if (of_.values.memory_cache_enabled &&
+            of_.values.memqcache_method == config::cache_store::memcached)
+            facts_.memcached_failure = co_await ask_memcached();
         choose_server();
         if (facts_.asked_node < 0) co_return;
         co_await ask_about_recovery();
         co_await ask_directory();
         co_await try_secrets();
+    }
+
+    /// Returns why memcached does not answer a `get`; empty if it does.
+    awaitable<std::string> ask_memcached()
+    {
+        const auto& host = of_.values.memqcache_memcached_host;
+        const auto until = clock::now() + memcached_limit;
+        ha::address_source names(home_, host, of_.values.memqcache_memcached_port);
+        const auto found = co_await names.resolve(until);
+        if (!found) co_return "the host name does not resolve";
+        const auto with = std::make_shared<ha::probe_connection>(home_);
+        auto failure = co_await ha::connect(*with, *found, host, nullptr, memcached_limit, until);
+        constexpr std::string_view question = "get pgtorii:check\r\n";
+        if (!failure) failure = co_await with->send(std::as_bytes(std::span{question}));
+        core::memcached_answer answer;
+        std::string input;
+        while (!failure && !answer.take(input)) {
+            if (answer.is_broken()) co_return "the answer is not in memcached's text protocol";
+            std::array<char, 256> buffer;
+            const auto got = co_await with->receive(std::as_writable_bytes(std::span{buffer}));
+            if (got)
+                input.append(buffer.data(), *got);
+            else
+                failure = got.error();
+        }
+        if (with->is_late()) co_return "it does not answer";
+        co_return failure ? failure.message() : std::string{};
     }
 
     /// The configured server, with a limit to everything.

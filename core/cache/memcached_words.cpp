@@ -64,6 +64,17 @@ bool memcached_answer::take(std::string& input)
     return is_over;
 }
 
+std::string item_name(std::string_view generation, char kind, std::string_view rest)
+{
+    return fmt::format("pgtorii:{}:{}:{}", generation, kind, rest);
+}
+
+const std::string* value_of(const memcached_answer::values& found, const std::string& name)
+{
+    const auto at = found.find(name);
+    return at == found.end() ? nullptr : &at->second;
+}
+
 std::string set_command(std::string_view name, std::string_view value, long seconds)
 {
     return fmt::format("set {} 0 {} {} noreply\r\n{}\r\n", name, seconds, value.size(), value);
@@ -74,9 +85,14 @@ std::string add_command(std::string_view name, std::string_view value)
     return fmt::format("add {} 0 0 {} noreply\r\n{}\r\n", name, value.size(), value);
 }
 
-std::string count_command(std::string_view name, bool is_up)
+std::string append_command(std::string_view name, std::string_view value)
 {
-    return fmt::format("{} {} 1 noreply\r\n", is_up ? "incr" : "decr", name);
+    return fmt::format("append {} 0 0 {} noreply\r\n{}\r\n", name, value.size(), value);
+}
+
+std::string count_command(std::string_view name, bool is_up, std::uint64_t by)
+{
+    return fmt::format("{} {} {} noreply\r\n", is_up ? "incr" : "decr", name, by);
 }
 
 }  // namespace pgtorii::core

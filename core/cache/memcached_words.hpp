@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
@@ -28,10 +29,17 @@ private:
     bool is_broken_ = false;
 };
 
+/// The name of an item that belongs to a generation. `kind`: 'r' a result, 'v' a table's version,
+/// 'w' its count of writers, 'm' the list of members, 'l' a member's lease.
+std::string item_name(std::string_view generation, char kind, std::string_view rest);
+/// Returns null if memcached has not sent this item.
+const std::string* value_of(const memcached_answer::values& found, const std::string& name);
+
 /// `set`, which is not answered. `seconds`: zero: until there is no room.
 std::string set_command(std::string_view name, std::string_view value, long seconds = 0);
-/// `add`, `incr` and `decr`, which are not answered either.
+/// `add`, `append`, `incr` and `decr`, which are not answered either.
 std::string add_command(std::string_view name, std::string_view value);
-std::string count_command(std::string_view name, bool is_up);
+std::string append_command(std::string_view name, std::string_view value);
+std::string count_command(std::string_view name, bool is_up, std::uint64_t by = 1);
 
 }  // namespace pgtorii::core

@@ -21,6 +21,8 @@ constexpr std::string_view generation_item = "pgtorii:generation";
 constexpr std::chrono::seconds rest_after_failure{1};
 /// Keeps the connection below the shortest idle_timeout of memcached, and shows when it is closed.
 constexpr std::chrono::milliseconds beat_period{500};
+static_assert(beat_period * 10 < write_leases::lease_life);
+constexpr std::chrono::minutes absence_reminder{1};
 constexpr std::size_t errand_count_max = 10'000;
 constexpr std::size_t batch_count_max = 64;
 constexpr int try_count_max = 4;
@@ -31,11 +33,6 @@ std::string random_word()
     return fmt::format("{:08x}{:08x}", source(), source());
 }
 
-std::string item_name(const std::string& generation, char kind, std::string_view rest)
-{
-    return fmt::format("pgtorii:{}:{}:{}", generation, kind, rest);
-}
-
 std::vector<std::string> short_names(const std::vector<std::string>& tables)
 {
     std::vector<std::string> names;
@@ -43,16 +40,13 @@ std::vector<std::string> short_names(const std::vector<std::string>& tables)
     return names;
 }
 
-const std::string* value_of(const memcached_answer::values& found, const std::string& name)
+/// A statement of a dead pgtorii may still run, and commit at any time: the versions of its tables
+/// change each minute.
+std::string lapse_mark(const std::string& lapsed)
 {
-    const auto at = found.find(name);
-    return at == found.end() ? nullptr : &at->second;
-}
-
-/// memcached leaves blanks where a number has become shorter.
-bool is_zero(const std::string* number)
-{
-    return !number || number->find_first_not_of("0 ") == std::string::npos;
+    if (lapsed.empty()) return {};
+    const auto now = std::chrono::system_clock::now().time_since_epoch();
+    return fmt::format("/{}/{}", lapsed, std::chrono::floor<std::chrono::minutes>(now).count());
 }
 
 /// Behind commands that are not answered, so that there is an answer to wait for.
@@ -84,6 +78,8 @@ shared_results::shared_results(boost::asio::io_context& control, const config::s
       addresses_(control.get_executor(), settings.memqcache_memcached_host,
                  settings.memqcache_memcached_port),
       hostname_(settings.memqcache_memcached_host),
+      port_(settings.memqcache_memcached_port),
+      leases_(random_word()),
       wake_(control.get_executor()),
       tasks_(control.get_executor())
 {
@@ -111,7 +107,7 @@ void shared_results::add(errand what)
         // memcached may be back, and the other pgtorii may have found it first.
         const bool may_connect = !is_silent_ && (what.is_write || is_reachable());
         if (tasks_.is_stopped() || (!connection_ && !may_connect)) {
-            if (what.told) what.told({}, nullptr);
+            abandon(what);
             return;
         }
         if (std::exchange(is_unhurried_, false) && connection_)
@@ -121,25 +117,31 @@ void shared_results::add(errand what)
     });
 }
 
+void shared_results::abandon(errand& what)
+{
+    if (what.first) std::exchange(what.first, {})();
+    if (what.told) what.told({}, nullptr);
+}
+
 void shared_results::look(std::vector<std::string> tables, std::string item,
                           std::function<void(sight)> told)
 {
     const auto names = std::make_shared<const std::vector<std::string>>(short_names(tables));
-    auto text = [names, item](const std::string& generation, bool is_again) {
+    auto text = [this, names, item](const std::string& generation, bool is_again) {
         std::string commands;
         for (const auto& each : *names) {
             // That nobody has written lately, or that had to make room.
             if (is_again) commands += add_command(item_name(generation, 'v', each), random_word());
         }
         commands += "get";
-        for (const char kind : {'w', 'v'}) {
-            for (const auto& each : *names) commands += " " + item_name(generation, kind, each);
-        }
+        for (const auto& each : *names) commands += " " + item_name(generation, 'w', each);
+        commands += leases_.items(generation);
+        for (const auto& each : *names) commands += " " + item_name(generation, 'v', each);
         commands += " " + item_name(generation, 'r', item);
         return fmt::format("{} {}\r\n", commands, generation_item);
     };
-    auto answer = [names, item, told = std::move(told)](const std::string& generation,
-                                                        const values* found) {
+    auto answer = [this, names, item, told = std::move(told)](const std::string& generation,
+                                                              const values* found) {
         sight seen;
         if (!found) {
             told(std::move(seen));
@@ -147,11 +149,11 @@ void shared_results::look(std::vector<std::string> tables, std::string item,
         }
         seen.what = sight::kind::known;
         for (const auto& each : *names) {
-            if (!is_zero(value_of(*found, item_name(generation, 'w', each))))
-                seen.what = sight::kind::being_written;
+            const auto writers = leases_.judge(generation, each, *found);
+            if (writers.is_written) seen.what = sight::kind::being_written;
             const auto* const version = value_of(*found, item_name(generation, 'v', each));
             if (!version) return false;
-            seen.versions.push_back(*version);
+            seen.versions.push_back(*version + lapse_mark(writers.lapsed));
         }
         if (const auto* const result = value_of(*found, item_name(generation, 'r', item)))
             seen.result = *result;
@@ -172,20 +174,17 @@ void shared_results::keep(std::string item, std::string sealed)
 void shared_results::begin_writes(std::vector<std::string> tables,
                                   std::function<void(std::string)> told)
 {
-    add({.text =
-             [names = short_names(tables)](const std::string& generation, bool) {
-                 std::string commands;
-                 for (const auto& each : names) {
-                     const auto count = item_name(generation, 'w', each);
-                     commands += add_command(count, "0") + count_command(count, true);
-                 }
-                 return commands + ask_generation();
-             },
-         .told =
-             [told = std::move(told)](const std::string& generation, const values*) {
-                 told(generation);
-                 return true;
-             },
+    const auto write = std::to_string(++write_count_);
+    auto text = [this](const std::string& generation, bool) {
+        return leases_.tell(generation) + ask_generation();
+    };
+    auto answer = [write, told = std::move(told)](const std::string&, const values*) {
+        told(write);
+        return true;
+    };
+    add({.text = std::move(text),
+         .told = std::move(answer),
+         .first = [this, write, names = short_names(tables)] { leases_.begin(write, names); },
          .is_write = true});
 }
 
@@ -193,17 +192,15 @@ void shared_results::begin_writes(std::vector<std::string> tables,
 /// the write began may know results from before its end.
 void shared_results::end_writes(std::vector<std::string> tables, std::string begun)
 {
-    add({.text =
-             [names = short_names(tables), begun = std::move(begun)](const std::string& generation,
-                                                                     bool is_again) {
-                 std::string commands;
-                 for (const auto& each : names) {
-                     commands += set_command(item_name(generation, 'v', each), random_word());
-                     if (!is_again) commands += count_command(item_name(begun, 'w', each), false);
-                 }
-                 return commands + ask_generation();
-             },
+    auto text = [this, names = short_names(tables)](const std::string& generation, bool) {
+        std::string commands;
+        for (const auto& each : names)
+            commands += set_command(item_name(generation, 'v', each), random_word());
+        return commands + leases_.tell(generation) + ask_generation();
+    };
+    add({.text = std::move(text),
          .told = [](const std::string&, const values*) { return true; },
+         .first = [this, begun = std::move(begun)] { leases_.end(begun); },
          .is_write = true});
 }
 
@@ -214,9 +211,19 @@ void shared_results::forget_all()
     }});
 }
 
+/// Renews the lease. In a new generation it is asked again at once, and so announces the writes
+/// under way there.
 shared_results::errand shared_results::heartbeat()
 {
-    return {.text = [](const std::string&, bool) { return ask_generation(); }};
+    auto text = [this](const std::string& generation, bool) {
+        return fmt::format("{}get{} {}\r\n", leases_.tell(generation), leases_.items(generation),
+                           generation_item);
+    };
+    auto answer = [this](const std::string& generation, const values* found) {
+        if (found) leases_.check_listing(generation, *found);
+        return true;
+    };
+    return {.text = std::move(text), .told = std::move(answer)};
 }
 
 awaitable<> shared_results::serve()
@@ -285,24 +292,39 @@ awaitable<bool> shared_results::open()
     const auto found = co_await addresses_.resolve(began + limit);
     if (!found) {
         is_silent_ = true;
+        tell_of_absence("the host name does not resolve");
         co_return false;
     }
     const auto made = std::make_shared<ha::probe_connection>(control_.get_executor());
     const auto failure =
         co_await ha::connect(*made, *found, hostname_, nullptr, limit, began + limit);
     is_silent_ = failure && clock::now() - began >= patience;
+    if (failure) tell_of_absence(failure.message());
     if (failure || tasks_.is_stopped()) co_return false;
     connection_ = made;
     input_.clear();
     generation_ = random_word();
     std::deque<errand> first;
-    first.push_back({.text = [](const std::string& generation, bool) {
-        return set_command(generation_item, generation) + ask_generation();
+    first.push_back({.text = [this](const std::string& generation, bool) {
+        // The writes under way are there before another pgtorii uses the generation.
+        return leases_.tell(generation) + set_command(generation_item, generation) +
+               ask_generation();
     }});
     const bool is_answered = co_await ask(first);
     if (made->is_late()) is_silent_ = true;
     is_reachable_ = is_answered && connection_;
+    if (!is_reachable()) tell_of_absence("it does not answer");
     co_return is_reachable();
+}
+
+void shared_results::tell_of_absence(std::string_view why)
+{
+    const auto now = clock::now();
+    if (tasks_.is_stopped() || now < quiet_until_) return;
+    quiet_until_ = now + absence_reminder;
+    log(config::message_level::warning,
+        fmt::format("could not connect to memcached on \"{}:{}\": {}", hostname_, port_, why),
+        "Servers answer all reads until there is a connection.");
 }
 
 /// Sends all at once and takes their answers in order. False: the connection is of no use any more,
@@ -313,7 +335,11 @@ awaitable<bool> shared_results::ask(std::deque<errand>& some)
     const auto asked = generation_;
     with->limit_to(clock::now() + (is_unhurried_ ? rest_after_failure : patience));
     std::string out;
-    for (const auto& each : some) out += each.text(asked, each.tries > 0);
+    leases_.follow_members();
+    for (auto& each : some) {
+        if (each.first) std::exchange(each.first, {})();
+        out += each.text(asked, each.tries > 0);
+    }
     if (co_await with->send(std::as_bytes(std::span{out}))) co_return false;
     while (!some.empty()) {
         memcached_answer answer;
@@ -345,6 +371,8 @@ void shared_results::settle(errand done, const values& found, const std::string&
 {
     const auto* const now = value_of(found, std::string{generation_item});
     if (now) generation_ = *now;
+    if (generation_ != asked) beat_at_ = {};
+    leases_.note_members(asked, found);
     if (!now) forget_all();  // memcached has forgotten it, and perhaps more
     if (!done.told || (now && *now == asked && done.told(asked, &found))) return;
     if (now && ++done.tries < try_count_max) {
@@ -364,9 +392,7 @@ void shared_results::give_up()
 {
     is_reachable_ = false;
     disconnect();
-    for (const auto& each : std::exchange(errands_, {})) {
-        if (each.told) each.told({}, nullptr);
-    }
+    for (auto& each : std::exchange(errands_, {})) abandon(each);
 }
 
 }  // namespace pgtorii::core

@@ -3,6 +3,7 @@
 #include "config/settings.hpp"
 #include "core/cache/memcached_words.hpp"
 #include "core/cache/sealed_result.hpp"
+#include "core/cache/write_leases.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "ha/client/address_source_io.hpp"
@@ -24,9 +25,10 @@ namespace pgtorii::core {
 /// control thread; any thread may ask.
 ///
 /// A table has two items: its version, a random word that each write replaces, and the number of
-/// writes that a server may commit at this moment. Who reads looks at the number first, so that no
-/// write can end between the two unseen. The names of all items hold a *generation*: who starts, or
-/// finds memcached again, makes a new one, since it may have written unseen.
+/// writes that a server may commit at this moment (see write_leases). Who reads looks at the number
+/// first, so that no write can end between the two unseen. The names of all items hold a
+/// *generation*: who starts, or finds memcached again, makes a new one, since it may have written
+/// unseen.
 ///
 /// Invariants:
 /// - Nothing is given out that depends on a table while somebody may commit a write of it.
@@ -53,10 +55,12 @@ public:
     /// `tables`: as table_versions names them, with their database. `item`: short_name() of a key.
     void look(std::vector<std::string> tables, std::string item, std::function<void(sight)> told);
     void keep(std::string item, std::string sealed);
-    /// A server may commit a write of them from now on. `told`: the generation that knows it;
-    /// empty: nobody could be told.
+    /// A server may commit a write of them from now on. `told` gets the name of this write, also if
+    /// memcached can't be reached: the write is announced again in each new generation, until
+    /// end_writes() is called with that name.
     void begin_writes(std::vector<std::string> tables, std::function<void(std::string)> told);
-    /// It has, or may have, or never will. `begun`: what begin_writes() has told.
+    /// It has, or may have, or never will. `begun`: what begin_writes() has told; with an
+    /// empty one the tables only get new versions.
     void end_writes(std::vector<std::string> tables, std::string begun);
     void forget_all();
 
@@ -74,11 +78,14 @@ private:
         /// Null: memcached can't be reached. False: it is to be asked again. Empty: nobody waits,
         /// and no generation is better than another.
         std::function<bool(const std::string& generation, const values* found)> told{};
+        /// Runs once: before the first `text`, or when the errand is given up.
+        std::function<void()> first{};
         bool is_write = false;  ///< Without a connection, it is worth an attempt to make one.
         int tries = 0;
     };
 
     void add(errand what);
+    static void abandon(errand& what);
     errand heartbeat();
     runtime::awaitable<> serve();
     runtime::awaitable<> rest_until(clock::time_point until);
@@ -87,6 +94,7 @@ private:
     runtime::awaitable<bool> ask(std::deque<errand>& some);
     runtime::awaitable<bool> read_answer(memcached_answer& into);
     void settle(errand done, const values& found, const std::string& asked);
+    void tell_of_absence(std::string_view why);
     void disconnect();
     void give_up();
 
@@ -95,12 +103,16 @@ private:
     const std::string secret_;
     ha::address_source addresses_;
     const std::string hostname_;
+    const int port_;
     std::shared_ptr<ha::probe_connection> connection_;  // null: there is none
     std::atomic<bool> is_reachable_{false};             // there is one
     /// memcached was too slow or made no sense, or has not been tried: no session waits for it.
     bool is_silent_ = true;
     bool is_unhurried_ = false;  // a heartbeat is under way, and no session waits behind it
     clock::time_point beat_at_{};
+    clock::time_point quiet_until_{};  // the log has told that there is no connection
+    write_leases leases_;
+    std::atomic<std::uint64_t> write_count_{0};
     std::string input_;
     std::string generation_;
     std::deque<errand> errands_;

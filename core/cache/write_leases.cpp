@@ -1,0 +1,134 @@
+#include "core/cache/write_leases.hpp"
+
+#include <charconv>
+#include <string_view>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+constexpr std::string_view any_table = "*";
+
+/// memcached leaves blanks where a number has become shorter. A text that is no number counts as a
+/// write.
+std::uint64_t writer_count_in(const std::string* text)
+{
+    if (!text) return 0;
+    std::uint64_t count = 1;
+    std::from_chars(text->data(), text->data() + text->size(), count);
+    return count;
+}
+
+/// Its names become part of commands.
+bool is_member_list(std::string_view text)
+{
+    return text.size() % write_leases::name_bytes == 0 &&
+           text.size() <= write_leases::member_count_max * write_leases::name_bytes &&
+           text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+}
+
+}  // namespace
+
+void write_leases::begin(const std::string& write, std::vector<std::string> tables)
+{
+    for (const auto& each : tables) ++write_counts_[each];
+    writes_.emplace(write, std::move(tables));
+}
+
+void write_leases::end(const std::string& write)
+{
+    const auto found = writes_.find(write);
+    if (found == writes_.end()) return;
+    for (const auto& each : found->second) {
+        if (--write_counts_[each] == 0) write_counts_.erase(each);
+    }
+    writes_.erase(found);
+}
+
+std::string write_leases::lease_text() const
+{
+    if (write_counts_.size() > named_count_max) return std::string{any_table};
+    std::string text;
+    for (const auto& [table, count] : write_counts_) text.append(table).append(1, ' ');
+    return text;
+}
+
+std::string write_leases::tell(const std::string& generation)
+{
+    if (told_generation_ != generation) {
+        told_generation_ = generation;
+        is_listed_ = false;
+        counted_.clear();
+    }
+    std::string commands;
+    std::erase_if(counted_, [&](const std::string& table) {
+        if (write_counts_.contains(table)) return false;
+        commands += count_command(item_name(generation, 'w', table), false, member_share);
+        return true;
+    });
+    commands +=
+        set_command(item_name(generation, 'l', own_name_), lease_text(), lease_life.count());
+    if (!std::exchange(is_listed_, true)) {
+        const auto list = item_name(generation, 'm', {});
+        commands += add_command(list, {}) + append_command(list, own_name_);
+    }
+    for (const auto& [table, writes] : write_counts_) {
+        if (!counted_.insert(table).second) continue;
+        const auto count = item_name(generation, 'w', table);
+        commands += add_command(count, "0") + count_command(count, true, member_share);
+    }
+    return commands;
+}
+
+void write_leases::check_listing(const std::string& generation,
+                                 const memcached_answer::values& found)
+{
+    const auto* const list = value_of(found, item_name(generation, 'm', {}));
+    if (!list || list->find(own_name_) == std::string::npos) is_listed_ = false;
+}
+
+std::string write_leases::items(const std::string& generation) const
+{
+    auto names = " " + item_name(generation, 'm', {});
+    for (std::size_t at = 0; at < members_.size(); at += name_bytes)
+        names +=
+            " " + item_name(generation, 'l', std::string_view{members_}.substr(at, name_bytes));
+    return names;
+}
+
+void write_leases::note_members(const std::string& generation,
+                                const memcached_answer::values& found)
+{
+    const auto* const list = value_of(found, item_name(generation, 'm', {}));
+    if (list && *list != newest_members_ && is_member_list(*list)) newest_members_ = *list;
+}
+
+void write_leases::follow_members()
+{
+    members_ = newest_members_;
+}
+
+write_leases::verdict write_leases::judge(const std::string& generation, const std::string& table,
+                                          const memcached_answer::values& found) const
+{
+    const auto count = writer_count_in(value_of(found, item_name(generation, 'w', table)));
+    verdict made{.is_written = count % member_share != 0};
+    if (count < member_share) return made;
+    // The share may be that of a member whose lease was not asked for.
+    const auto* const list = value_of(found, item_name(generation, 'm', {}));
+    if (!list || *list != members_) return {.is_written = true};
+    for (std::size_t at = 0; at < members_.size(); at += name_bytes) {
+        const auto member = std::string_view{members_}.substr(at, name_bytes);
+        const auto* const lease = value_of(found, item_name(generation, 'l', member));
+        if (!lease)
+            made.lapsed += member;
+        else if (*lease == any_table || lease->find(table) != std::string::npos)
+            made.is_written = true;
+    }
+    // Only a member without a lease explains a share that no lease names.
+    if (made.lapsed.empty()) made.is_written = true;
+    return made;
+}
+
+}  // namespace pgtorii::core
