@@ -272,6 +272,17 @@ std::vector<diagnostic> judge_cache(const configuration& of, const cluster_facts
         "Start it, or correct memqcache_memcached_host and memqcache_memcached_port.")};
 }
 
+std::vector<diagnostic> judge_pooling(const configuration& of, const cluster_facts& facts)
+{
+    if (facts.login_trigger_databases.empty()) return {};
+    return {finding(severity::warning, place_of(of.node(facts.asked_node)),
+                    fmt::format("connections are not pooled, and results are not cached, in "
+                                "databases with a login event trigger: {}",
+                                shortened(facts.login_trigger_databases)),
+                    "Let num_init_children allow for all their clients, or replace the trigger by "
+                    "ALTER ROLE ... SET.")};
+}
+
 std::vector<diagnostic> judge_recovery(const configuration& of, const cluster_facts& facts)
 {
     std::vector<diagnostic> found;

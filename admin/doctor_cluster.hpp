@@ -14,6 +14,9 @@ std::vector<config::diagnostic> judge_cluster(const configuration& of, const clu
 /// Reports a memcached that the query cache can't reach.
 std::vector<config::diagnostic> judge_cache(const configuration& of, const cluster_facts& facts);
 
+/// Reports databases whose connections can't be pooled.
+std::vector<config::diagnostic> judge_pooling(const configuration& of, const cluster_facts& facts);
+
 /// What an online recovery would fail for.
 std::vector<config::diagnostic> judge_recovery(const configuration& of, const cluster_facts& facts);
 

@@ -74,6 +74,7 @@ struct cluster_facts {
     int asked_node = -1;  ///< -1: none answers.
     std::optional<recovery_facts> recovery;
     std::string directory_refusal;  ///< The server's words about auth_query; empty: it has run.
+    std::string login_trigger_databases;  ///< Their names, with commas between them.
     std::vector<secret_facts> secrets;
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;

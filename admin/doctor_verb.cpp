@@ -59,6 +59,7 @@ int run_doctor(const core::command_line& call, std::ostream& out)
         add(doctor::judge_secrets(of, facts));
         add(doctor::judge_cluster(of, facts));
         add(doctor::judge_cache(of, facts));
+        add(doctor::judge_pooling(of, facts));
         add(doctor::judge_failover(of, facts));
         add(doctor::judge_logins(of, facts));
         add(doctor::judge_recovery(of, facts));

@@ -99,6 +99,7 @@ private:
         choose_server();
         if (facts_.asked_node < 0) co_return;
         co_await ask_about_recovery();
+        co_await ask_about_login_triggers();
         co_await ask_directory();
         co_await try_secrets();
     }
@@ -229,6 +230,18 @@ private:
             told.has_remote_start = truth_in(visit, 1);
         }
         facts_.recovery = told;
+    }
+
+    awaitable<void> ask_about_login_triggers()
+    {
+        const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        // The column is there since PostgreSQL 17.
+        const std::string question =
+            "SELECT pg_catalog.string_agg(pg_catalog.quote_ident(datname), ', ' ORDER BY datname)"
+            " FROM pg_catalog.pg_database d WHERE pg_catalog.to_json(d) ->> 'dathasloginevt' = "
+            "'true'";
+        facts_.login_trigger_databases = co_await visit.ask(question);
     }
 
     awaitable<void> ask_directory()

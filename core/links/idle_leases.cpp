@@ -97,8 +97,9 @@ link_list idle_leases::take(lease_list::iterator which)
     auto links = remove(which);
     const auto home = links.front()->home();
     // A link that has something to say (a FATAL, the end) is of no use to anybody.
-    std::erase_if(links, [](const auto& link) {
-        return link->transport.is_readable() || link->transport.has_hung_up();
+    std::erase_if(links, [this](const auto& link) {
+        return link->transport.is_readable() || link->transport.has_hung_up() ||
+               owner_.is_outdated(*link);
     });
     if (links.empty()) owner_.return_turn(*home, worker_);
     return links;

@@ -6,12 +6,35 @@
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 #include "protocol/server_refusal.hpp"
+#include "protocol/startup.hpp"
 
 #include <fmt/format.h>
+
+#include <array>
+#include <charconv>
 
 namespace pgtorii::core {
 
 namespace {
+
+/// Each gives a row if the database has a login event trigger. The second is for users that may not
+/// read pg_database. A standby would refuse them in a serializable transaction.
+constexpr std::array<std::string_view, 2> trigger_questions{
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT FROM pg_catalog.pg_database WHERE "
+    "dathasloginevt AND datname OPERATOR(pg_catalog.=) pg_catalog.current_database()",
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT FROM pg_catalog.pg_event_trigger WHERE "
+    "evtevent OPERATOR(pg_catalog.=) 'login' AND evtenabled OPERATOR(pg_catalog.<>) 'D'"};
+
+/// PostgreSQL has them since version 17. A replication connection is never used again anyway.
+bool may_have_login_trigger(const server_link& link)
+{
+    int major = 0;
+    for (const auto& [name, value] : link.parameters) {
+        if (name == "server_version")
+            std::from_chars(value.data(), value.data() + value.size(), major);
+    }
+    return major >= 17 && !protocol::startup_value(link.home()->key, "replication");
+}
 
 std::string end_point_of(const server_link& link)
 {
@@ -78,6 +101,7 @@ link_login::step link_login::fail(std::string_view why)
 link_login::step link_login::on_message(char type)
 {
     const auto body = message_.subspan(protocol::frame_header::size);
+    if (question_count_ > 0) return on_trigger_answer(type, body);
     switch (type) {
     case 'R': return on_challenge(body);
     case 'S':
@@ -105,16 +129,56 @@ link_login::step link_login::on_message(char type)
         return step::failed;
     case 'Z':
         if (!link_.is_authenticated) break;
-        // Nothing may follow that nobody has asked for, nor may it be ready before it has read all.
-        if (used_ != received_.size() || !link_.output.is_empty())
-            return fail("the server sent more than was asked for");
-        link_.status = 'I';
-        link_.is_message_cut = false;
-        outcome_.what = opening::outcome::ready;
-        return step::ready;
+        return on_ready();
     default: break;
     }
     return fail("the server sent an unexpected message during login");
+}
+
+link_login::step link_login::on_ready()
+{
+    // Nothing may follow that nobody has asked for, nor may it be ready before it has read all.
+    if (used_ != received_.size() || !link_.output.is_empty())
+        return fail("the server sent more than was asked for");
+    if (!is_trigger_told_ && may_have_login_trigger(link_)) {
+        if (question_count_ < trigger_questions.size()) {
+            answer_.query(trigger_questions[question_count_++]);
+            is_trigger_told_ = true;  // unless an error comes
+            return step::answer;
+        }
+        link_.has_login_trigger = true;  // the server does not say that there is none
+    }
+    link_.status = 'I';
+    link_.is_message_cut = false;
+    outcome_.what = opening::outcome::ready;
+    return step::ready;
+}
+
+link_login::step link_login::on_trigger_answer(char type, std::span<const std::byte> body)
+{
+    switch (type) {
+    case 'D': link_.has_login_trigger = true; return step::need_more;
+    case 'E': {
+        const auto said = protocol::read_error(body);
+        if (said.is_fatal()) return fail(said.to_error().message);
+        is_trigger_told_ = false;
+        return step::need_more;
+    }
+    case 'S':
+        // The server has reloaded its configuration meanwhile.
+        if (const auto told = protocol::read_parameter_status(body)) {
+            for (auto& [name, value] : link_.parameters) {
+                if (name == told->name) value = told->value;
+            }
+        }
+        return step::need_more;
+    case 'T':
+    case 'C':
+    case 'N':
+    case 'A': return step::need_more;
+    case 'Z': return on_ready();
+    default: return fail("the server sent an unexpected message during login");
+    }
 }
 
 link_login::step link_login::on_challenge(std::span<const std::byte> body)

@@ -16,7 +16,8 @@ namespace pgtorii::core {
 
 /// What a server says between the start-up message and its ReadyForQuery, without I/O: the owner
 /// sends the start-up message, feeds what comes back, and obeys next(). Challenges are answered
-/// with the credential of the link's pool. Fills in the link's parameters, key and state.
+/// with the credential of the link's pool. Fills in the link's parameters, key and state. A server
+/// of version 17 or later is then asked whether the database has a login event trigger.
 class link_login {
 public:
     enum class step : std::uint8_t {
@@ -49,6 +50,8 @@ public:
 
 private:
     step on_message(char type);
+    step on_ready();
+    step on_trigger_answer(char type, std::span<const std::byte> body);
     step on_challenge(std::span<const std::byte> body);
     step prove(const protocol::authentication_message& asked);
     step on_unprovable(const protocol::authentication_message& asked);
@@ -63,6 +66,8 @@ private:
     std::vector<std::byte> received_;
     std::size_t used_ = 0;            // of received_
     std::size_t received_bytes_ = 0;  // in all
+    std::size_t question_count_ = 0;  // about login event triggers
+    bool is_trigger_told_ = false;
     std::span<const std::byte> message_;
     protocol::login_proof proof_;
     protocol::message_buffer answer_;

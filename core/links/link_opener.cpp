@@ -1,5 +1,7 @@
 #include "core/links/link_opener.hpp"
 
+#include "core/runtime/log.hpp"
+
 #include <utility>
 
 namespace pgtorii::core {
@@ -30,6 +32,19 @@ link_opener::step link_opener::fail(std::string why)
     outcome_ = {};
     outcome_.error.message = std::move(why);
     return step::over;
+}
+
+void link_opener::note_login()
+{
+    if (!home_.links.note_login(link_, link_.node() == home_.view->primary)) return;
+    const auto& of = *link_.home();
+    runtime::log::write(
+        config::message_level::log,
+        {.process_kind = "CHILD", .user = of.user, .database = of.database},
+        {.message = fmt::format("database \"{}\" has a login event trigger", of.database),
+         .detail = fmt::format("Each session of user \"{}\" keeps server connections of its own, "
+                               "and does not use the query cache.",
+                               of.user)});
 }
 
 link_opener::step link_opener::go_on_dialing()
@@ -74,7 +89,7 @@ link_opener::step link_opener::go_on_logging_in()
         case login_step::answer: link_.send(login_->answer()); break;
         case login_step::ask: return step::asks;
         case login_step::tell: return step::tells;
-        case login_step::ready:
+        case login_step::ready: note_login(); [[fallthrough]];
         case login_step::failed: outcome_ = login_->outcome(); return step::over;
         }
     }

@@ -44,6 +44,7 @@ public:
 private:
     step go_on_dialing();
     step go_on_logging_in();
+    void note_login();
     step fail(std::string why);
 
     link_home& home_;

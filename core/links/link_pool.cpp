@@ -160,10 +160,38 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now)
     link->home()->parked[link->node()].push_back(std::move(link));
 }
 
+/// The caller holds the mutex, and destroys `dropped` without it.
+void link_pool::renew_pool(pool& of, link_list& dropped)
+{
+    of.generation_min = generation_.fetch_add(1, std::memory_order_relaxed) + 1;
+    of.defaults = server_link::defaults_unknown;
+    for (auto& [node, links] : of.parked) std::ranges::move(links, std::back_inserter(dropped));
+    of.parked.clear();
+}
+
+bool link_pool::note_login(server_link& link, bool is_primary)
+{
+    auto& home = *link.home();
+    link_list dropped;
+    const std::lock_guard guard{mutex_};
+    if (!link.has_login_trigger) {
+        // A standby may not have replayed the trigger yet.
+        if (is_primary) home.has_login_trigger = false;
+        if (home.has_login_trigger) link.generation = 0;
+        return false;
+    }
+    link.generation = 0;
+    link.defaults = server_link::defaults_untold;
+    if (std::exchange(home.has_login_trigger, true)) return false;
+    renew_pool(home, dropped);
+    home.welcome.reset();
+    return true;
+}
+
 void link_pool::set_welcome(pool& of, std::shared_ptr<const core::welcome> what)
 {
     const std::lock_guard guard{mutex_};
-    of.welcome = std::move(what);
+    if (!of.has_login_trigger) of.welcome = std::move(what);
     of.is_retired = false;
     of.lets_in = true;
 }
@@ -304,7 +332,7 @@ std::vector<link_pool::missing_link> link_pool::missing_links(std::size_t kept_c
     auto counts = link_counts_;
     for (const auto& [key, each] : pools_) {
         const bool is_wanted = each->lets_in && each->is_in_use && has_turn_for(*each);
-        if (!is_wanted || is_template_database(each->database)) continue;
+        if (!is_wanted || each->has_login_trigger || is_template_database(each->database)) continue;
         for (const auto& [node, own_count] : each->link_counts) {
             for (auto count = own_count; count < kept_count; ++count) {
                 if (counts[node] >= link_limit_of(node)) break;
@@ -363,8 +391,9 @@ void link_pool::drop_parked(std::string_view database)
 
 void link_pool::renew()
 {
-    generation_.fetch_add(1, std::memory_order_relaxed);
-    drop_parked({});
+    link_list dropped;
+    const std::lock_guard guard{mutex_};
+    for (auto& [key, each] : pools_) renew_pool(*each, dropped);
 }
 
 std::size_t link_pool::turn_count() const

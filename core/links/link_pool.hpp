@@ -76,7 +76,11 @@ struct pool {
         if (defaults.load(std::memory_order_relaxed) != of_free_link) defaults = of_free_link;
     }
     clock::time_point left_until{};  ///< Until then no link of it is kept.
-    bool is_retired = false;         ///< Its secret is no more the user's: no link of it is kept.
+    /// Links of an earlier generation are not used again; see link_pool::renew. Any thread.
+    std::atomic<std::uint64_t> generation_min{1};
+    /// Its database has a login event trigger: each client logs in at a server.
+    bool has_login_trigger = false;
+    bool is_retired = false;  ///< Its secret is no more the user's: no link of it is kept.
 
     /// The last server that was asked has let this user in: links may be opened in advance.
     bool lets_in = false;
@@ -213,6 +217,11 @@ public:
     /// turns have made more links than there may be, it is closed instead.
     void put(std::unique_ptr<server_link> link, clock::time_point now);
 
+    /// Takes note of a link that has just logged in; `is_primary`: at the primary. Returns true if
+    /// it is the first to show that its pool has a login event trigger. The pool's older links
+    /// and its welcome go then.
+    bool note_login(server_link& link, bool is_primary);
+
     void set_welcome(pool& of, std::shared_ptr<const core::welcome> what);
     /// Null: a server has to be asked. So it has when none has let this user in since: it may want
     /// another password now, or one at all, or the role may have lost its right to log in.
@@ -256,10 +265,10 @@ public:
     /// The same, and those in use when they are given back: they were opened by rules that hold no
     /// more.
     void renew();
-    /// A link of before the last renew().
+    /// A link of before the last renewal of its pool, or one with a login event trigger.
     bool is_outdated(const server_link& link) const
     {
-        return link.generation != generation_.load(std::memory_order_relaxed);
+        return link.generation < link.home()->generation_min.load(std::memory_order_relaxed);
     }
 
     /// Of all parked links, in no order. For SHOW.
@@ -280,6 +289,7 @@ private:
 
     /// For ~server_link.
     void forget(server_link& gone);
+    void renew_pool(pool& of, link_list& dropped);
     std::unique_ptr<server_link> oldest_parked(int node);
     static std::shared_ptr<turn_group>&
     group_of(std::unordered_map<std::string, std::shared_ptr<turn_group>>& groups,

@@ -103,6 +103,9 @@ public:
     bool has_taken_numbers = false;  ///< Its session has, since it got this link.
     /// It has what outlives DISCARD ALL, such as dblink connections: nobody else may get it.
     bool is_for_one = false;
+    /// A login event trigger may have run on it. No reset leads back to what the trigger has left,
+    /// so the link stays with its first user and is closed then.
+    bool has_login_trigger = false;
     /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
     void note_sequences_discarded() { sequences_are_new_ = true; }
     std::vector<std::string> names_to_close;  ///< Of those, what the session may have forgotten.

@@ -168,6 +168,7 @@ void share_links(session_state& session)
         if (!may_share(*link)) return;
         // A pin ends with a lost transaction, whatever the other links are in doubt of.
         if (link->may_be_struck || is_worn(session, *link) || link->doubt != routing::doubt::none) {
+            if (link->has_login_trigger) return;  // the session keeps it to its end
             session.drop(*link);
             return share_links(session);
         }

@@ -64,7 +64,8 @@ public:
     /// All links go to whoever has something to do. `node`: was used last.
     void hand_on(int node);
     /// The link of a login is leased at the first statement, by whoever comes first; but one on
-    /// which the client has proven himself to the server is the session's own to its end.
+    /// which the client has proven himself to the server, or on which a login event trigger has
+    /// run, is the session's own to its end.
     void keep_login_link();
     /// Since when it waits for a turn; null: it doesn't.
     const clock::time_point* waits_since() const { return waiting_ ? &waiting_->since : nullptr; }

@@ -211,7 +211,8 @@ void lease::keep_login_link()
         links.clear();
         return return_turn();
     }
-    if (!is_exclusive && client_.settings->connection_cache) {
+    const bool is_own = is_exclusive || (!links.empty() && links.back()->has_login_trigger);
+    if (!is_own && client_.settings->connection_cache) {
         has_turn_ = false;
         home_.links.return_turn(*client_.pool, home_.loop.index(), std::exchange(links, {}),
                                 home_.loop.now());

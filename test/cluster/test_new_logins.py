@@ -1,0 +1,87 @@
+"""What a pool learns from a new connection to PostgreSQL 18: login event triggers, and changed defaults."""
+
+import contextlib
+
+import harness
+import postgres_versions
+from gate import Gate
+from test_doctor import Doctor
+
+MODES = ("session", "transaction")
+ON_PRIMARY = "/*NO LOAD BALANCE*/ "
+TOLD = "has a login event trigger"
+
+
+def make_cluster() -> harness.Cluster:
+    return postgres_versions.cluster(18, 1)
+
+
+def prepare(cluster):
+    cluster.run("CREATE ROLE app LOGIN; CREATE TABLE t AS SELECT 1 AS v; GRANT SELECT ON t TO app;"
+                "CREATE FUNCTION welcome() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN"
+                " PERFORM set_config('app.name', current_setting('application_name'), false); END $$")
+
+
+@contextlib.contextmanager
+def changed(cluster, doing: str, undoing: str):
+    cluster.run(doing)
+    try:
+        yield
+    finally:
+        cluster.run(undoing)
+
+
+@contextlib.contextmanager
+def login_trigger(cluster):
+    with cluster.primary.session() as primary, cluster.standbys[0].session() as standby:
+        cluster.run("CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION welcome()")
+        try:
+            yield
+        finally:
+            # The standby refuses logins from the DROP until a login at the primary has cleared the flag.
+            primary.run("DROP EVENT TRIGGER welcome")
+            cluster.primary.session().close()
+            primary.run("SELECT pg_switch_wal()")
+            harness.wait_until(lambda: not standby.one("SELECT bool_or(dathasloginevt) FROM pg_database"),
+                               "the standby has replayed that")
+
+
+def process_of(gate: Gate, **start_up) -> str:
+    """The server process of a client that leaves at once."""
+    with gate.wire(user="app", **start_up) as client:
+        return client.query(ON_PRIMARY + "SELECT pg_backend_pid()").one
+
+
+def is_pooled(gate: Gate, **start_up) -> bool:
+    return len({process_of(gate, **start_up) for _ in range(6)}) < 6
+
+
+def test_a_pool_follows_a_trigger_that_comes_and_goes(cluster):
+    for mode in MODES:
+        with Gate(cluster, pool_mode=mode, memory_cache_enabled="on", min_pool_size=1, auth_cache_expire=1) as gate:
+            process_of(gate, application_name="early")
+            with login_trigger(cluster):
+                harness.wait_until(lambda: process_of(gate, application_name="early") and TOLD in gate.log.since(),
+                                   "the pool knows the trigger")
+                for name in ("one", "two", "three"):
+                    with gate.wire(user="app", application_name=name) as client:
+                        for where in ("", ON_PRIMARY) * 3:
+                            assert client.query(where + "SELECT current_setting('app.name', true)").one == name, mode
+                        assert {client.query("SELECT v FROM t").one for _ in range(10)} == {"1"}
+                        assert client.query("SHOW POOL_CACHE").rows[0][0] == "0"
+                assert not is_pooled(gate, application_name="early")
+                assert gate.log.since().count(TOLD) == 1
+            harness.wait_until(lambda: is_pooled(gate, application_name="early"), "connections are pooled again")
+
+
+def test_a_user_that_may_not_read_pg_database_is_told_as_well(cluster):
+    with changed(cluster, "REVOKE SELECT ON pg_database FROM PUBLIC", "GRANT SELECT ON pg_database TO PUBLIC"):
+        with Gate(cluster) as gate:
+            assert is_pooled(gate)
+        with login_trigger(cluster), Gate(cluster) as gate:
+            assert not is_pooled(gate)
+
+
+def test_check_names_the_databases_with_a_trigger(cluster):
+    with login_trigger(cluster):
+        Doctor(*cluster.servers).has_one("warning", "login event trigger: postgres")
