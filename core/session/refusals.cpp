@@ -53,8 +53,12 @@ bool on_end(session_state& session, server_link& link, const protocol::error_fie
     // The server may end, or only this connection: see lose_link.
     const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
     if (is_unclear) session.home.services.report_shutdown(link.node());
-    if (is_main && !session.work->own.is_at_work && session.transaction.is_in_unit() &&
-        !is_unclear) {
+    // The session's transaction_timeout ends it on any server. A standby's idle timeouts do not:
+    // the session may have been at work on another server.
+    const bool ends_session =
+        is_main ? !is_unclear : said.sqlstate == "25P04" && !session.work->repair.is_due();
+    if (ends_session && !session.work->own.is_at_work && session.transaction.is_in_unit()) {
+        if (session.work->repair.may_run_again()) release_held(session);
         session.client.has_said_goodbye = true;
         return true;
     }
