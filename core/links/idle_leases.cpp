@@ -91,6 +91,12 @@ link_list idle_leases::take(const pool& of, const wish& what)
     }
 }
 
+bool idle_leases::has(const pool& of) const
+{
+    const auto found = by_pool_.find(&of);
+    return found != by_pool_.end() && !found->second.empty();
+}
+
 /// Those of its links that live; a turn without any goes back.
 link_list idle_leases::take(lease_list::iterator which)
 {

@@ -45,6 +45,8 @@ public:
     /// Gives one of this pool, with its turn, whose links are watched by nobody yet. Empty: there
     /// is none.
     link_list take(const pool& of, const wish& what);
+    /// Whether links of this pool are idle here.
+    bool has(const pool& of) const;
 
     /// The one that is kept for this session, likewise.
     link_list take_kept(const pool& of, session_key session);

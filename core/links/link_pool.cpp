@@ -25,6 +25,18 @@ std::string who_and_where(const pool& of)
     return of.user + '\0' + of.database;
 }
 
+/// Stands for the reported parameters that ALTER ROLE and ALTER DATABASE can change.
+std::size_t hash_of_reported(const server_link& link)
+{
+    std::string text;
+    for (const auto& [name, value] : link.parameters) {
+        if (name == "application_name" || name == "in_hot_standby" || name == "server_version")
+            continue;
+        text.append(name).append(1, '\0').append(value).append(1, '\0');
+    }
+    return std::hash<std::string>{}(text);
+}
+
 }  // namespace
 
 link_pool::link_pool(turn_limits limits) : limits_(std::move(limits))
@@ -109,6 +121,13 @@ std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_
     }
 }
 
+bool link_pool::has_parked(const pool& of, int node) const
+{
+    const std::lock_guard guard{mutex_};
+    const auto found = of.parked.find(node);
+    return found != of.parked.end() && !found->second.empty();
+}
+
 std::unique_ptr<server_link> link_pool::oldest_parked(int node)
 {
     std::deque<std::unique_ptr<server_link>>* oldest = nullptr;
@@ -172,9 +191,20 @@ void link_pool::renew_pool(pool& of, link_list& dropped)
 bool link_pool::note_login(server_link& link, bool is_primary)
 {
     auto& home = *link.home();
+    const auto reported = hash_of_reported(link);
     link_list dropped;
     const std::lock_guard guard{mutex_};
     if (!link.has_login_trigger) {
+        auto& known = home.reported.try_emplace(link.node(), reported).first->second;
+        if (std::exchange(known, reported) != reported) {
+            // A link that was outdated during its login stays so.
+            const bool is_current = !is_outdated(link);
+            renew_pool(home, dropped);
+            home.welcome.reset();
+            if (is_current) link.generation = home.generation_min;
+            // The other servers follow: that is the same change.
+            home.reported = {{link.node(), reported}};
+        }
         // A standby may not have replayed the trigger yet.
         if (is_primary) home.has_login_trigger = false;
         if (home.has_login_trigger) link.generation = 0;
@@ -194,6 +224,12 @@ void link_pool::set_welcome(pool& of, std::shared_ptr<const core::welcome> what)
     if (!of.has_login_trigger) of.welcome = std::move(what);
     of.is_retired = false;
     of.lets_in = true;
+}
+
+void link_pool::forget_welcomes()
+{
+    const std::lock_guard guard{mutex_};
+    for (auto& [key, each] : pools_) each->welcome.reset();
 }
 
 std::shared_ptr<const core::welcome> link_pool::welcome_of(const pool& of,

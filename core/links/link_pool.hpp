@@ -80,6 +80,8 @@ struct pool {
     std::atomic<std::uint64_t> generation_min{1};
     /// Its database has a login event trigger: each client logs in at a server.
     bool has_login_trigger = false;
+    /// By node: a hash of the parameters that the server has reported at the last login.
+    std::unordered_map<int, std::size_t> reported;
     bool is_retired = false;  ///< Its secret is no more the user's: no link of it is kept.
 
     /// The last server that was asked has let this user in: links may be opened in advance.
@@ -210,6 +212,7 @@ public:
     /// A parked link of this pool and node that is alive, or null: the caller makes one. `known`:
     /// only one whose server knows no other custom settings.
     std::unique_ptr<server_link> take(pool& from, int node, const custom_names* known = nullptr);
+    bool has_parked(const pool& of, int node) const;
     /// A new, unconnected link, counted from now on. Needs a turn. A parked link of another pool
     /// may be closed for it. Null: the node has a limit of its own, and all its links are in use.
     std::unique_ptr<server_link> make(const std::shared_ptr<pool>& home, int node);
@@ -219,10 +222,13 @@ public:
 
     /// Takes note of a link that has just logged in; `is_primary`: at the primary. Returns true if
     /// it is the first to show that its pool has a login event trigger. The pool's older links
-    /// and its welcome go then.
+    /// and its welcome go then, and also if the server reports other parameters than before.
     bool note_login(server_link& link, bool is_primary);
 
     void set_welcome(pool& of, std::shared_ptr<const core::welcome> what);
+    /// The next login of each pool asks a server, and so finds out whether ALTER ROLE or ALTER
+    /// DATABASE has changed what it reports.
+    void forget_welcomes();
     /// Null: a server has to be asked. So it has when none has let this user in since: it may want
     /// another password now, or one at all, or the role may have lost its right to log in.
     std::shared_ptr<const core::welcome> welcome_of(const pool& of, clock::time_point since) const;

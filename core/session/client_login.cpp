@@ -127,9 +127,14 @@ task<bool> client_login::enter(const cancel_key& key)
 {
     auto& pool = home_.links;
     const auto now = home_.loop.now();
+    const auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);
+    // The welcome holds for the links that the pool has. A new one may have other parameters.
+    if (known && lease_.links.empty()) co_await lease_.open_ahead(must_be_judged_);
     if (lease_.links.empty()) {
-        if (const auto known =
-                pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire)) {
+        if (known) {
+            if (client_.deadline_has_passed && !client_.is_over())
+                client_.send_fatal(protocol::authentication_late());
+            if (client_.is_over() || client_.deadline_has_passed) co_return false;
             send_welcome(*known, key, {});
             co_return !client_.is_over();
         }

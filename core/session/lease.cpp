@@ -128,6 +128,27 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     co_return outcome;
 }
 
+task<> lease::open_ahead(bool needs_proof)
+{
+    auto& pool = home_.links;
+    const int node = home_.view->primary;
+    if (has_turn_ || !home_.view->is_valid(node) || lets_nobody_in(node) || is_held_back() ||
+        home_.idle.has(*client_.pool) || pool.has_parked(*client_.pool, node) || pool.has_waiters())
+        co_return;
+    has_turn_ = pool.take_turn(client_.pool);
+    auto made = has_turn_ ? pool.make(client_.pool, node) : nullptr;
+    if (made) {
+        links.push_back(std::move(made));
+        auto& link = *links.back();
+        const auto outcome = co_await open(link, {});
+        const bool is_in =
+            outcome.what == opening::outcome::ready && (outcome.is_proven || !needs_proof);
+        if (is_in && !is_main_in_recovery(link)) co_return;
+        drop(link);
+    }
+    return_turn();
+}
+
 /// Nobody waits for this link any more, or nobody will answer on it: a server that hangs says
 /// nothing, so what the control plane has found out counts.
 bool lease::is_given_up(const server_link& link, opening& outcome) const

@@ -98,6 +98,10 @@ public:
     /// One to a node that the session has none to: a parked one, or a new one. `is_blind`: the unit
     /// at hand can't show which custom settings the server knows.
     runtime::task<opening> obtain(int node, bool must_be_unused, bool is_blind);
+    /// For a login: opens the link to the primary that the session would have to open later, if it
+    /// needs no wait for a turn. Without success the session has neither link nor turn.
+    /// `needs_proof`: a server that does not ask for the secret is no success.
+    runtime::task<> open_ahead(bool needs_proof);
     /// Passes a server's challenge to the client, and back what he answers. False: the login is
     /// over.
     using challenge_relay = std::function<runtime::task<bool>(

@@ -85,3 +85,14 @@ def test_a_user_that_may_not_read_pg_database_is_told_as_well(cluster):
 def test_check_names_the_databases_with_a_trigger(cluster):
     with login_trigger(cluster):
         Doctor(*cluster.servers).has_one("warning", "login event trigger: postgres")
+
+
+def test_a_client_that_needs_a_new_connection_is_told_its_parameters(cluster):
+    for mode in MODES:
+        with Gate(cluster, pool_mode=mode, load_balance_mode="off") as gate, gate.wire(user="app") as old:
+            old.query("BEGIN; SELECT 1")
+            with changed(cluster, "ALTER ROLE app SET TimeZone = 'Asia/Tokyo'", "ALTER ROLE app RESET TimeZone"):
+                for _ in range(3):
+                    with gate.wire(user="app") as client:
+                        assert client.parameters["TimeZone"] == client.query("SHOW TimeZone").one == "Asia/Tokyo"
+                    old.query("COMMIT")  # its connection serves no new client
