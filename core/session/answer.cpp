@@ -261,7 +261,11 @@ bool on_ready(session_state& session, server_link& link, char status)
     const bool has_ended = status == 'I' || work.now.has_ended_transaction;
     const bool is_held =
         has_ended && is_main && session.doubts.are_open() && close_verdicts(session, link, status);
-    if (record.tracker.unit_changes_schema()) session.catalog().changed();
+    if (record.tracker.unit_changes_schema()) {
+        session.catalog().changed();
+        if (has_ended && std::exchange(session.doubts.of_defaults, false))
+            session.home.links.forget_welcomes();
+    }
     if (session.writes && has_ended && !is_held) end_writes(session);
     if (has_ended && transaction.touches_data) {
         session.causal.note_touched();

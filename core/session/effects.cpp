@@ -121,6 +121,9 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
             record.prepared.note_reading(as_read_now(session, run));
         break;
+    case statement_kind::ddl:
+        session.doubts.of_defaults |= tag == "ALTER ROLE" || tag == "ALTER DATABASE";
+        break;
     case statement_kind::deallocate: forget_statements(session, link, facts.name); break;
     case statement_kind::discard:
         if (facts.name != "plans") break;

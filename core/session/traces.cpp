@@ -144,7 +144,9 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
     if (link.node() != session.lease.main_node() || !needs_verdicts(session)) return;
-    doubts.of_namespace |= found.leaves(verdict::namespace_);
+    // RESET undoes what a login trigger has set, which the catalog's own link still has.
+    doubts.of_namespace |= found.leaves(verdict::namespace_) ||
+                           (link.has_login_trigger && found.leaves(verdict::recorded_settings));
     doubts.of_catalog |= found.catalog != routing::catalog_effect::none;
     const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
     if (is_by_facts && !std::exchange(doubts.has_generation, true))

@@ -22,6 +22,8 @@ struct doubts {
     /// The transaction has run unknown code, which may run again as it ends: deferred triggers,
     /// cursors WITH HOLD.
     bool of_end = false;
+    /// The transaction may have changed the settings that a login reports.
+    bool of_defaults = false;
     /// The session may have temporary objects, which hide permanent ones of the same name.
     bool has_temporary = false;
 
