@@ -41,6 +41,7 @@ endfunction()
 if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(soak PGTORII_SOAK=600)
   pgtorii_long_test(sharing PGTORII_SCRIPTS=300)
+  pgtorii_long_test(tenants PGTORII_SCRIPTS=5000)
   pgtorii_long_test(atomicity PGTORII_STORIES=600)
   pgtorii_long_test(container PGTORII_IMAGE=1)
   pgtorii_long_test(watchdog_hosts PGTORII_STOP=60)
@@ -61,8 +62,8 @@ if(NOT PGTORII_SANITIZE)
     test_watchdog_service.py test_witness.py
     # Files, the command line, the resolver, the service manager and the browser.
     test_configuration_files.py test_names.py test_service.py test_status_page.py test_verbs.py
-    # It has its own servers in every run.
-    test_postgres18.py)
+    # They have their own servers in every run.
+    test_new_logins.py test_newer_servers.py test_older_servers.py test_postgres18.py)
   foreach(major 13 18)
     set(prefix ${PGTORII_VARIANT}_versions_${major})
     add_test(NAME ${prefix}_fetch CONFIGURATIONS versions

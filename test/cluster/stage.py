@@ -1,0 +1,328 @@
+"""Short stories of several clients, played on a server itself and through a pgtorii in each of some configurations.
+
+A story is a function of a `Stage` and of the values of a case. Each play has an empty database and a pgtorii of its
+own. Standbys replay a transaction before its commit is acknowledged, so an old row can only come from the cache.
+With PGTORII_ALL_MODES=1 the variants of a case are played in all its configurations, too.
+"""
+
+import contextlib
+import itertools
+import os
+import time
+import traceback
+from collections.abc import Callable
+
+import harness
+import wire
+from gate import Gate
+
+DIRECT = {"direct": None}  # shows that a story expects what PostgreSQL does
+SESSIONS = {"session pooling": {}}
+TRANSACTIONS = {"transaction pooling": {"pool_mode": "transaction", "num_init_children": 8}}
+CACHED_SESSIONS = {"session pooling with cache": {"memory_cache_enabled": "on"}}
+CACHED_TRANSACTIONS = {"transaction pooling with cache": {"pool_mode": "transaction", "num_init_children": 8,
+                                                          "causal_reads": "global", "memory_cache_enabled": "on"}}
+PINNING = {"transaction pooling with pins": {"pool_mode": "transaction", "pin_unknown_functions": "pin"}}
+CACHED = CACHED_SESSIONS | CACHED_TRANSACTIONS
+UNCACHED = SESSIONS | TRANSACTIONS
+
+PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
+ON_PRIMARY = "/*NO LOAD BALANCE*/ "
+TOO_HIGH = "+".join(["1"] * 600)  # an expression that servers take, and that pgtorii does not parse
+READS = 5  # so many bring a result into the cache, if it may be there
+SOON = 10  # seconds, for what is promised within one
+
+EMPTYING = """
+DO $$ DECLARE name text; BEGIN
+    FOR name IN SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema)' LOOP
+        EXECUTE format('DROP SCHEMA %I CASCADE', name);
+    END LOOP;
+END $$;
+CREATE SCHEMA public;
+"""
+
+# A text goes by the simple protocol, a tuple of a text and its parameters by the extended one. Bytes go as they are.
+Request = str | tuple | bytes
+
+_numbers = itertools.count()
+
+
+def prepare(cluster: harness.Cluster) -> None:
+    """Makes the standbys synchronous, the database "other", and the role "app", which may use all that is made."""
+    primary = cluster.primary
+    primary.run("CREATE DATABASE other")
+    primary.run("CREATE ROLE app LOGIN; CREATE ROLE readers; CREATE ROLE seller; CREATE ROLE visitor;"
+                "CREATE ROLE member LOGIN NOINHERIT IN ROLE seller, visitor;"
+                "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC;"
+                "ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO PUBLIC")
+    primary.set("synchronous_commit", "remote_apply")
+    primary.set("synchronous_standby_names", f"{len(cluster.standbys)} (*)")
+    harness.wait_until(lambda: primary.one("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'")
+                       == len(cluster.standbys), "the standbys are synchronous")
+    cluster.wait_for_replay()
+
+
+def shown(request: Request) -> str:
+    return repr(request).replace(TOO_HIGH, "1+1+...")[:200]
+
+
+def ask(client: wire.Wire, request: Request) -> wire.Answer:
+    if isinstance(request, str):
+        return client.query(request)
+    return client.ask(request if isinstance(request, bytes) else wire.ask(*request))
+
+
+def outcome(client: wire.Wire, request: Request) -> str:
+    """The values of all rows with commas between them, or the SQLSTATE."""
+    answer = ask(client, request)
+    if answer.error:
+        return answer.error["C"]
+    assert answer.kinds.endswith("Z"), f"{shown(request)}: the connection has ended"
+    return ",".join(str(value) for row in answer.rows for value in row)
+
+
+def run(client: wire.Wire, *requests: Request) -> None:
+    """Each of them must succeed."""
+    for request in requests:
+        answer = ask(client, request)
+        assert not answer.error, f"{shown(request)}: {answer.error['C']} {answer.error['M']}"
+        assert answer.kinds.endswith("Z"), f"{shown(request)}: the connection has ended"
+
+
+def expect(client: wire.Wire, request: Request, wanted: str, who: str = "a client") -> None:
+    got = outcome(client, request)
+    assert got == wanted, f"{who}: {shown(request)}: wanted {wanted!r}, got {got!r}"
+
+
+def reads(client: wire.Wire, request: Request, wanted: str, who: str = "a client") -> None:
+    """Reads often enough for the cache. The pauses let pgtorii learn that a standby's rows are new enough for it."""
+    for _ in range(READS):
+        expect(client, request, wanted, who)
+        time.sleep(0.004)
+
+
+def wait_for_catalog(client: wire.Wire) -> None:
+    """A read of a new name waits behind the questions that were asked before."""
+    expect(client, f"SELECT FROM missing_{next(_numbers)}", "42P01")
+
+
+class Memcached:
+    """A memcached on a port that stays the same when it is started again."""
+
+    def __init__(self, *options: str):
+        self.port = harness.hold_port()
+        self.settings = {"memqcache_method": "memcached", "memqcache_memcached_host": "127.0.0.1",
+                         "memqcache_memcached_port": self.port, "memqcache_memcached_authkey": "shared"}
+        self._command = ["memcached", "-l", "127.0.0.1", "-p", self.port, "-U", "0", "-t", "1", *options]
+        self._log = harness.make_directory() / "memcached.log"
+        self._process = None
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def start(self) -> None:
+        self._process = harness.start_process(self._command, self._log, as_owner=True)
+        harness.wait_for_port(self.port)
+
+    def stop(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+
+class Stage(contextlib.ExitStack):
+    """Where one story is played. `settings`: those of its pgtorii; with None, clients connect to the primary."""
+
+    def __init__(self, cluster: harness.Cluster, settings: dict | None):
+        super().__init__()
+        self.cluster = cluster
+        self.settings = settings
+        self._gate = None
+        self._askers: dict[Gate, wire.Wire] = {}
+        self._owner = self.direct()
+        self.define(EMPTYING)
+
+    def define(self, sql: str) -> None:
+        """Runs a text on a direct connection."""
+        run(self._owner, sql)
+
+    def truth(self, request: Request) -> str:
+        """The outcome on a direct connection."""
+        return outcome(self._owner, request)
+
+    def direct(self, **start_up) -> wire.Wire:
+        client = self.enter_context(wire.Wire(self.cluster.primary.port))
+        return client.log_in(**{"user": "postgres", "database": "postgres", **start_up})
+
+    def start_gate(self, **more) -> Gate:
+        gate = Gate(self.cluster, **{"catalog_wait_timeout": "60s", "catalog_check_interval": "500ms", "causal_reads_poll": 1,
+                                     **self.settings, **more})
+        self.callback(lambda: gate.process.returncode is not None or gate.stop())
+        return gate
+
+    @property
+    def gate(self) -> Gate:
+        """It starts when it is first needed."""
+        self._gate = self._gate or self.start_gate()
+        return self._gate
+
+    def share_results(self, memcached: Memcached) -> Gate:
+        """Has the stage's pgtorii use this memcached, and gives another one that does."""
+        self.settings = self.settings | memcached.settings
+        return self.gate and self.start_gate()
+
+    def client(self, gate: Gate | None = None, **start_up) -> wire.Wire:
+        if self.settings is None:
+            return self.direct(**start_up)
+        return self.enter_context((gate or self.gate).wire(**start_up))
+
+    def hits(self) -> int:
+        if self.gate not in self._askers:
+            self._askers[self.gate] = self.client()
+        return int(self._askers[self.gate].query("SHOW POOL_CACHE").rows[0][0])
+
+    def is_hit(self, client: wire.Wire, request: Request) -> bool:
+        before = self.hits()
+        run(client, request)
+        return self.hits() > before
+
+    def caches(self, client: wire.Wire, request: Request) -> None:
+        """Returns when a read has been answered from the cache, if there is one."""
+        if self.settings and "memory_cache_enabled" in self.settings:
+            harness.wait_until(lambda: any(self.is_hit(client, request) for _ in range(READS)),
+                               f"{shown(request)} is cached", seconds=2 * SOON)
+
+
+def play(cluster: harness.Cluster, story: Callable, modes: dict, cases: dict[str, tuple] | None = None, *,
+         variants: dict[str, tuple] | None = None, **settings) -> None:
+    """Plays each case in each mode, and each variant in one, by turns. Fails at the end, with a line for each play
+    that has failed."""
+    cases = cases or ({} if variants else {story.__name__: ()})
+    plays = [(name, values, mode) for name, values in cases.items() for mode in modes]
+    turns = itertools.cycle(mode for mode in modes if mode not in DIRECT)
+    for name, values in (variants or {}).items():
+        plays += [(name, values, mode) for mode in (modes if PLAYS_ALL else [next(turns)])]
+    failures = []
+    for name, values, mode in plays:
+        try:
+            with Stage(cluster, None if mode in DIRECT else modes[mode] | settings) as stage:
+                story(stage, *values)
+        except AssertionError as failure:
+            failures.append(f"{name}; {mode}: {str(failure) or traceback.format_exc(-1)}")
+    assert not failures, f"{len(failures)} of {len(plays)} plays failed:\n  " + "\n  ".join(failures)
+
+
+# Stories that several modules tell -----------------------------------------------------------------------------------
+
+TENANTS = """
+CREATE TABLE t AS SELECT text 'public' AS v;
+CREATE SCHEMA s1; CREATE TABLE s1.t AS SELECT text 's1' AS v;
+CREATE SCHEMA s2; CREATE TABLE s2.t AS SELECT text 's2' AS v;
+"""
+COUNTER = "CREATE TABLE t AS SELECT 1 AS v;"
+READ = "SELECT v FROM t"
+
+
+def tenant_function(volatility: str, is_local: bool = False) -> str:
+    return (f"CREATE FUNCTION tenant(s text) RETURNS text LANGUAGE plpgsql {volatility} AS "
+            f"$$ BEGIN RETURN set_config('search_path', s, {is_local}); END $$;")
+
+
+def of_tenant(request: Request, tenant: str) -> Request:
+    if isinstance(request, tuple):
+        return tuple(of_tenant(each, tenant) for each in request)
+    return request.replace("TENANT", tenant) if isinstance(request, str) else request
+
+
+def tenants_keep_apart(stage: Stage, definitions: str, *entering: Request) -> None:
+    """Two clients of one login choose their schemas, each with its own in the place of TENANT. Others choose none."""
+    stage.define(TENANTS + definitions)
+    clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app"), "public": stage.client(user="app")}
+    for tenant, client in clients.items():
+        if tenant != "public":
+            run(client, *(of_tenant(each, tenant) for each in entering))
+        reads(client, READ, tenant, f"the client of {tenant}")
+    for request in (READ, (READ,), f"{READ} FOR UPDATE"):
+        for tenant, client in clients.items():
+            expect(client, request, tenant, f"later, the client of {tenant}")
+    clients["s1"].close()
+    clients["s2"].close()
+    newcomer = stage.client(user="app")
+    for request in (READ, f"{READ} FOR UPDATE"):
+        expect(newcomer, request, "public", "a newcomer")
+
+
+def state_is_its_own(stage: Stage, definitions: str, leaving: Request, question: str, own: str, foreign: str) -> None:
+    """A statement leaves something in its session. The answer to a question shows it there, and in no other."""
+    stage.define(definitions)
+    client, *strangers = (stage.client(user="member") for _ in range(4))
+    run(client, leaving)
+    for stranger in strangers:  # their transactions take all connections that are free
+        run(stranger, "BEGIN")
+        expect(stranger, ON_PRIMARY + question, foreign, "a stranger")
+    for stranger in strangers:
+        run(stranger, "ROLLBACK")
+    for request in (question, ON_PRIMARY + question):
+        reads(strangers[0], request, foreign, "a stranger")
+        reads(client, request, own, "the client itself")
+    run(client, "DISCARD ALL")  # its locks would outlive its connection for a moment
+
+
+def reset_holds(stage: Stage, resetting: str, definitions: str = "") -> None:
+    stage.define(TENANTS + definitions)
+    client = stage.client(user="app")
+    for setting, question, wanted in (("app.u = '33'", "SHOW app.u", ""), ("search_path = s1", READ, "public")):
+        run(client, f"SET {setting}", resetting)
+        for where in ("", ON_PRIMARY, ""):
+            expect(client, where + question, wanted)
+
+
+def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Request, writing: list,
+                  is_cached: bool = True, before: tuple = ()) -> None:
+    """After each of some writes the reader gets what a direct connection gets. `before`: ahead of the reads."""
+    for turn in range(1, 4):  # the first write of a kind is often taken for one of anything
+        run(writer, *before)
+        wait_for_catalog(writer)
+        old = stage.truth(read)
+        if is_cached:
+            stage.caches(reader, read)
+        else:
+            stage.caches(reader, f"{READ} AS probe")  # from now on the standby's rows are known to be new enough
+            reads(reader, read, old, f"before write {turn}")
+        run(writer, *writing)
+        new = stage.truth(read)
+        assert new != old, f"write {turn} has not reached the table"
+        expect(reader, read, new, f"after write {turn}")
+
+
+def write_is_seen(stage: Stage, definitions: str, *writing: Request) -> None:
+    """However t is written, its cached result ends."""
+    stage.define(COUNTER + definitions)
+    follow_writes(stage, stage.client(), stage.client(user="app"), READ, list(writing))
+
+
+def read_is_fresh(stage: Stage, definitions: str, read: Request) -> None:
+    """However t is read, cached or not, a plain write of it shows."""
+    stage.define(COUNTER + definitions)
+    follow_writes(stage, stage.client(), stage.client(), read, ["UPDATE t SET v = v + 1"], is_cached=False)
+
+
+def right_is_taken(stage: Stage, definitions: str, *revoking: Request, by: str = "the same pgtorii") -> None:
+    """app reads t as a member of readers, until a session of another database ends that."""
+    stage.define(COUNTER + "REVOKE ALL ON t FROM PUBLIC; GRANT SELECT ON t TO readers;"
+                 "ALTER ROLE app INHERIT; REVOKE readers FROM app; GRANT readers TO app")
+    run(stage.direct(database="other"), EMPTYING + definitions)
+    gate = stage.share_results(stage.enter_context(Memcached())) if by == "another pgtorii" else None
+    reader = stage.client(user="app")
+    administrator = stage.direct(database="other") if by == "a server" else stage.client(gate, database="other")
+    stage.caches(reader, READ)
+    run(administrator, *revoking)
+    if by == "a server":
+        # Before it is noticed, a read that misses the cache is refused, and the next may be a hit again.
+        harness.wait_until(lambda: all(outcome(reader, READ) == "42501" for _ in range(10 * READS)),
+                           "the read is refused", seconds=SOON)
+    else:
+        expect(reader, READ, "42501")

@@ -1,0 +1,164 @@
+"""Plays the scripts of tenant_scripts.py at a port, compares the answers, and makes a failing script short."""
+
+import contextlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+import wire
+from tenant_roads import Definition
+from tenant_schema import RESTORE_CATALOG, RESTORE_ROWS
+from tenant_scripts import ADMINISTRATOR, LOGINS, PAUSE, Purpose, Step, definitions_of
+
+LOCK_NOT_AVAILABLE = "ERROR 55P03"
+SCRIPTS_PER_VACUUM = 200
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What is compared of an answer: rows, command tags, SQLSTATE and the transaction status, in their order."""
+    parts: tuple
+    remark: str  # the text of an error; only shown
+
+    @staticmethod
+    def of(answer: wire.Answer) -> "Outcome":
+        parts, remark = [], ""
+        for each in answer.messages:
+            if each.kind == "D":
+                parts.append(each.values())
+            elif each.kind in "CZ":
+                parts.append(each.text())
+            elif each.kind == "E":
+                parts.append(f"ERROR {each.fields()['C']}")
+                remark = each.fields()["M"]
+        return Outcome(tuple(parts), remark)
+
+    def __str__(self):
+        return ", ".join(map(str, self.parts)) + (f" ({self.remark})" if self.remark else "")
+
+
+class Player:
+    """Plays one script after the other at a server, or at a pgtorii.
+
+    The database is brought back through the same port, by DDL, so that a pgtorii forgets its results and what the
+    catalog has told. With `reuses_connections` a new client gets an old connection after DISCARD ALL, which is faster.
+    """
+
+    def __init__(self, port: int, *, reuses_connections: bool = False, pause: Callable[[], None] = lambda: None):
+        self._port = port
+        self._reuses_connections = reuses_connections
+        self._pause = pause
+        self._idle: dict[str, wire.Wire] = {}
+        self._keeper = wire.Wire(port).log_in(**LOGINS[ADMINISTRATOR])
+        self._played = 0
+
+    def close(self) -> None:
+        for connection in (self._keeper, *self._idle.values()):
+            connection.abort()
+
+    def _keep(self, sql: str) -> None:
+        error = self._keeper.query(sql).error
+        assert error is None, f"{error} in {sql}"
+
+    def _set_up(self, definitions: list[Definition], restores_catalog: bool) -> None:
+        """One transaction. The comment on the table `one` tells how to drop the objects of the script before."""
+        self._played += 1
+        if self._played % SCRIPTS_PER_VACUUM == 0:
+            self._keep("VACUUM")
+        drops = "".join(f"{each.drop};" for each in reversed(definitions))
+        self._keep(f"""
+            SET LOCAL lock_timeout = 0; SET LOCAL synchronous_commit = remote_apply;
+            SET LOCAL check_function_bodies = off;
+            DO $$BEGIN EXECUTE coalesce(obj_description('one'::regclass, 'pg_class'), ''); END$$;
+            COMMENT ON TABLE one IS '{drops}{RESTORE_CATALOG.replace("'", "''") * restores_catalog}';
+            ALTER TABLE one OWNER TO app;  -- DDL, also for a script without objects
+            {RESTORE_ROWS}
+            SET LOCAL ROLE app;
+            {"".join(f"{each.create};" for each in definitions)}""")
+
+    def _connect(self, client: str) -> wire.Wire:
+        return self._idle.pop(client, None) or wire.Wire(self._port).log_in(**LOGINS[client])
+
+    def _disconnect(self, client: str, connection: wire.Wire, takes_locks: bool) -> None:
+        """Advisory locks are given back first: nobody could tell when the end of the session has released them."""
+        if self._reuses_connections or takes_locks:
+            connection.query("ROLLBACK")
+            connection.query("DISCARD ALL" if self._reuses_connections else "SELECT pg_advisory_unlock_all()")
+        if self._reuses_connections:
+            self._idle[client] = connection
+        else:
+            connection.close()
+
+    def play(self, script: list[Step]) -> Iterator[Outcome]:
+        """The outcome of each step. Who does not ask for all of them closes the iterator."""
+        definitions = definitions_of(script)
+        self._set_up(definitions, any(step.purpose is Purpose.DDL for step in script))
+        takes_locks = any("advisory" in text for text in (*(step.shown for step in script),
+                                                          *(each.create for each in definitions)))
+        connections: dict[str, wire.Wire] = {}
+        try:
+            for step in script:
+                if step.request:
+                    if step.client not in connections:
+                        connections[step.client] = self._connect(step.client)
+                    yield Outcome.of(connections[step.client].ask(step.request))
+                    continue
+                if step is PAUSE:
+                    self._pause()
+                elif step.client in connections:
+                    self._disconnect(step.client, connections.pop(step.client), takes_locks)
+                yield Outcome((), "")
+        finally:
+            for client, connection in connections.items():
+                with contextlib.suppress(ConnectionError):
+                    self._disconnect(client, connection, takes_locks)
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A script whose last step was answered wrongly."""
+    script: list[Step]
+    wanted: list[Outcome]
+    got: Outcome
+
+    def __str__(self):
+        lines = [f"    {each.create};" for each in definitions_of(self.script)]
+        lines += [f"    {step.client}: {step.shown}" + f"    -- {outcome}" * bool(outcome.parts)
+                  for step, outcome in zip(self.script, self.wanted, strict=True)]
+        return "\n".join([*lines, f"  wanted: {self.wanted[-1]}", f"  got:    {self.got}"])
+
+
+def compare(script: list[Step], oracle: Player, tested: Player) -> Difference | None:
+    """The first difference. A script ends before a step that waits for a lock, which the oracle's lock_timeout tells:
+    a read from the cache or on a standby would not wait."""
+    wanted = []
+    with contextlib.closing(oracle.play(script)) as outcomes:
+        for outcome in outcomes:
+            if LOCK_NOT_AVAILABLE in outcome.parts:
+                break
+            wanted.append(outcome)
+    with contextlib.closing(tested.play(script)) as outcomes:
+        for count, (right, got) in enumerate(zip(wanted, outcomes, strict=False), 1):
+            if got.parts != right.parts:
+                return Difference(script[:count], wanted[:count], got)
+    return None
+
+
+def without(script: list[Step], start: int, count: int) -> list[Step]:
+    """Without these steps. A transaction loses its beginning and its end together, or neither."""
+    gone = {step.transaction for step in script[start:start + count]} - {0}
+    return [step for step in script[:start] + script[start + count:] if step.transaction not in gone]
+
+
+def shrink(found: Difference, try_script: Callable[[list[Step]], Difference | None]) -> Difference:
+    """Leaves out runs of steps, ever shorter ones, until no single step can be spared."""
+    count = max(len(found.script) // 3, 1)
+    while True:
+        before = len(found.script)
+        end = before - 1
+        while end > 0:
+            start = max(end - count, 0)
+            found = try_script(without(found.script, start, end - start)) or found
+            end = min(start, len(found.script) - 1)
+        if count == 1 and len(found.script) == before:
+            return found
+        count = max(count // 2, 1)

@@ -1,0 +1,173 @@
+"""The roads by which a client gets something done: functions, views, triggers and their like, one around the other.
+
+An `Action` is a piece of SQL. `Roads.around` hides it in an object that is made for it, and gives the action that uses
+this object. A road knows nothing of what it carries, so each of them carries settings, reads, writes and DDL alike.
+"""
+
+import enum
+import random
+from dataclasses import dataclass, replace
+
+HOLE = "@"  # stands for an action's value, until that becomes a constant, an argument or a parameter
+# It names what must run on the primary, as an administrator would, and no function that only changes settings.
+WRITE_FUNCTION_LIST = "nextval,setval,.*advisory.*,.*writing_.*,log"
+
+
+class Form(enum.Enum):
+    EXPRESSION = enum.auto()  # of type text
+    QUERY = enum.auto()       # of one column of type text, and at most one row
+    CHANGE = enum.auto()      # INSERT, UPDATE or DELETE, without RETURNING
+    UTILITY = enum.auto()
+
+
+@dataclass(frozen=True)
+class Definition:
+    """An object that is there before a script begins."""
+    create: str
+    drop: str
+
+
+@dataclass(frozen=True)
+class Action:
+    form: Form
+    text: str
+    value: str = ""
+    needs: tuple[Definition, ...] = ()
+    needs_primary: bool = False  # it writes or takes a lock
+    resolves_late: bool = False  # a name in the text depends on search_path, or on what the script makes
+
+    @property
+    def has_hole(self) -> bool:
+        return HOLE in self.text
+
+    def filled(self, argument: str | None = None) -> str:
+        """The text with this in its hole; by default, with its value as a constant."""
+        return self.text.replace(HOLE, argument or f"'{self.value}'")
+
+    def as_statement(self) -> "Action":
+        return replace(self, form=Form.QUERY, text=f"SELECT {self.text}") if self.form is Form.EXPRESSION else self
+
+
+def quoted(text: str) -> str:
+    """Between dollar quotes that it does not contain."""
+    tag = next(tag for tag in ("$$", *(f"${letter}$" for letter in "abcdefghij")) if tag not in text)
+    return f"{tag}{text}{tag}"
+
+
+class Roads:
+    """The objects of one script. Equal ones are made once.
+
+    `has_standbys`: functions that need the primary then say so, by VOLATILE and by their names.
+    """
+
+    def __init__(self, has_standbys: bool):
+        self._has_standbys = has_standbys
+        self._names: dict[str, str] = {}
+
+    def around(self, action: Action, chance: random.Random, *, only_reads: bool = False) -> Action:
+        roads = [self._function] * 5
+        if not only_reads:
+            roads += [self._procedure, self.block, self._trigger]
+        if action.form is Form.EXPRESSION:
+            roads += [self._computed_column]
+        if action.form in (Form.EXPRESSION, Form.QUERY) and not action.resolves_late:  # these resolve names at once
+            roads += [self._view] * 2
+            if action.form is Form.EXPRESSION and not only_reads:
+                roads += [self._default]
+        return chance.choice(roads)(action, chance)
+
+    def immutable_function(self, action: Action) -> Action:
+        """It runs when a statement is planned, so it must not stand in one whose plan is kept."""
+        body = quoted(f"BEGIN RETURN {action.filled('$1')}; END")
+        create = f"CREATE FUNCTION public.<name>(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS {body}"
+        return self._made(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
+                          f"public.<name>({HOLE})")
+
+    def _made(self, action: Action, stem: str, create: str, dropped: str, form: Form, use: str) -> Action:
+        """The action that uses a new object. <name> stands for the object's name."""
+        action = replace(action, needs_primary=action.needs_primary or form is Form.CHANGE)
+        if action.needs_primary:
+            stem = f"writing_{stem}"
+        name = self._names.setdefault(create, f"{stem}_{len(self._names) + 1}")
+        made = Definition(create.replace("<name>", name), f"DROP {dropped} CASCADE".replace("<name>", name))
+        return replace(action, form=form, text=use.replace("<name>", name), needs=(*action.needs, made),
+                       resolves_late=False)
+
+    def _volatility(self, action: Action, chance: random.Random) -> str:
+        is_stable = chance.random() < 0.5
+        may_be_stable = action.form in (Form.EXPRESSION, Form.QUERY) and not (
+            action.needs_primary and self._has_standbys)
+        return "STABLE" if is_stable and may_be_stable else "VOLATILE"
+
+    @staticmethod
+    def _plpgsql(action: Action, argument: str | None, chance: random.Random, end: str = "") -> str:
+        """A quoted block that does the action, and has what that gives in `result`."""
+        statement = action.as_statement()
+        into = " INTO result" if statement.form is Form.QUERY else ""
+        if chance.random() < 0.3:
+            using = f" USING {argument}" if argument and action.has_hole else ""
+            work = f"EXECUTE {quoted(statement.filled(argument and '$1'))}{into}{using};"
+        else:
+            work = f"{statement.filled(argument)}{into};"
+        if chance.random() < 0.1:  # a subtransaction
+            work = f"BEGIN {work} EXCEPTION WHEN division_by_zero THEN NULL; END;"
+        return quoted(f"DECLARE result text; BEGIN {work} {end}END")
+
+    def _body(self, action: Action, argument: str | None, chance: random.Random) -> str:
+        """What follows the arguments in CREATE FUNCTION."""
+        clause = chance.choice([""] * 12 + [" SET search_path = south, public", " SET role = north",
+                                            " SET work_mem = '5MB'", " SECURITY DEFINER"])
+        head = f"RETURNS text {self._volatility(action, chance)}{clause}"
+        if chance.random() < 0.5:
+            return f"{head} LANGUAGE plpgsql AS {self._plpgsql(action, argument, chance, 'RETURN result; ')}"
+        statement = action.as_statement()
+        end = "" if statement.form is Form.QUERY else "; SELECT 'done'"
+        return f"{head} LANGUAGE sql AS {quoted(statement.filled(argument) + end)}"
+
+    def _function(self, action: Action, chance: random.Random) -> Action:
+        takes_value = chance.random() < 0.8 and action.has_hole
+        create = f"CREATE FUNCTION public.<name>({'text' if takes_value else ''}) " \
+                 f"{self._body(action, '$1' if takes_value else None, chance)}"
+        if chance.random() < 0.1 and takes_value and "log" not in self._names.values():
+            self._names.setdefault(create, "log")
+        if self._names.get(create) == "log":  # named like a built-in function
+            return replace(self._made(action, "", create, "FUNCTION public.log(text)", Form.EXPRESSION,
+                                      f"log({HOLE}::text)"), resolves_late=True)
+        return self._made(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
+                          f"public.<name>({HOLE if takes_value else ''})")
+
+    def _computed_column(self, action: Action, chance: random.Random) -> Action:
+        create = f"CREATE FUNCTION public.<name>(public.one) {self._body(action, None, chance)}"
+        return replace(self._made(action, "column", create, "FUNCTION public.<name>", Form.QUERY,
+                                  "SELECT one.<name> FROM public.one"), resolves_late=True)
+
+    def _procedure(self, action: Action, chance: random.Random) -> Action:
+        create = f"CREATE PROCEDURE public.<name>(text) LANGUAGE plpgsql AS {self._plpgsql(action, '$1', chance)}"
+        return self._made(action, "procedure", create, "PROCEDURE public.<name>", Form.UTILITY,
+                          f"CALL public.<name>({HOLE})")
+
+    @classmethod
+    def block(cls, action: Action, chance: random.Random) -> Action:
+        """DO, the one road that needs no object."""
+        return replace(action, form=Form.UTILITY, text=f"DO {cls._plpgsql(action, None, chance)}")
+
+    def _trigger(self, action: Action, chance: random.Random) -> Action:
+        body = self._plpgsql(action, "NEW.v", chance, "RETURN NEW; ")
+        function = self._made(action, "trigger", f"CREATE FUNCTION public.<name>() RETURNS trigger LANGUAGE plpgsql "
+                              f"AS {body}", "FUNCTION public.<name>", Form.EXPRESSION, "public.<name>()")
+        trigger = chance.choice(["TRIGGER act BEFORE INSERT ON public.<name>",
+                                 "TRIGGER act AFTER INSERT ON public.<name>",
+                                 "CONSTRAINT TRIGGER act AFTER INSERT ON public.<name> INITIALLY DEFERRED"])
+        create = f"CREATE TABLE public.<name> (v varchar(99)); " \
+                 f"CREATE {trigger} FOR EACH ROW EXECUTE FUNCTION {function.text}"
+        return self._made(function, "table", create, "TABLE public.<name>", Form.CHANGE,
+                          f"INSERT INTO public.<name> VALUES ({HOLE})")
+
+    def _view(self, action: Action, _: random.Random) -> Action:
+        create = f"CREATE VIEW public.<name> (v) AS {action.as_statement().filled()}"
+        return self._made(action, "view", create, "VIEW public.<name>", Form.QUERY, "SELECT v FROM public.<name>")
+
+    def _default(self, action: Action, _: random.Random) -> Action:
+        create = f"CREATE TABLE public.<name> (v varchar(99) DEFAULT left({action.filled()}, 99))"
+        return self._made(action, "table", create, "TABLE public.<name>", Form.CHANGE,
+                          "INSERT INTO public.<name> DEFAULT VALUES")

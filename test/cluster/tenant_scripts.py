@@ -1,0 +1,490 @@
+"""Scripts of several clients, made from a seed: steps that are played one at a time on tenant_schema.py's database.
+
+A script is about one or two `Subject`s, and has a few habits, as an application has: ways to change the session, to
+read, to write and to change the catalog. A habit is an action, the roads around it (tenant_roads.py) and a way to send
+it. All clients have the same habits, with values of their own, so that their texts meet in the cache.
+
+Left out is what a direct connection does not answer in one way only, and what the manual does not promise:
+- waits for locks: one transaction writes at a time, and DDL runs while no other client is in a transaction;
+- kept plans of a name that a new table hides: PostgreSQL goes on with the old table until it happens to plan again;
+- with standbys, writes and locks in functions that are declared to be fit for a standby.
+"""
+
+import enum
+import random
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+import wire
+from tenant_roads import HOLE, Action, Definition, Form, Roads
+from tenant_schema import DATABASE, MADE_BY_SCRIPTS, TENANTS
+
+CLIENTS = ("A", "B", "C")
+ADMINISTRATOR = "administrator"
+OUTSIDER = "outsider"  # an administrator in another database
+LOGINS = {**{client: {"user": "app", "database": DATABASE} for client in CLIENTS},
+          ADMINISTRATOR: {"user": "postgres", "database": DATABASE},
+          OUTSIDER: {"user": "postgres", "database": "postgres"}}
+
+# What pgtorii does not parse, and the short forms in which scripts are printed.
+TALL, LONG = "<1+1+... of 600 terms>", "<a comment of 70 kB>"
+IN_FULL = {TALL: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
+NEWER_EXPRESSIONS = {16: ["'1' IS JSON", "1_000", "json_object('t': 7 RETURNING jsonb)"],
+                     17: ["json_value(jsonb '1', '$' RETURNING int)"]}
+
+SESSION_STATE = ("SELECT concat_ws('|', current_user, current_setting('search_path'), "
+                 "coalesce(current_setting('app.tenant', true), ''), current_setting('DateStyle'))")
+
+
+class Purpose(enum.Enum):
+    STATE = enum.auto()
+    READ = enum.auto()
+    WRITE = enum.auto()
+    DDL = enum.auto()
+    CONTROL = enum.auto()
+
+
+@dataclass(frozen=True)
+class Step:
+    """What a client sends before it waits for ReadyForQuery. With an empty request it disconnects."""
+    client: str
+    purpose: Purpose
+    shown: str
+    request: bytes = field(repr=False)
+    needs: tuple[Definition, ...] = ()
+    transaction: int = 0  # the same number in the steps that begin and end one
+
+
+# pgtorii asks the catalog about a write in the background, and assumes the worst until the answer is there. Clients
+# that never pause would hardly see what it makes of the answer.
+PAUSE = Step("all", Purpose.CONTROL, "pause", b"")
+
+
+def definitions_of(script: list[Step]) -> list[Definition]:
+    return list(dict.fromkeys(each for step in script for each in step.needs))
+
+
+def in_full(text: str) -> str:
+    for short, full in IN_FULL.items():
+        text = text.replace(short, full)
+    return text
+
+
+# What is done ---------------------------------------------------------------------------------------------------------
+
+@dataclass(frozen=True)
+class Subject:
+    """Things that bear on each other. Tables are named as a statement names them."""
+    states: tuple[str, ...]  # settings, "lock" or "temporary"
+    read: tuple[str, ...]    # tables, or whole queries
+    written: tuple[str, ...] = ()
+    ddl: tuple[str, ...] = ()
+    hides_names: bool = False
+
+
+def subjects(version: int) -> list[Subject]:
+    by_schema = ("search_path", "search_path", "search_path", "role")
+    return [
+        Subject(by_schema, ("item", "note")),
+        Subject(by_schema, ("item", "note", "south.item", "north.note"), ("item", "note")),
+        Subject(by_schema, ("north.item", "south.item"), ("item",)),
+        Subject(by_schema, ("north.note", "south.note"), ("note",)),
+        Subject(by_schema, ("north.item", "south.item", "public.shown"), ("item", "public.shown")),
+        Subject(("search_path", "role"), ("item", "SELECT label()", SESSION_STATE)),
+        Subject(("app.tenant",), ("public.document", SESSION_STATE), ("public.document",)),
+        Subject(("app.tenant", "role"), ("public.document", "public.secret", "north.item", SESSION_STATE)),
+        Subject(("DateStyle", *["transaction_timeout"] * (version >= 17)),
+                ("SELECT (date '2020-02-03' + id)::text FROM public.one",
+                 *["SELECT current_setting('transaction_timeout')"] * (version >= 17))),
+        Subject(("lock",), ("SELECT pg_try_advisory_xact_lock(1)::text",)),
+        Subject(("temporary",), ("scratch",), ("scratch",)),
+        Subject(("temporary", "search_path"), ("price", "public.price"), ("price",), hides_names=True),
+        Subject(("search_path",), ("price", "north.price", "south.price"), ("price",), (
+            "CREATE TABLE north.price AS SELECT 1 AS id, text 'price of north' AS v",
+            "CREATE TABLE south.price AS SELECT 1 AS id, text 'price of south' AS v",
+            "DROP TABLE IF EXISTS north.price"), hides_names=True),
+        Subject((), ("public.ledger", "public.ledger_1", "public.ledger_2", "public.ledger_3"),
+                ("public.ledger", "public.ledger", "public.ledger_2", "public.ledger_3"), (
+            "CREATE TABLE IF NOT EXISTS public.ledger_2 PARTITION OF public.ledger FOR VALUES IN (2)",
+            "ALTER TABLE public.ledger ATTACH PARTITION public.ledger_3 FOR VALUES IN (3)",
+            "TRUNCATE public.ledger_1")),
+        Subject((), ("public.journal",), ("public.item", "public.item", "public.watched"), (
+            "CREATE TRIGGER record AFTER INSERT OR UPDATE ON public.item FOR EACH ROW EXECUTE FUNCTION public.record()",
+        )),
+        Subject((), ("public.shown", "SELECT public.label()"), ("south.item", "north.item", "public.shown"), (
+            "CREATE OR REPLACE VIEW public.shown AS SELECT id, v FROM south.item",
+            "CREATE OR REPLACE VIEW public.shown AS SELECT id, v || public.label() AS v FROM north.item",
+            "CREATE OR REPLACE FUNCTION public.label() RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT text ''new'''",
+            "CREATE OR REPLACE FUNCTION public.label() RETURNS text STABLE LANGUAGE sql AS "
+            "'SELECT max(v) FROM south.item'")),
+        Subject(("role",), ("public.secret", "public.secret", "public.price"), (), (
+            "REVOKE SELECT ON public.secret FROM readers", "GRANT SELECT ON public.secret TO south",
+            "ALTER TABLE public.price ENABLE ROW LEVEL SECURITY", "REVOKE readers FROM north", "GRANT readers TO south",
+            *["REVOKE INHERIT OPTION FOR readers FROM north"] * (version >= 16))),
+    ]
+
+
+VALUES = {  # of each setting, one for each tenant
+    "search_path": [("north, public", "south, public")] * 3 + [TENANTS],
+    "role": [TENANTS],
+    "app.tenant": [TENANTS],
+    "DateStyle": [("German", "SQL")],
+    "transaction_timeout": [("1h", "2h")],
+}
+
+
+def setting(name: str, tenant: int, is_local: bool, chance: random.Random) -> Action:
+    value = chance.choice(VALUES[name])[tenant]
+    if chance.random() < 0.65:
+        return Action(Form.EXPRESSION, f"set_config('{name}', {HOLE}, {str(is_local).lower()})", value)
+    target = "ROLE" if name == "role" else f"{name} ="
+    constant = value if name in ("search_path", "role") else f"'{value}'"
+    return Action(Form.UTILITY, f"SET {'LOCAL ' * is_local}{target} {constant}")
+
+
+def undoing(state: str, chance: random.Random) -> Action:
+    if state == "lock":
+        return Action(Form.EXPRESSION, "pg_advisory_unlock(1)::text", needs_primary=True)
+    if state == "temporary":
+        return Action(Form.UTILITY, chance.choice(["DISCARD TEMP", "DROP TABLE IF EXISTS pg_temp.scratch"]),
+                      needs_primary=True)
+    return Action(Form.UTILITY, chance.choice([f"RESET {state}", f"SET {state} TO DEFAULT", "RESET ALL"]))
+
+
+def resolves_late(table: str) -> bool:
+    return "." not in table or table in MADE_BY_SCRIPTS
+
+
+def read(what: str, chance: random.Random) -> Action:
+    if what.startswith("SELECT"):
+        return Action(Form.QUERY, what, needs_primary="advisory" in what, resolves_late=" label" in what)
+    text = chance.choice([f"SELECT string_agg(v, ',' ORDER BY v) FROM {what}"] * 2
+                         + [f"SELECT max(v) FROM {what} WHERE id >= {HOLE}::int"])
+    return Action(Form.QUERY, text, "1", resolves_late=resolves_late(what))
+
+
+def write(table: str, value: str, chance: random.Random) -> Action:
+    row = 3 if table.endswith("3") else 2 if table.endswith("2") else chance.choice((1, 2, 3))
+    text = chance.choice([f"UPDATE {table} SET v = v || '+'", f"UPDATE {table} SET v = {HOLE}",
+                          f"INSERT INTO {table} VALUES ({row}, {HOLE})"] * 3 + [f"DELETE FROM {table}"])
+    return Action(Form.CHANGE, text, value, needs_primary=True, resolves_late=resolves_late(table))
+
+
+# How it is sent -------------------------------------------------------------------------------------------------------
+
+class Sending(enum.Enum):
+    SIMPLE = enum.auto()
+    EXTENDED = enum.auto()  # the unnamed statement, with the value as a parameter
+    NAMED = enum.auto()     # a prepared statement of the protocol
+    PREPARE = enum.auto()   # one of SQL
+
+
+@dataclass(frozen=True)
+class Habit:
+    """`act` draws only from the generator that it gets, which is seeded alike each time: so are the roads."""
+    purpose: Purpose
+    act: Callable[[str, random.Random], Action]  # of a client
+    seed: int
+    is_local: bool = False
+
+
+def unparsable(action: Action, version: int, chance: random.Random, may_be_several: bool) -> Action:
+    """A statement to the same effect that is too high, too long or too new for pgtorii's parser."""
+    newer = [each for since, texts in NEWER_EXPRESSIONS.items() if version >= since for each in texts]
+    extra = chance.choice(newer) if newer and chance.random() < 0.5 else TALL
+    text = action.text
+    forms = [f"{text} {LONG}"]
+    if may_be_several:
+        forms += [f"{text}; SELECT {extra}", f"SELECT {extra}; {text}"]
+    if action.form is Form.QUERY:
+        forms += [text.replace("SELECT ", f"SELECT {extra}, ", 1)] * 6
+    if action.form is Form.CHANGE:
+        forms += [f"{text} RETURNING {extra}"] * 4 + [f"{text} RETURNING WITH (OLD AS was) 1"] * 2 * (version >= 18)
+    return replace(action, text=chance.choice(forms))
+
+
+class Writer:
+    """Writes one script."""
+
+    def __init__(self, seed: int, version: int, has_standbys: bool):
+        self._chance = chance = random.Random(seed)
+        self._version = version
+        self._roads = Roads(has_standbys)
+        self._steps: list[Step] = []
+        self._statement_names: dict[tuple, str] = {}
+        self._prepared: dict[str, set[str]] = {client: set() for client in LOGINS}
+        self._clients = CLIENTS[:chance.choice((2, 2, 2, 3))]  # who is left over only reads, and so gets cached rows
+        self._subjects = chance.sample(subjects(version), chance.choice((1, 1, 1, 2)))
+        self._hides_names = any(subject.hides_names for subject in self._subjects)
+        self._habits: dict[Purpose, list[Habit]] = {purpose: [] for purpose in Purpose}
+        self._states: list[str] = []
+        self._pauses = chance.choice((0, 0.5, 1, 1, 1))  # how likely one is, where one may stand
+        # Code that pgtorii can't see through ends all results, which hides other faults. So most scripts have little.
+        purposes = [Purpose.STATE, Purpose.READ, Purpose.WRITE]
+        self._indirect = {Purpose.DDL, *chance.choice([purposes, [Purpose.STATE], [Purpose.STATE], purposes[1:], []])}
+        for subject in self._subjects:
+            self._take_up(subject)
+
+    def _take_up(self, subject: Subject) -> None:
+        chance = self._chance
+
+        def some(choices: tuple) -> list:
+            return chance.sample(choices, min(len(choices), chance.choice((1, 2))))
+
+        for state in some(subject.states * 2):
+            self._states.append(state)
+            is_local = state in VALUES and chance.random() < 0.3
+            self._add(Purpose.STATE, lambda client, own, state=state, is_local=is_local:
+                      self._state(state, client, is_local, subject.hides_names, own), is_local)
+        for what in chance.sample(subject.read, min(len(subject.read), 2)):
+            self._add(Purpose.READ, lambda _, own, what=what: read(what, own))
+        for table in some(subject.written):
+            self._add(Purpose.WRITE, lambda _, own, table=table: write(table, f"w{len(self._steps):03}", own))
+        for text in some(subject.ddl):
+            self._add(Purpose.DDL, lambda *_, text=text: Action(Form.UTILITY, text, needs_primary=True))
+
+    def _add(self, purpose: Purpose, act, is_local: bool = False) -> None:
+        self._habits[purpose].append(Habit(purpose, act, self._chance.getrandbits(32), is_local))
+
+    def _state(self, state: str, client: str, is_local: bool, hides_names: bool, own: random.Random) -> Action:
+        if state == "lock":
+            return Action(Form.EXPRESSION, f"pg_try_advisory_lock({HOLE}::int)::text", "1", needs_primary=True)
+        if state == "temporary":
+            ending = own.choice(["", "", "", " ON COMMIT DROP"])
+            return Action(Form.UTILITY, f"CREATE TEMP TABLE IF NOT EXISTS {'price' if hides_names else 'scratch'}"
+                          f"{ending} AS SELECT 1 AS id, text 'of {client}' AS v", needs_primary=True)
+        tenant = (CLIENTS.index(client) + (self._chance.random() < 0.2)) % 2  # mostly its own
+        return setting(state, tenant, is_local, own)
+
+    def _realize(self, habit: Habit, client: str) -> tuple[Action, Sending, bool]:
+        """The habit's action within its roads, how it is sent, and whether in a text that can't be parsed."""
+        own = random.Random(habit.seed)
+        action = habit.act(client, own)
+        only_reads = habit.purpose is Purpose.READ
+        sending = own.choice([Sending.SIMPLE] * 5 + [Sending.EXTENDED] * 3 + [Sending.NAMED, Sending.PREPARE])
+        is_unparsed = own.random() < (0.08 if only_reads else 0.2)
+        depth = own.choice([0] * 6 + [1, 1, 2] if only_reads else [0, 0, 0, 0, 1, 1, 1, 1, 2, 3])
+        if habit.purpose not in self._indirect:
+            depth, is_unparsed = 0, False
+        if self._hides_names and action.resolves_late:
+            return action, own.choice((Sending.SIMPLE, Sending.EXTENDED)), is_unparsed
+        if client == OUTSIDER:
+            return Roads.block(action, own) if depth else action, sending, is_unparsed
+        for _ in range(depth):
+            action = self._roads.around(action, own, only_reads=only_reads)
+        if own.random() < 0.05 and action.form is Form.EXPRESSION and not (only_reads or action.needs_primary):
+            return self._roads.immutable_function(action), Sending.SIMPLE, is_unparsed
+        return action, sending, is_unparsed
+
+    def _say(self, client: str, text: str, purpose: Purpose = Purpose.CONTROL, **more) -> None:
+        self._steps.append(Step(client, purpose, text, wire.query(in_full(text)), **more))
+
+    def _send_unit(self, client: str, purpose: Purpose, actions: list[Action]) -> None:
+        shown, request = [], b""
+        for action in actions:
+            values = (action.value,) * action.has_hole
+            shown.append(f"Parse, Bind{list(values) or ''}, Execute {action.filled('$1')}")
+            request += wire.parse(in_full(action.filled("$1"))) + wire.bind(*values) + wire.execute()
+        self._steps.append(Step(client, purpose, "; ".join(shown), request + wire.SYNC,
+                                tuple(each for action in actions for each in action.needs)))
+
+    def _send_prepared(self, client: str, purpose: Purpose, action: Action, sending: Sending) -> None:
+        text = action.filled("$1")
+        name = self._statement_names.setdefault((text, sending), f"s{len(self._statement_names) + 1}")
+        values = (action.value,) * action.has_hole
+        is_new = name not in self._prepared[client]
+        self._prepared[client].add(name)
+        if sending is Sending.PREPARE:
+            if is_new:
+                self._say(client, f"PREPARE {name}{' (text)' * action.has_hole} AS {text}", needs=action.needs)
+            self._say(client, f"EXECUTE {name}" + f" ('{action.value}')" * action.has_hole, purpose)
+            return
+        if is_new:
+            self._steps.append(Step(client, Purpose.CONTROL, f"Parse {name}: {text}",
+                                    wire.parse(in_full(text), name) + wire.SYNC, action.needs))
+        self._steps.append(Step(client, purpose, f"Bind{list(values) or ''}, Execute {name}",
+                                wire.bind(*values, statement=name) + wire.describe_portal() + wire.execute()
+                                + wire.SYNC))
+
+    def _do(self, client: str, habit: Habit) -> None:
+        action, sending, is_unparsed = self._realize(habit, client)
+        action = action.as_statement()
+        if is_unparsed:
+            action = unparsable(action, self._version, random.Random(habit.seed), sending is Sending.SIMPLE)
+        if sending is Sending.SIMPLE or (sending is Sending.PREPARE and action.form is Form.UTILITY):
+            self._say(client, action.filled(), habit.purpose, needs=action.needs)
+        elif sending is Sending.EXTENDED:
+            self._send_unit(client, habit.purpose, [action])
+        else:
+            self._send_prepared(client, habit.purpose, action, sending)
+
+    def _do_together(self, client: str, habits: list[Habit]) -> None:
+        """In one SELECT, in one message, or in one unit of the extended protocol."""
+        actions = [self._realize(habit, client)[0] for habit in habits]
+        needs = tuple(each for action in actions for each in action.needs)
+        purpose = max((habit.purpose for habit in habits), key=lambda each: each.value)
+        if all(action.form is Form.EXPRESSION for action in actions) and self._chance.random() < 0.7:
+            self._say(client, "SELECT " + ", ".join(action.filled() for action in actions), purpose, needs=needs)
+        elif self._chance.random() < 0.7:
+            self._say(client, "; ".join(action.as_statement().filled() for action in actions), purpose, needs=needs)
+        else:
+            self._send_unit(client, purpose, [action.as_statement() for action in actions])
+
+    # Who does what, and when ------------------------------------------------------------------------------------------
+
+    def _habit(self, *purposes: Purpose) -> Habit:
+        """Of one of these purposes; a read, if the script has no such habit."""
+        habits = [habit for purpose in purposes for habit in self._habits[purpose]]
+        return self._chance.choice(habits or self._habits[Purpose.READ])
+
+    def _read(self, client: str) -> None:
+        habit = self._habit(Purpose.READ)
+        for _ in range(self._chance.choice((1, 1, 3, 4))):  # a result is kept when it is asked for again
+            self._do(client, habit)
+
+    def _undo(self, client: str) -> None:
+        if self._states:
+            state = self._chance.choice(self._states)
+            self._do(client, Habit(Purpose.STATE, lambda _, own: undoing(state, own), self._chance.getrandbits(32)))
+
+    def _start_anew(self, client: str) -> None:
+        self._prepared[client].clear()
+        if self._chance.random() < 0.4:
+            self._say(client, "DISCARD ALL", Purpose.STATE)
+        else:
+            self._steps.append(Step(client, Purpose.CONTROL, "disconnects", b""))
+
+    def _change_catalog(self) -> None:
+        habit = self._habit(Purpose.DDL)
+        text = habit.act("", random.Random(habit.seed)).text
+        is_of_roles = text.startswith(("GRANT", "REVOKE")) and " ON " not in text
+        client = self._chance.choice((ADMINISTRATOR, OUTSIDER) if is_of_roles else (ADMINISTRATOR, *self._clients))
+        own_work = [] if client in (ADMINISTRATOR, OUTSIDER) else [self._habit(Purpose.READ, Purpose.WRITE)]
+        way = self._chance.random()
+        if way < 0.55:
+            self._do(client, habit)
+        elif way < 0.7:
+            self._do_together(client, [habit, *own_work])
+        else:
+            number = self._begin(client)
+            for each in (habit, *own_work * 2):
+                self._do(client, each)
+            self._end(client, number)
+
+    def _begin(self, client: str) -> int:
+        number = len(self._steps) + 1
+        self._say(client, self._chance.choice(["BEGIN"] * 9 + ["BEGIN ISOLATION LEVEL REPEATABLE READ"]),
+                  transaction=number)
+        return number
+
+    def _end(self, client: str, number: int) -> None:
+        self._say(client, self._chance.choice(("COMMIT", "COMMIT", "COMMIT", "ROLLBACK")), transaction=number)
+
+    def _transaction(self, client: str, first: Habit | None = None) -> None:
+        """Others go on meanwhile, and write until it does."""
+        chance = self._chance
+        number = self._begin(client)
+        has_written = has_savepoint = False
+        if first:
+            self._do(client, first)
+        for _ in range(chance.randint(1, 4)):
+            other = chance.choice([each for each in self._clients if each != client])
+            move = chance.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
+            if move == "read":
+                self._read(client)
+            elif move == "write":
+                has_written = True
+                self._do(client, self._habit(Purpose.WRITE))
+            elif move == "state":
+                self._do(client, self._habit(Purpose.STATE))
+            elif move == "savepoint" and not has_savepoint:
+                has_savepoint = True
+                self._say(client, "SAVEPOINT here")
+                self._do(client, self._habit(Purpose.STATE))
+            elif move == "other reads":
+                self._read(other)
+            else:
+                self._do(other, self._habit(Purpose.STATE) if has_written else self._habit(Purpose.WRITE))
+            if has_savepoint and chance.random() < 0.5:
+                has_savepoint = False
+                if chance.random() < 0.2:
+                    self._say(client, "SELECT 1 / 0")
+                self._say(client, chance.choice(("ROLLBACK TO here", "ROLLBACK TO here", "RELEASE here")))
+                self._read(client)
+        self._end(client, number)
+
+    def _change_state(self, client: str) -> None:
+        habit = self._habit(Purpose.STATE)
+        if self._chance.random() < 0.2:
+            self._do_together(client, [habit, self._habit(Purpose.STATE, Purpose.WRITE, Purpose.READ)])
+        elif habit.is_local:
+            self._transaction(client, habit)
+        else:
+            self._do(client, habit)
+
+    def _pause(self) -> None:
+        if self._chance.random() < self._pauses:
+            self._steps.append(PAUSE)
+
+    def _write(self, client: str) -> None:
+        """The same write a few times, since pgtorii learns from the first ones, while another client reads. The state
+        of the session is left as it is, or changed once, or with each write."""
+        chance = self._chance
+        habit, state = self._habit(Purpose.WRITE), self._habit(Purpose.STATE)
+        reader = chance.choice([each for each in CLIENTS + CLIENTS[-1:] * 2 if each != client])
+        way = chance.choice(("as it is", "once", "together", "in a transaction")) if self._states else "as it is"
+        if way == "once":
+            self._do(client, state)
+        for _ in range(chance.choice((1, 2, 3, 3))):
+            if way == "together":
+                self._do_together(client, [state, habit])
+            elif way == "in a transaction" or (way == "once" and state.is_local):
+                number = self._begin(client)
+                self._do(client, state)
+                self._do(client, habit)
+                self._end(client, number)
+            else:
+                self._do(client, habit)
+            self._pause()
+            self._read_all(reader, 2)
+
+    def _read_all(self, client: str, times: int) -> None:
+        for habit in self._habits[Purpose.READ]:
+            for _ in range(times):
+                self._do(client, habit)
+
+    def _show_what_is_left(self) -> None:
+        """All clients hold a connection at once, so that what is left on any shows now, not in the next script. FOR
+        SHARE looks at the primary's."""
+        for client in CLIENTS:
+            self._read_all(client, 1)
+        numbers = {}
+        for client in CLIENTS:
+            numbers[client] = len(self._steps) + 1
+            self._say(client, "BEGIN", transaction=numbers[client])
+            self._say(client, SESSION_STATE, Purpose.READ)
+        for client, number in numbers.items():
+            self._say(client, f"{SESSION_STATE} FROM public.one FOR SHARE; ROLLBACK", Purpose.READ, transaction=number)
+
+    def script(self) -> list[Step]:
+        chance = self._chance
+        moves = [(self._read, 2), (self._transaction, 1), (self._start_anew, 0.7)]
+        if self._states:
+            moves += [(self._change_state, 3), (self._undo, 0.7)]
+            for client in self._clients:
+                if chance.random() < 0.6:
+                    self._change_state(client)
+        if self._habits[Purpose.WRITE]:
+            moves.append((self._write, 6))
+        if self._habits[Purpose.DDL]:
+            moves.append((lambda _: self._change_catalog(), 3))
+        length = chance.randint(25, 45)
+        while len(self._steps) < length:
+            (move,) = chance.choices(*zip(*moves, strict=True))
+            move(chance.choice(self._clients))
+            if move not in (self._read, self._write):
+                self._pause()
+                if chance.random() < 0.6:  # shows what the move has done, and fills the cache
+                    self._read_all(chance.choice(CLIENTS), chance.choice((1, 2, 2, 3)))
+        self._show_what_is_left()
+        return self._steps

@@ -1,0 +1,278 @@
+"""No session gets the rows, the role or the locks of another, by whatever way that one has changed its state."""
+
+import stage as stages
+import wire
+from stage import (CACHED, DIRECT, PINNING, READ, SESSIONS, TENANTS, TOO_HIGH,
+                   TRANSACTIONS, Stage, expect, of_tenant, play, reads, reset_holds, run, state_is_its_own,
+                   tenant_function, tenants_keep_apart)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+MODES = DIRECT | SESSIONS | CACHED
+STABLE = tenant_function("STABLE")
+VOLATILE = tenant_function("VOLATILE")
+CALL = "SELECT tenant('TENANT')"
+ENTRY = "CREATE TABLE entry (s text);"
+ENTER = "INSERT INTO entry VALUES ('TENANT')"
+TRIGGER = VOLATILE + ENTRY + """
+CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM tenant(NEW.s); RETURN NEW; END';"""
+PLAIN_TRIGGER = TRIGGER + "CREATE TRIGGER enter AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION enter()"
+DOMAIN = STABLE + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL);"
+
+
+def for_both(definition: str) -> str:
+    return of_tenant(definition, "s1") + of_tenant(definition, "s2")
+
+
+# The search path -----------------------------------------------------------------------------------------------------
+
+def test_a_function_sets_the_path(cluster):
+    play(cluster, tenants_keep_apart, MODES, {"stable": (STABLE, CALL)})
+
+
+def test_other_calls_set_the_path(cluster):
+    play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
+        "stable, in SQL": ("CREATE FUNCTION tenant(s text) RETURNS text LANGUAGE sql STABLE AS "
+                           "$$ SELECT set_config('search_path', s, false) $$", CALL),
+        "immutable": (tenant_function("IMMUTABLE"), CALL),
+        "by the extended protocol": (STABLE, ("SELECT tenant($1)", "TENANT")),
+        "by a prepared statement": (STABLE, "PREPARE p (text) AS SELECT public.tenant($1)", "EXECUTE p ('TENANT')"),
+        "called by another": (STABLE + "CREATE FUNCTION around(s text) RETURNS text LANGUAGE sql STABLE AS "
+                                       "'SELECT tenant(s)'", "SELECT * FROM around('TENANT')"),
+    })
+
+
+def test_lists_of_functions_do_not_tell_what_one_sets(cluster):
+    listed = {f"{mode}, {name}": own | {name: value} for mode, own in (SESSIONS | CACHED).items()
+              for name, value in (("write_function_list", "nextval,setval"), ("read_only_function_list", "tenant"))}
+    play(cluster, tenants_keep_apart, listed, {"volatile": (VOLATILE, CALL)})
+
+
+def test_a_read_sets_the_path_without_showing_a_call(cluster):
+    play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
+        "a view": (STABLE + for_both("CREATE VIEW enter_TENANT AS SELECT tenant('TENANT');"),
+                   "SELECT * FROM enter_TENANT"),
+        "an operator": (STABLE + "CREATE OPERATOR ### (FUNCTION = tenant, RIGHTARG = text)", "SELECT ### 'TENANT'"),
+        "a cast": (STABLE + "CREATE TYPE place AS (s text); CREATE FUNCTION place_of(text) RETURNS place LANGUAGE sql "
+                   "STABLE AS 'SELECT tenant($1)'; CREATE CAST (text AS place) WITH FUNCTION place_of(text)",
+                   "SELECT 'TENANT'::text::place"),
+        "a domain's check": (DOMAIN, "SELECT 'TENANT'::entering"),
+        "a computed column": (STABLE + ENTRY + "INSERT INTO entry VALUES ('s1'), ('s2'); CREATE FUNCTION enter(entry) "
+                              "RETURNS text LANGUAGE sql STABLE AS 'SELECT tenant($1.s)'",
+                              "SELECT entry.enter FROM entry WHERE s = 'TENANT'"),
+        "a row security policy": (STABLE + for_both(
+            "CREATE TABLE enter_TENANT AS SELECT 1; ALTER TABLE enter_TENANT ENABLE ROW LEVEL SECURITY;"
+            "CREATE POLICY enter ON enter_TENANT USING (tenant('TENANT') IS NOT NULL);"), "SELECT * FROM enter_TENANT"),
+    })
+
+
+def test_a_trigger_sets_the_path(cluster):
+    play(cluster, tenants_keep_apart, MODES, {"a trigger": (PLAIN_TRIGGER, ENTER)})
+
+
+def test_other_writes_set_the_path(cluster):
+    play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
+        "a trigger, by the extended protocol": (PLAIN_TRIGGER, ("INSERT INTO entry VALUES ($1)", "TENANT")),
+        "a deferred trigger": (TRIGGER + "CREATE CONSTRAINT TRIGGER enter AFTER INSERT ON entry INITIALLY DEFERRED "
+                               "FOR EACH ROW EXECUTE FUNCTION enter()", "BEGIN", ENTER, READ, "COMMIT"),
+        "a column's default": (STABLE + for_both("CREATE TABLE enter_TENANT (s text DEFAULT tenant('TENANT'));"),
+                               "INSERT INTO enter_TENANT DEFAULT VALUES"),
+        "a column's domain": (DOMAIN + "CREATE TABLE entry (s entering)", ENTER),
+        "a rule": (STABLE + ENTRY + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)", ENTER),
+    })
+
+
+def test_a_trigger_sets_the_path_where_nothing_is_balanced(cluster):
+    play(cluster, tenants_keep_apart, CACHED, {"a trigger": (PLAIN_TRIGGER, ENTER)}, load_balance_mode="off")
+
+
+def test_other_statements_set_the_path(cluster):
+    play(cluster, tenants_keep_apart, DIRECT | CACHED, {
+        "a text that is not parsed": ("", f"SELECT set_config('search_path', 'TENANT', false), {TOO_HIGH}"),
+    }, variants={
+        "a procedure": (STABLE + "CREATE PROCEDURE enter(s text) LANGUAGE sql AS 'SELECT tenant(s)'",
+                        "CALL enter('TENANT')"),
+    })
+
+
+def test_a_call_by_the_fast_path_sets_the_path(cluster):
+    def by_fast_path(stage: Stage):
+        stage.define(TENANTS + STABLE)
+        oid = int(stage.truth("SELECT 'tenant'::regproc::oid"))
+        for tenant in ("s1", "s2"):
+            client = stage.client(user="app")
+            run(client, wire.function_call(oid, tenant))
+            reads(client, READ, tenant)
+        reads(stage.client(user="app"), READ, "public", "a stranger")
+
+    play(cluster, by_fast_path, MODES)
+
+
+def test_a_path_for_one_transaction(cluster):
+    def story(stage: Stage, volatility: str, entering):
+        stage.define(TENANTS + tenant_function(volatility, is_local=True))
+        clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app")}
+        for _ in range(2):
+            for tenant, client in clients.items():
+                run(client, "BEGIN", of_tenant(entering, tenant))
+                reads(client, READ, tenant, f"the client of {tenant}")
+            reads(stage.client(user="app"), READ, "public", "a stranger")
+            for tenant, client in clients.items():
+                expect(client, f"{READ} FOR SHARE", tenant, f"the client of {tenant}")
+                run(client, "COMMIT")
+                reads(client, READ, "public", "after the transaction")
+
+    play(cluster, story, MODES, {"stable": ("STABLE", CALL), "volatile": ("VOLATILE", ("SELECT tenant($1)", "TENANT"))},
+         write_function_list="nextval,setval")
+
+
+# Roles and other settings --------------------------------------------------------------------------------------------
+
+def test_a_role_that_a_function_sets_has_only_its_own_rights(cluster):
+    def story(stage: Stage, volatility: str, becoming):
+        stage.define("CREATE TABLE t AS SELECT text 'price' AS v; REVOKE ALL ON t FROM PUBLIC;"
+                     f"GRANT SELECT ON t TO seller; CREATE FUNCTION become(r text) RETURNS text LANGUAGE plpgsql "
+                     f"{volatility} AS $$ BEGIN RETURN set_config('role', r, false); END $$")
+        clients = []
+        for role, wanted in (("seller", "price"), ("visitor", "42501")):
+            client = stage.client(user="member")
+            run(client, of_tenant(becoming, role))
+            reads(client, READ, wanted, role)
+            clients.append((client, wanted, role))
+        reads(stage.client(user="member"), READ, "42501", "a stranger")
+        for client, wanted, role in clients:
+            expect(client, stages.ON_PRIMARY + READ, wanted, role)
+
+    play(cluster, story, MODES, {
+        "stable": ("STABLE", "SELECT become('TENANT')"),
+        "volatile": ("VOLATILE", ("SELECT become($1)", "TENANT")),
+    }, write_function_list="nextval,setval")
+
+
+DOCUMENTS = """
+CREATE TABLE doc AS SELECT '7' AS tenant, 'of seven' AS body;
+ALTER TABLE doc ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own ON doc USING (tenant = current_setting('app.tenant', true));
+CREATE FUNCTION login_as(n int) RETURNS text LANGUAGE sql {} AS $$ SELECT set_config('app.tenant', n::text, false) $$;
+"""
+
+
+def test_a_stable_function_sets_something_else(cluster):
+    play(cluster, state_is_its_own, DIRECT | CACHED, variants={
+        "what a policy reads": (DOCUMENTS.format("STABLE"), "SELECT login_as(7)", "SELECT body FROM doc", "of seven",
+                                ""),
+        "how values are written": ("CREATE TABLE t AS SELECT bytea 'a' AS v; CREATE FUNCTION plain() RETURNS text "
+                                   "LANGUAGE sql STABLE AS $$ SELECT set_config('bytea_output', 'escape', false) $$",
+                                   "SELECT plain()", READ, "a", "\\x61"),
+    })
+
+
+def test_a_computed_column_gives_each_client_its_own_value(cluster):
+    def story(stage: Stage, read):
+        stage.define(TENANTS + "CREATE FUNCTION who(t) RETURNS text LANGUAGE sql STABLE AS "
+                     "$$ SELECT current_setting('application_name') $$; CREATE VIEW w AS SELECT t.who FROM t")
+        for name in ("first", "second"):
+            client = stage.client(application_name=name)
+            stage.caches(client, READ)
+            reads(client, read, name)
+
+    play(cluster, story, DIRECT | CACHED, {
+        "plain": ("SELECT t.who FROM t",),
+    }, variants={
+        "by the extended protocol": (("SELECT (t).who FROM t",),),
+        "in a view": ("SELECT * FROM w",),
+    })
+
+
+# Texts that are not parsed -------------------------------------------------------------------------------------------
+
+ROLE = "SELECT set_config('role', 'seller', false)"
+UNPARSED = {
+    "a role": ("", f"{ROLE}, {TOO_HIGH}", "SELECT current_user", "seller", "member"),
+    "a role, by the extended protocol": ("", (f"{ROLE}, {TOO_HIGH}",), "SELECT current_user", "seller", "member"),
+    "a role, in a long text": ("", f"{ROLE}, '{'x' * 300_000}'", "SELECT current_user", "seller", "member"),
+    "a role, in a write": (ENTRY, f"INSERT INTO entry {ROLE} || {TOO_HIGH}", "SELECT current_user", "seller", "member"),
+    "what a policy reads": (DOCUMENTS.format("VOLATILE"), f"SELECT login_as(7), {TOO_HIGH}", "SELECT body FROM doc",
+                            "of seven", ""),
+    "an advisory lock": ("", f"SELECT pg_advisory_lock(1), {TOO_HIGH}", "SELECT pg_try_advisory_xact_lock(1)", "t",
+                         "f"),
+    "a temporary table": ("", f"SELECT {TOO_HIGH} AS n INTO TEMP tt", "SELECT * FROM tt", "600", "42P01"),
+}
+
+
+def test_a_text_that_is_not_parsed_leaves_nothing_to_strangers(cluster):
+    play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, variants=UNPARSED)
+
+
+def test_nor_does_it_in_other_configurations(cluster):
+    play(cluster, state_is_its_own, DIRECT | CACHED | PINNING, {"a role": UNPARSED["a role"]})
+
+
+def test_a_reset_that_is_not_seen_holds(cluster):
+    play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
+        "RESET ALL": (f"SELECT {TOO_HIGH}; RESET ALL",),
+        "by their names": (f"SELECT {TOO_HIGH}; RESET app.u; RESET search_path",),
+        "by a procedure": ("CALL public.forget()", "CREATE PROCEDURE forget() LANGUAGE plpgsql AS "
+                                                   "'BEGIN RESET ALL; END'"),
+    })
+
+
+# Code that no text shows ---------------------------------------------------------------------------------------------
+
+RUN = """CREATE FUNCTION run(statement text) RETURNS text LANGUAGE plpgsql STABLE AS
+$$ DECLARE result text; BEGIN EXECUTE statement INTO result; RETURN result; END $$;"""
+RUN_ENTER = "SELECT public.run('SELECT set_config(''search_path'', ''TENANT'', false)')"
+
+
+def test_what_dynamic_sql_sets_on_a_standby_reaches_the_primary(cluster):
+    def story(stage: Stage):
+        stage.define(TENANTS + RUN)
+        client = stage.client()
+        for tenant in ("s1", "s2"):
+            run(client, of_tenant(RUN_ENTER, tenant))
+            expect(client, READ + " FOR UPDATE", tenant)
+            reads(client, READ, tenant)
+        expect(stage.client(), READ, "public", "a stranger")
+    play(cluster, story, MODES)
+
+
+def test_dynamic_sql_sets_the_path_within_a_pipeline(cluster):
+    def story(stage: Stage):
+        stage.define(TENANTS + RUN)
+        texts = (f"SELECT length(({of_tenant(RUN_ENTER, 's1')}))", READ + " FOR UPDATE")
+        pipeline = b"".join(wire.parse(text) + wire.bind() + wire.execute() for text in texts) + wire.SYNC
+        expect(stage.client(), pipeline, "2,s1")
+    play(cluster, story, MODES)
+
+
+def test_the_planner_sets_the_path_for_a_portal_that_never_runs(cluster):
+    def story(stage: Stage):
+        stage.define(TENANTS + STABLE)
+        client, stranger = stage.client(), stage.client()
+        expect(stranger, READ + " FOR UPDATE", "public")
+        run(client, wire.parse("SELECT FROM t WHERE v = public.tenant('s1')") + wire.bind() + wire.SYNC)
+        expect(stranger, READ + " FOR UPDATE", "public", "a stranger")
+        expect(client, READ, "s1")
+    play(cluster, story, DIRECT | TRANSACTIONS, worker_threads=1)
+
+
+def test_a_custom_setting_whose_name_is_hidden_reaches_no_stranger(cluster):
+    claim = "SELECT coalesce(current_setting('app.' || $1, true), '') FROM t FOR UPDATE"
+
+    def story(stage: Stage, body: str, name: str, is_kept: bool):
+        stage.define(f"{TENANTS} CREATE FUNCTION enter(k text) RETURNS void LANGUAGE plpgsql AS $$BEGIN {body}; END$$")
+        client, strangers = stage.client(), [stage.client() for _ in range(3)]
+        for _ in range(3):
+            run(client, ("SELECT enter($1)", name))
+            for stranger in strangers:
+                expect(stranger, (claim, name), "", "a stranger")
+                run(stranger, "SELECT enter('other')")
+            if is_kept:
+                expect(client, (claim, name), "a")
+    play(cluster, story, DIRECT | TRANSACTIONS, {
+        "a prefix": ("EXECUTE 'SET SESSION app.claim_' || replace(k, 'claim_', '') || ' TO a'", "claim_t", True),
+        "in quotes": ("""IF k = 't' THEN SET "app"."t" TO a; END IF""", "t", True),
+        "not in ASCII": ("IF k <> 'other' THEN PERFORM set_config('app.société', 'a', false); END IF", "société", True),
+        "put together": ("EXECUTE concat_ws(' ', 'SET', concat('app', chr(46), k), 'TO a')", "t", False),
+    }, worker_threads=1)

@@ -1,0 +1,270 @@
+"""What PostgreSQL 16 to 18 have added, in grammar, settings, functions and rights: on servers of version 18."""
+
+import harness
+import postgres_versions
+import stage as stages
+from stage import (CACHED, COUNTER, DIRECT, ON_PRIMARY, PINNING, READ, READS, TENANTS,
+                   TOO_HIGH, TRANSACTIONS, UNCACHED, Stage, ask, expect, outcome, play, reads, reset_holds,
+                   right_is_taken, run, state_is_its_own, tenant_function, tenants_keep_apart, write_is_seen)
+
+prepare = stages.prepare
+
+
+def make_cluster() -> harness.Cluster:
+    return postgres_versions.cluster(18, 2)
+
+
+# Newer grammar -------------------------------------------------------------------------------------------------------
+
+ROWS = """CREATE TABLE t AS SELECT 1 AS id, text '{}' AS j;"""
+DOCUMENTS = """
+CREATE TABLE doc AS SELECT '7' AS tenant, 'of seven' AS body;
+ALTER TABLE doc ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own ON doc USING (tenant = current_setting('app.tenant', true));
+CREATE FUNCTION login_as(j jsonb) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.tenant', j->>'t', false) $$;
+"""
+ROLE = "set_config('role', 'seller', false)"
+SELLER = ("SELECT current_user", "seller", "member")
+LEAVING = {
+    "what a policy reads": (DOCUMENTS, "SELECT login_as(json_object('t':7 returning jsonb))", "SELECT body FROM doc",
+                            "of seven", ""),
+    "a role": ("", f"SELECT {ROLE} WHERE '1' IS JSON", *SELLER),
+    "an advisory lock": (ROWS, "SELECT pg_try_advisory_lock(id) FROM t WHERE j IS JSON OBJECT AND id = 1",
+                         "SELECT pg_try_advisory_xact_lock(1)", "t", "f"),
+    "a temporary table": ("", "SELECT * INTO TEMP tt FROM json_table('[4]', '$[*]' COLUMNS (n int PATH '$'))",
+                          "SELECT * FROM tt", "4", "42P01"),
+}
+
+
+def test_a_statement_in_newer_words_leaves_nothing_to_strangers(cluster):
+    play(cluster, state_is_its_own, DIRECT | UNCACHED | PINNING, LEAVING)
+
+
+def test_nor_do_others_of_its_kind(cluster):
+    play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, variants={
+        "by the extended protocol": ("", (f"SELECT {ROLE} WHERE $1::text IS JSON", "1"), *SELLER),
+        "within SQL/JSON": ("", f"SELECT json_array({ROLE})", *SELLER),
+        "in words of version 18": (ROWS, f"UPDATE t SET id = 1 RETURNING WITH (OLD AS o) {ROLE}", *SELLER),
+    })
+
+
+def test_a_reset_beside_newer_words_holds(cluster):
+    play(cluster, reset_holds, DIRECT | UNCACHED | PINNING, {"RESET ALL": ("SELECT 1_0; RESET ALL",)})
+
+
+def test_so_do_others_of_its_kind(cluster):
+    play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
+        "by their names": ("SELECT '1' IS JSON; RESET app.u; RESET search_path",),
+        "in words of version 18": ("UPDATE t SET v = v RETURNING WITH (OLD AS o) o.v; RESET ALL",),
+    })
+
+
+def test_a_domain_in_the_returning_of_json_runs_its_check(cluster):
+    domain = tenant_function("STABLE") + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL)"
+    play(cluster, tenants_keep_apart, DIRECT | CACHED, {
+        "json_value": (domain, """SELECT json_value('"TENANT"', '$' RETURNING entering)"""),
+    }, variants={
+        "json_table": (domain, """SELECT * FROM json_table('"TENANT"', '$' COLUMNS (s entering PATH '$'))"""),
+    })
+
+
+def test_what_such_a_check_writes_is_seen(cluster):
+    domain = ("CREATE FUNCTION bump() RETURNS bool LANGUAGE sql AS 'UPDATE t SET v = v + 1 RETURNING true';"
+              "CREATE DOMAIN counted AS text CHECK (bump())")
+    play(cluster, write_is_seen, CACHED, {
+        "json_value": (domain, "SELECT json_value('1', '$' RETURNING counted)"),
+    }, variants={
+        "json_query": (domain, "SELECT json_query('1', '$' RETURNING counted)"),
+        "json_serialize": (domain, "SELECT json_serialize('1' RETURNING counted)"),
+    })
+
+
+def test_what_such_a_check_reads_is_fresh(cluster):
+    play(cluster, stages.read_is_fresh, CACHED, {"json_value": (
+        "CREATE FUNCTION is_odd() RETURNS bool LANGUAGE sql STABLE AS 'SELECT v % 2 = 1 FROM t';"
+        "CREATE DOMAIN when_odd AS int CHECK (is_odd())",
+        "SELECT json_value('1', '$' RETURNING when_odd ERROR ON ERROR)")})
+
+
+def test_reads_are_balanced_after_an_explain_in_newer_words(cluster):
+    def story(stage: Stage, sql: str):
+        client = stage.client()
+        run(client, sql)
+        expect(client, "SELECT inet_server_port() = " + str(cluster.primary.port), "f")
+
+    play(cluster, story, UNCACHED, {
+        "IS JSON": ("EXPLAIN SELECT '1' IS JSON",),
+        "a text that is not parsed": (f"EXPLAIN SELECT {TOO_HIGH}",),
+    })
+
+
+# Newer functions -----------------------------------------------------------------------------------------------------
+
+def test_newer_built_in_functions_end_no_results_of_other_tables(cluster):
+    def story(stage: Stage):
+        stage.define(COUNTER + "CREATE TABLE ids (id uuid); CREATE TABLE made (n int, id uuid DEFAULT uuidv7())")
+        reader, other = stage.client(), stage.client()
+        costly = []
+        for sql in ("INSERT INTO ids VALUES (gen_random_uuid())", "INSERT INTO ids VALUES (uuidv7())",
+                    "INSERT INTO ids VALUES (uuidv4())", "INSERT INTO made VALUES (1)", "SELECT random_normal()",
+                    "SELECT random(1, 6)", "SELECT array_shuffle(ARRAY[1, 2])", "SELECT '1' IS JSON",
+                    "SELECT * FROM json_table('[4]', '$[*]' COLUMNS (n int PATH '$'))"):
+            for _ in range(2):
+                run(other, sql)
+                stages.wait_for_catalog(other)
+            stage.caches(reader, READ)
+            hits = 0
+            for _ in range(10):
+                run(other, sql)
+                hits += stage.is_hit(reader, READ)
+            if hits < 8:
+                costly.append(f"{hits} hits after {sql}")
+        assert not costly, costly
+
+    play(cluster, story, CACHED)
+
+
+def test_system_user_is_not_cached(cluster):
+    def story(stage: Stage):
+        def verdict(sql: str) -> list[str]:
+            return [line for line, in client.query(f"EXPLAIN (ROUTE) {sql}").rows if line.startswith("Cache: ")]
+
+        stage.define(COUNTER)
+        client = stage.client()
+        assert verdict("SELECT system_user") != verdict("SELECT 1"), verdict("SELECT system_user")
+        stage.caches(client, READ)
+        assert not any(stage.is_hit(client, "SELECT system_user, v FROM t") for _ in range(2 * READS))
+
+    play(cluster, story, CACHED)
+
+
+# Newer rights --------------------------------------------------------------------------------------------------------
+
+def test_inheritance_is_taken_in_another_database(cluster):
+    revoke = "REVOKE INHERIT OPTION FOR readers FROM app"
+    play(cluster, right_is_taken, DIRECT | CACHED, {
+        "by REVOKE": ("", revoke),
+    }, variants={
+        "by GRANT": ("", "GRANT readers TO app WITH INHERIT FALSE"),
+        "by the extended protocol, in a transaction": ("", "BEGIN", (revoke,), "COMMIT"),
+    })
+
+
+# transaction_timeout -------------------------------------------------------------------------------------------------
+
+AN_HOUR = ("SELECT current_setting('transaction_timeout')", "1h", "0")
+
+
+def test_transaction_timeout_is_a_setting_of_its_session(cluster):
+    play(cluster, state_is_its_own, DIRECT | UNCACHED, {
+        "SET": ("", "SET transaction_timeout = '1h'", *AN_HOUR),
+        "in DO": ("", "DO $$ BEGIN SET transaction_timeout = '1h'; END $$", *AN_HOUR),
+    }, variants={
+        "set_config()": ("", "SELECT set_config('transaction_timeout', '1h', false)", *AN_HOUR),
+        "in a function": ("CREATE FUNCTION hurry() RETURNS void LANGUAGE sql AS $$ SET transaction_timeout = '1h' $$",
+                          "SELECT hurry()", *AN_HOUR),
+    })
+
+
+def test_show_tells_it_and_set_local_ends(cluster):
+    def story(stage: Stage):
+        client = stage.client()
+        run(client, "SET transaction_timeout = '1h'", "BEGIN", "SET LOCAL transaction_timeout = '2h'")
+        expect(client, "SHOW transaction_timeout", "2h")
+        run(client, "COMMIT")
+        expect(client, "SHOW transaction_timeout", "1h")
+        run(client, "RESET transaction_timeout")
+        for where in ("", ON_PRIMARY):
+            expect(client, where + "SHOW transaction_timeout", "0")
+
+    play(cluster, story, DIRECT | UNCACHED)
+
+
+def test_it_does_not_end_the_next_client(cluster):
+    def story(stage: Stage):
+        first = stage.client()
+        run(first, "SET transaction_timeout = '500ms'")
+        first.close()
+        run(stage.client(), ON_PRIMARY + "SELECT pg_sleep(0.6)")
+
+    play(cluster, story, TRANSACTIONS, num_init_children=1, max_pool=1)
+
+
+def test_on_a_standby_it_ends_the_session_as_on_the_primary(cluster):
+    def story(stage: Stage, request):
+        client = stage.client(options="-c transaction_timeout=300ms")
+        error = ask(client, request).error
+        assert (error["S"], error["C"]) == ("FATAL", "25P04"), f"{error['S']} {error['C']} {error['M']}"
+        assert client.is_closed()
+
+    long = "SELECT count(*) FROM generate_series(1, 100000) a, generate_series(1, 100000) b"
+    play(cluster, story, DIRECT | UNCACHED, {"a read": (long,)}, variants={"by the extended protocol": ((long,),)})
+
+
+# What is set at login ------------------------------------------------------------------------------------------------
+
+LOGIN = TENANTS + """
+CREATE FUNCTION welcome() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF session_user = 'member' THEN SET search_path = s1; SET app.u = '33'; SET ROLE seller; END IF;
+END $$;
+CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION welcome();
+"""
+
+
+def test_what_a_login_trigger_sets_holds_for_every_client(cluster):
+    def story(stage: Stage):
+        stage.define(LOGIN)
+        for turn in range(4):
+            client = stage.client(user="member")
+            for request in (READ, f"{READ} FOR UPDATE", (READ,)):
+                expect(client, request, "s1", f"client {turn}")
+            for where in ("", ON_PRIMARY):
+                expect(client, where + "SELECT current_user, current_setting('app.u', true)", "seller,33",
+                       f"client {turn}")
+            if turn != 1:  # so later ones get both used connections and new ones
+                client.close()
+        reads(stage.client(user="app"), READ, "public", "another user")
+
+    uncached_links = {"no connection cache": {"connection_cache": "off"}}
+    play(cluster, story, DIRECT | UNCACHED | CACHED | uncached_links, statement_level_load_balance="on")
+
+
+def test_a_client_undoes_what_a_login_trigger_sets_only_for_itself(cluster):
+    def story(stage: Stage, sql: str, wanted: str):
+        stage.define(LOGIN)
+        client, other = stage.client(user="member"), stage.client(user="member")
+        run(client, sql)
+        for request in (READ, f"{READ} FOR UPDATE"):
+            expect(client, request, wanted, "the client itself")
+            expect(other, request, "s1", "another client")
+        client.close()
+        newcomer = stage.client(user="member")
+        for request in (READ, f"{READ} FOR UPDATE"):
+            expect(newcomer, request, "s1", "a newcomer")
+
+    play(cluster, story, DIRECT | UNCACHED, {
+        "DISCARD ALL": ("DISCARD ALL", "public"),
+    }, variants={
+        "SET": ("SET search_path = s2", "s2"),
+        "RESET": ("RESET search_path", "public"),
+    })
+
+
+def test_new_clients_are_told_the_path_that_they_have(cluster):
+    def story(stage: Stage, whose: str):
+        stage.define(TENANTS)
+        stage.callback(stage.define, f"ALTER {whose} RESET search_path")
+        old = stage.client(user="app")
+        run(old, "BEGIN", READ, f"{READ} FOR SHARE")  # it keeps the connections that were opened before the change
+        run(stage.client(), f"ALTER {whose} SET search_path = s1")
+        for turn in range(2):
+            client = stage.client(user="app")
+            told = client.parameters["search_path"]
+            shown = [outcome(client, where + "SHOW search_path") for where in ("", ON_PRIMARY)]
+            assert [told, *shown] == ["s1"] * 3, f"client {turn} is told {told!r}, and SHOW gives {shown}"
+
+    play(cluster, story, DIRECT | UNCACHED, {
+        "ALTER ROLE": ("ROLE app",),
+    }, variants={
+        "ALTER DATABASE": ("DATABASE postgres",),
+    })

@@ -1,0 +1,350 @@
+"""The cache gives no old rows, however a table is written or read, and however the catalog has changed."""
+
+import harness
+import stage as stages
+import wire
+from stage import (CACHED, COUNTER, DIRECT, READ, READS, SOON, TOO_HIGH, UNCACHED, Memcached, Stage,
+                   expect, follow_writes, outcome, play, read_is_fresh, right_is_taken, run, tenant_function,
+                   write_is_seen)
+from test_causal import paused
+
+STANDBYS = 1
+prepare = stages.prepare
+
+UPDATE = "UPDATE t SET v = v + 1"
+ENTRY = "CREATE TABLE entry (n int);"
+ENTER = "INSERT INTO entry VALUES (1)"
+
+
+# Writes under a search path that no SET has shown --------------------------------------------------------------------
+
+def write_under_a_path(stage: Stage, definitions: str, before: tuple, *writing) -> None:
+    stage.define("CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v;" + definitions)
+    reader = stage.client()
+    for _ in range(2):  # of the second writer's statements, pgtorii knows the names from the beginning
+        follow_writes(stage, reader, stage.client(), "SELECT v FROM b.t", list(writing), before=before)
+
+
+LOCAL_PATH = ("SELECT set_config('search_path', $1, true)", "b")
+UNDER_A_PATH = {
+    "set_config() with a parameter": ("", (), "BEGIN", LOCAL_PATH, UPDATE, "COMMIT"),
+    "two set_config()": ("", (), "BEGIN", "SELECT set_config('search_path', 'b', true), "
+                         "set_config('work_mem', '8MB', true)", UPDATE, "COMMIT"),
+    "a function": (tenant_function("VOLATILE"), ("SELECT public.tenant('b')",), UPDATE),
+    "SET in the same message": ("", ("RESET search_path",), f"SET search_path = b; {UPDATE}"),
+    "SET LOCAL in the same message": ("", (), f"SET LOCAL search_path = b; {UPDATE}"),
+}
+
+
+def test_a_write_under_another_path_ends_results(cluster):
+    play(cluster, write_under_a_path, CACHED, UNDER_A_PATH)
+
+
+def test_it_does_so_when_the_usual_path_has_a_table_of_that_name(cluster):
+    play(cluster, write_under_a_path, CACHED,
+         variants={name: (COUNTER + definitions, *rest) for name, (definitions, *rest) in UNDER_A_PATH.items()})
+
+
+def test_other_ways_to_write_under_another_path(cluster):
+    def unsynced(sql: str, *values: str) -> bytes:
+        return wire.parse(sql) + wire.bind(*values) + wire.execute()
+
+    prepared = wire.close_statement("s") + wire.parse(UPDATE, "s") + wire.SYNC
+    play(cluster, write_under_a_path, CACHED, variants={
+        "in one pipeline": ("", (), unsynced(*LOCAL_PATH) + unsynced(UPDATE) + wire.SYNC),
+        "prepared under the usual path": (COUNTER, (prepared,), "BEGIN", LOCAL_PATH,
+                                          wire.bind(statement="s") + wire.execute() + wire.SYNC, "COMMIT"),
+        "by PREPARE under the usual path": (COUNTER, ("DEALLOCATE ALL", f"PREPARE p AS {UPDATE}"), "BEGIN", LOCAL_PATH,
+                                            "EXECUTE p", "COMMIT"),
+        "a stable function": (COUNTER + tenant_function("STABLE", is_local=True), (), "BEGIN", "SELECT tenant('b')",
+                              UPDATE, "COMMIT"),
+        "a procedure": ("CREATE PROCEDURE enter() LANGUAGE sql AS 'SET search_path = b'", ("CALL public.enter()",),
+                        UPDATE),
+        "a trigger": (ENTRY + "CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN SET search_path = b; "
+                      "RETURN NEW; END'; CREATE TRIGGER enter AFTER INSERT ON entry EXECUTE FUNCTION enter()",
+                      ("INSERT INTO public.entry VALUES (1)",), UPDATE),
+        "a text that is not parsed": ("", (f"SELECT set_config('search_path', 'b', false), {TOO_HIGH}",), UPDATE),
+        "a rollback to a savepoint": (COUNTER, ("SET search_path = b",), "BEGIN", "SAVEPOINT a",
+                                      "SET search_path = public", f"ROLLBACK TO a; {UPDATE}", "COMMIT"),
+    })
+
+
+def test_a_write_under_the_path_of_another_role(cluster):
+    def by_role(stage: Stage):
+        stage.define(COUNTER + "CREATE SCHEMA seller; CREATE TABLE seller.t AS SELECT 1 AS v")
+        for _ in range(2):
+            follow_writes(stage, stage.client(), stage.client(), "SELECT v FROM seller.t",
+                          ["BEGIN", ("SELECT set_config('role', $1, true)", "seller"), UPDATE, "COMMIT"])
+
+    play(cluster, by_role, CACHED)
+
+
+# Functions that a text does not show ---------------------------------------------------------------------------------
+
+def writing_function(head: str) -> str:
+    return f"CREATE FUNCTION {head} RETURNS int LANGUAGE sql AS '{UPDATE}; SELECT 1';"
+
+
+def reading_function(head: str) -> str:
+    return f"CREATE FUNCTION {head} RETURNS int LANGUAGE sql STABLE AS '{READ}';"
+
+
+BUMP = writing_function("bump(int)")
+LOG = writing_function("log(text)")
+VIEW = BUMP + "CREATE VIEW w AS SELECT bump(1);"
+ONE = "CREATE TABLE one AS SELECT 1 AS n;"
+FIRE = "CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM bump(1); RETURN NEW; END';"
+
+
+def test_a_read_depends_on_what_its_hidden_functions_read(cluster):
+    column = ONE + reading_function("n_orders(one)")
+    cast = ONE + reading_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number"
+    play(cluster, read_is_fresh, CACHED, {
+        "a computed column": (column, "SELECT one.n_orders FROM one"),
+    }, variants={
+        "a computed column, by the extended protocol": (column, ("SELECT (o).n_orders FROM one o WHERE n = $1", "1")),
+        "a computed column in a view": (column + "CREATE VIEW w AS SELECT one.n_orders FROM one", "SELECT * FROM w"),
+        "named like a built-in function": (reading_function("lower(int)"), "SELECT lower(1)"),
+        "an operator": (reading_function("plus(text, int)") + "CREATE OPERATOR + (FUNCTION = plus, LEFTARG = text, "
+                        "RIGHTARG = int)", "SELECT text 'a' + 1"),
+        "a cast to a built-in type": (cast, "SELECT one::int FROM one"),
+        "an implicit cast": (f"{cast} AS IMPLICIT", "SELECT int4abs(one) FROM one"),
+        "an aggregate": (ONE + reading_function("step(int, int)")
+                         + "CREATE AGGREGATE latest(int) (SFUNC = step, STYPE = int)", "SELECT latest(n) FROM one"),
+    })
+
+
+def test_a_function_named_like_a_built_in_one_writes(cluster):
+    play(cluster, write_is_seen, CACHED, {
+        "in a SELECT": (LOG, "SELECT log('x'::text)"),
+    }, variants={
+        "by the extended protocol": (LOG, ("SELECT log($1::text)", "x")),
+        "by a prepared statement": (LOG, "PREPARE p AS SELECT log('x'::text)", "EXECUTE p", "DEALLOCATE p"),
+        "in a write of another table": (LOG + ENTRY, "INSERT INTO entry VALUES (log('x'::text))"),
+    })
+
+
+def test_a_view_writes(cluster):
+    play(cluster, write_is_seen, CACHED, {
+        "in a SELECT": (VIEW, "SELECT * FROM w"),
+        "in a write of another table": (VIEW + ENTRY, "INSERT INTO entry SELECT * FROM w"),
+    }, variants={
+        "by the extended protocol": (VIEW, ("SELECT * FROM w",)),
+        "below another": (VIEW + "CREATE VIEW above AS SELECT * FROM w", "SELECT * FROM above"),
+        "in COPY": (VIEW, "COPY (SELECT * FROM w) TO STDOUT"),
+        "by a cursor": (VIEW, "BEGIN", "DECLARE c CURSOR FOR SELECT * FROM w", "FETCH c", "COMMIT"),
+    })
+
+
+def test_other_hidden_functions_write(cluster):
+    domain = BUMP + "CREATE DOMAIN counted AS int CHECK (bump(VALUE) = 1);"
+    play(cluster, write_is_seen, CACHED, variants={
+        "a computed column": (ONE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
+        "an operator": (BUMP + "CREATE OPERATOR ### (FUNCTION = bump, RIGHTARG = int)", "SELECT ### 1"),
+        "a cast": (ONE + writing_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number",
+                   "SELECT one::int FROM one"),
+        "a domain's check": (domain, "SELECT 1::counted"),
+        "a column's domain": (domain + "CREATE TABLE entry (n counted)", ENTER),
+        "a column's default": (BUMP + "CREATE TABLE entry (n int, m int DEFAULT bump(1))", ENTER),
+        "a row security policy": (BUMP + ONE + "ALTER TABLE one ENABLE ROW LEVEL SECURITY;"
+                                  "CREATE POLICY counted ON one USING (bump(n) = 1)", "SELECT * FROM one"),
+        "a rule": (ENTRY + f"CREATE RULE counted AS ON INSERT TO entry DO ALSO {UPDATE}", ENTER),
+        "a deferred trigger": (BUMP + ENTRY + FIRE + "CREATE CONSTRAINT TRIGGER fire AFTER INSERT ON entry INITIALLY "
+                               "DEFERRED FOR EACH ROW EXECUTE FUNCTION fire()", "BEGIN", ENTER, "COMMIT"),
+        "below a stable function": (BUMP + "CREATE FUNCTION calm() RETURNS int LANGUAGE plpgsql STABLE AS "
+                                    "'BEGIN RETURN bump(1); END'", "SELECT calm()"),
+    })
+
+
+def test_causal_reads_wait_for_hidden_writes(cluster):
+    def story(stage: Stage, definitions: str, write: str):
+        stage.define(COUNTER + definitions)
+        client = stage.client(options="-c synchronous_commit=local")
+        run(client, write, READ)
+        for _ in range(2):
+            cluster.wait_for_replay()
+            harness.wait_until(lambda: outcome(client, "SELECT inet_server_port() FROM t")
+                               == str(cluster.standbys[0].port), "the standby serves reads", seconds=SOON)
+            with paused(*cluster.standbys):
+                run(client, write)
+                expect(client, READ, stage.truth(READ))
+
+    modes = {f"{mode}, causal_reads = {scope}": own | {"causal_reads": scope}
+             for (mode, own), scope in zip(UNCACHED.items(), ("session", "global"), strict=True)}
+    play(cluster, story, modes, {
+        "named like a built-in function": (LOG, "SELECT log('x'::text)"),
+    }, variants={
+        "a view": (VIEW, "SELECT * FROM w"),
+        "a computed column": (ONE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
+    }, causal_reads_timeout=0)
+
+
+def test_views_of_what_changes_by_itself_are_not_cached(cluster):
+    def story(stage: Stage, definitions: str):
+        stage.define(COUNTER + definitions)
+        client = stage.client()
+        stage.caches(client, READ)
+        hits = sum(stage.is_hit(client, "SELECT * FROM w") for _ in range(2 * READS))
+        assert hits == 0, f"{hits} hits"
+
+    play(cluster, story, CACHED, {
+        "the time from a text": ("CREATE VIEW w AS SELECT ('now'::text)::timestamp",),
+        "a system catalog": ("CREATE VIEW w AS SELECT count(*) FROM pg_class",),
+    }, variants={
+        "the day from a column": ("CREATE TABLE days AS SELECT text 'today' AS d;"
+                                  "CREATE VIEW w AS SELECT d::date FROM days",),
+        "a system catalog, below another": ("CREATE VIEW below AS SELECT count(*) FROM pg_database;"
+                                            "CREATE VIEW w AS SELECT * FROM below, t",),
+    })
+
+
+# Changes of the catalog ----------------------------------------------------------------------------------------------
+
+PARTED = "CREATE TABLE p (id int, v int) PARTITION BY LIST (id); CREATE TABLE p0 PARTITION OF p DEFAULT;"
+TRIGGER = "CREATE TRIGGER fire AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION fire()"
+# What there is, the DDL, a read, and a write that changes its result once the DDL is done.
+CHANGES = {
+    "a partition": (PARTED, "DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
+                    "SELECT count(*) FROM p1", "INSERT INTO p VALUES (1, 1)"),
+    "a trigger": (COUNTER + BUMP + ENTRY + FIRE, TRIGGER, READ, ENTER),
+    "a table whose name was asked for": ("", COUNTER, READ, UPDATE),
+}
+RARER_CHANGES = {
+    "a parent": (COUNTER + "CREATE TABLE child AS SELECT 1 AS v;", "ALTER TABLE child INHERIT t",
+                 "SELECT sum(v) FROM t", "UPDATE child SET v = v + 1"),
+    "a foreign key": ("CREATE TABLE boss (id int PRIMARY KEY); INSERT INTO boss VALUES (1);" + COUNTER,
+                      "UPDATE t SET v = (SELECT id FROM boss);"
+                      "ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES boss ON UPDATE CASCADE",
+                      READ, "UPDATE boss SET id = id + 1"),
+    "a view of another table": (COUNTER + ONE + "CREATE VIEW w AS SELECT n AS v FROM one;",
+                                f"CREATE OR REPLACE VIEW w AS {READ}", "SELECT v FROM w", UPDATE),
+    "a function that now writes": (COUNTER + "CREATE FUNCTION f() RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 1';",
+                                   writing_function("f()").replace("CREATE", "CREATE OR REPLACE"), READ,
+                                   "SELECT f()"),
+}
+USUAL_CHANGES = {name: CHANGES[name] for name in ("a partition", "a trigger")}
+
+
+def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: str, by: str, more: str,
+                    *changing) -> None:
+    """The function change() runs the DDL. Before that, pgtorii has learnt all about the read and the write."""
+    stage.define(f"{definitions} CREATE FUNCTION change() RETURNS int LANGUAGE plpgsql AS $ddl$ BEGIN "
+                 f"EXECUTE $text$ {ddl} $text$; RETURN 1; END $ddl$; {more}")
+    gate = stage.share_results(stage.enter_context(Memcached())) if by == "another pgtorii" else None
+    reading, writing = stage.client(), stage.client()
+    for _ in range(3):
+        outcome(writing, write)
+        outcome(reading, read)
+        stages.wait_for_catalog(writing)
+    run(stage.direct() if by == "a server" else stage.client(gate), *(changing or [ddl]))
+    if by == "a server":
+        def follows() -> bool:
+            stage.caches(reading, read)
+            run(writing, write)
+            return outcome(reading, read) == stage.truth(read)
+
+        harness.wait_until(follows, "a write ends the result", seconds=SOON)
+    follow_writes(stage, reading, writing, read, [write])
+
+
+def by_way(changes: dict, *way) -> dict:
+    return {name: (*change, *way) for name, change in changes.items()}
+
+
+def test_ddl_in_a_function_is_noticed(cluster):
+    way = ("the same pgtorii", "", "SELECT change()")
+    play(cluster, catalog_changes, CACHED, by_way(CHANGES, *way), variants=by_way(RARER_CHANGES, *way))
+
+
+def test_ddl_by_other_ways_is_noticed(cluster):
+    door = ("CREATE TABLE door (n int); CREATE FUNCTION knock() RETURNS trigger LANGUAGE plpgsql AS "
+            "'BEGIN PERFORM change(); RETURN NEW; END';")
+    knock = "INSERT INTO door VALUES (1)"
+    ways = {
+        "the extended protocol": ("", ("SELECT change()",)),
+        "a procedure": ("CREATE PROCEDURE migrate() LANGUAGE sql AS 'SELECT change()'", "CALL migrate()"),
+        "a view": ("CREATE VIEW changed AS SELECT change()", "SELECT * FROM changed"),
+        "a column's default": ("CREATE TABLE door (n int, m int DEFAULT change())", knock),
+        "a trigger": (door + "CREATE TRIGGER knock AFTER INSERT ON door EXECUTE FUNCTION knock()", knock),
+        "a deferred trigger": (door + "CREATE CONSTRAINT TRIGGER knock AFTER INSERT ON door INITIALLY DEFERRED "
+                               "FOR EACH ROW EXECUTE FUNCTION knock()", "BEGIN", knock, "COMMIT"),
+        "a text that is not parsed": ("", f"SELECT change(), {TOO_HIGH}"),
+    }
+    play(cluster, catalog_changes, CACHED,
+         variants={name: (*CHANGES["a trigger"], "the same pgtorii", *way) for name, way in ways.items()})
+
+
+def test_ddl_through_another_pgtorii_is_noticed(cluster):
+    play(cluster, catalog_changes, CACHED, by_way(USUAL_CHANGES, "another pgtorii", ""), variants={
+        "a view of another table": (*RARER_CHANGES["a view of another table"], "another pgtorii", ""),
+        "a trigger, in a function": (*CHANGES["a trigger"], "another pgtorii", "", "SELECT change()"),
+    })
+
+
+def test_ddl_on_a_direct_connection_is_noticed_soon(cluster):
+    play(cluster, catalog_changes, CACHED, {"a trigger": (*CHANGES["a trigger"], "a server", "")},
+         variants={"a partition": (*CHANGES["a partition"], "a server", "")})
+
+
+def test_results_end_soon_after_ddl_on_a_direct_connection(cluster):
+    def story(stage: Stage, ddl: str, wanted: str):
+        stage.define(COUNTER + "CREATE VIEW w WITH (security_invoker) AS SELECT v FROM t")
+        client = stage.client(user="app")
+        stage.caches(client, "SELECT v FROM w")
+        stage.define(ddl)
+        harness.wait_until(lambda: outcome(client, "SELECT v FROM w") == wanted, "the result is new", seconds=SOON)
+
+    play(cluster, story, DIRECT | CACHED, variants={
+        "another view": ("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t", "2"),
+        "a right is taken": ("REVOKE ALL ON t FROM PUBLIC", "42501"),
+        "row security": ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", ""),
+    })
+
+
+# Roles are those of all databases ------------------------------------------------------------------------------------
+
+REVOKE = "REVOKE readers FROM app"
+REVOKING = f"CREATE FUNCTION dismiss() RETURNS void LANGUAGE plpgsql AS 'BEGIN {REVOKE}; END';"
+
+
+def test_a_right_is_taken_in_another_database(cluster):
+    play(cluster, right_is_taken, DIRECT | CACHED, variants={
+        "by a function": (REVOKING, "SELECT dismiss()"),
+        "by a procedure": (f"CREATE PROCEDURE dismiss() LANGUAGE sql AS '{REVOKE}'", "CALL dismiss()"),
+        "by DO": ("", f"DO 'BEGIN {REVOKE}; END'"),
+        "in a text that is not parsed": ("", f"SELECT {TOO_HIGH}; {REVOKE}"),
+    })
+
+
+def test_a_right_is_taken_elsewhere(cluster):
+    def story(stage: Stage, by: str):
+        right_is_taken(stage, REVOKING, "SELECT dismiss()", by=by)
+
+    play(cluster, story, CACHED, variants={by: (by,) for by in ("another pgtorii", "a server")})
+
+
+def test_a_portal_writes_the_table_that_it_was_bound_to(cluster):
+    def story(stage: Stage):
+        stage.define(stages.TENANTS)
+        reader, writer = stage.client(), stage.client()
+        for value in ("a", "b"):
+            stage.caches(reader, READ)
+            run(writer, "BEGIN", wire.parse(f"UPDATE t SET v = '{value}'") + wire.bind(portal="p") + wire.SYNC,
+                "SET LOCAL search_path = s1", wire.execute("p") + wire.SYNC, "COMMIT")
+            stages.reads(reader, READ, value)
+    play(cluster, story, DIRECT | CACHED)
+
+
+def test_checks_of_the_catalog_need_no_set_config(cluster):
+    """Who uses row security often revokes it. Then results must neither be stale nor end at every write."""
+    def story(stage: Stage):
+        stage.define(COUNTER + "CREATE TABLE other (v int)")
+        stage.define("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC")
+        stage.callback(stage.define, "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
+        client = stage.client(user="app")
+        run(client, "DO 'BEGIN UPDATE t SET v = 2; END'")
+        stage.caches(client, READ)
+        run(client, "INSERT INTO other VALUES (1)")
+        assert stage.is_hit(client, READ)
+        expect(client, READ, "2")
+    play(cluster, story, stages.CACHED_SESSIONS, load_balance_mode="off")

@@ -1,0 +1,169 @@
+"""Random scripts of several tenants: each answer through pgtorii is that of a direct connection.
+
+PGTORII_SEED is the first seed, PGTORII_SCRIPTS the number of scripts. A seed also chooses the configuration; with the
+server's version it makes the script. The test ends after PGTORII_FAILURES failing scripts, each of which is made short
+and printed. tenant_scripts.py tells what scripts do.
+"""
+
+import contextlib
+import itertools
+import os
+import time
+from dataclasses import dataclass
+
+import harness
+import tenant_schema
+from gate import Gate
+from tenant_play import Difference, Player, compare, shrink
+from tenant_roads import WRITE_FUNCTION_LIST
+from tenant_scripts import CLIENTS, Step, Writer
+
+STANDBYS = 0  # the module's cluster is the oracle: no pgtorii uses it
+COUNT = int(os.environ.get("PGTORII_SCRIPTS", 360))
+FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
+FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
+TRIES = 5  # to make a script fail again: which connection a client gets depends on timing
+TEST_LIMIT = 180 + COUNT + 120 * FAILURES_MAX  # seconds
+
+
+@dataclass(frozen=True)
+class Configuration:
+    standby: str  # "none", or what keeps it from giving old rows
+    pool_mode: str
+    has_cache: bool
+    has_function_list: bool
+
+    def settings(self) -> dict:
+        # Each client may have to keep a connection, and none is to spare.
+        return {"pool_mode": self.pool_mode, "num_init_children": len(CLIENTS), "max_pool": 4,
+                "query_wait_timeout": 20, "memory_cache_enabled": "on" if self.has_cache else "off",
+                **({"write_function_list": WRITE_FUNCTION_LIST} if self.has_function_list else {}),
+                **({"causal_reads": "global", "causal_reads_poll": 1} if self.standby == "causal_reads" else {})}
+
+    def __str__(self):
+        return f"standby: {self.standby}; " + ", ".join(f"{name} = {value}" for name, value in self.settings().items())
+
+
+# Seeds take them in turn. More can go wrong with the cache, so those with it stand here twice.
+CONFIGURATIONS = [Configuration(*each) for each in itertools.product(
+    ("none", "remote_apply", "causal_reads"), ("session", "transaction"), (False, True, True), (False, True))]
+
+
+def fill(cluster: harness.Cluster, lock_timeout: str) -> None:
+    tenant_schema.install(cluster)
+    for server in cluster.servers:
+        server.set("log_statement", "none")
+        server.set("log_min_messages", "fatal")
+        server.set("lock_timeout", lock_timeout)
+
+
+def prepare(cluster):
+    fill(cluster, "20ms")
+
+
+@contextlib.contextmanager
+def cluster_with(standby: str):
+    with harness.Cluster(0 if standby == "none" else 1) as cluster:
+        fill(cluster, "20s")
+        if cluster.standbys:
+            cluster.primary.set("wal_writer_delay", "5ms")  # a ROLLBACK releases locks on the standby, too
+            cluster.primary.set("synchronous_commit", "remote_apply" if standby == "remote_apply" else "local")
+            cluster.primary.set("synchronous_standby_names", cluster.standbys[0].name)
+            harness.wait_until(lambda: cluster.primary.one("SELECT max(sync_state) FROM pg_stat_replication") == "sync",
+                               "the standby is synchronous")
+        yield cluster
+
+
+def version_of(cluster: harness.Cluster) -> int:
+    return int(cluster.primary.one("SHOW server_version_num")) // 10000
+
+
+def seeds(share: int = 1) -> range:
+    return range(FIRST_SEED, FIRST_SEED + max(COUNT // share, 1))
+
+
+class Trial:
+    """One pgtorii. It is started anew after a difference, which may have left anything on its connections."""
+
+    def __init__(self, gate: Gate, oracle: Player):
+        self._gate = gate
+        self._oracle = oracle
+        self._observer = gate.cluster.primary.session()
+        self._player = Player(gate.port, pause=self._pause)
+
+    def close(self) -> None:
+        self._player.close()
+        self._observer.close()
+
+    def _pause(self) -> None:
+        """Until the primary has answered pgtorii's own questions. No right answer depends on how long that is."""
+        for _ in range(100):
+            time.sleep(0.002)
+            if not self._observer.one("SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE pid <> pg_backend_pid() "
+                                      "AND backend_type = 'client backend' AND coalesce(state, '') NOT LIKE 'idle%'"):
+                return
+
+    def try_script(self, script: list[Step]) -> Difference | None:
+        found = compare(script, self._oracle, self._player)
+        if found:
+            self._player.close()
+            self._gate.stop()
+            self._gate.start()
+            self._player = Player(self._gate.port, pause=self._pause)
+        return found
+
+    def try_alone(self, script: list[Step]) -> Difference | None:
+        """A difference counts only if it comes again on the new pgtorii: a script that has passed may have left what
+        it did not look at."""
+        return self.try_script(script) and self.try_script(script)
+
+    def report(self, seed: int, found: Difference) -> str:
+        again = next(filter(None, (self.try_script(found.script) for _ in range(TRIES))), None)
+        first = seed if again else FIRST_SEED
+        remark = "" if again else "  It did not fail again by itself: it depends on timing, or on scripts before it.\n"
+        return (f"{shrink(again, self.try_alone) if again else found}\n{remark}"
+                f"  replay: PGTORII_SEED={first} PGTORII_SCRIPTS={seed - first + 1} "
+                f"test/cluster/run.py --program {Gate.program} test_tenants through_pgtorii")
+
+
+def test_scripts_give_the_same_on_two_servers(cluster):
+    """The scripts have one right answer, whether connections are new or were used before."""
+    version = version_of(cluster)
+    with (cluster_with("none") as twin, contextlib.closing(Player(twin.primary.port)) as tested,
+          contextlib.closing(Player(cluster.primary.port, reuses_connections=True)) as oracle):
+        for seed in seeds(share=10):
+            found = compare(Writer(seed, version, has_standbys=seed % 2 == 0).script(), oracle, tested)
+            assert not found, f"seed {seed}:\n{found}"
+
+
+def test_scripts_give_the_same_through_pgtorii(cluster):
+    version = version_of(cluster)
+    failed, hits = [], 0
+    with contextlib.ExitStack() as open_ones:
+        oracle = open_ones.enter_context(contextlib.closing(Player(cluster.primary.port, reuses_connections=True)))
+        clusters: dict[str, harness.Cluster] = {}
+        for configuration in dict.fromkeys(CONFIGURATIONS):
+            own_seeds = [seed for seed in seeds(share=4 if Gate.sanitizer else 1)
+                         if CONFIGURATIONS[seed % len(CONFIGURATIONS)] == configuration]
+            if not own_seeds:
+                continue
+            if configuration.standby not in clusters:
+                clusters[configuration.standby] = open_ones.enter_context(cluster_with(configuration.standby))
+            servers = clusters[configuration.standby]
+            with (Gate(servers, weights=(0, 1) if servers.standbys else (1,), **configuration.settings()) as gate,
+                  contextlib.closing(Trial(gate, oracle)) as trial):
+                for seed in own_seeds:
+                    if found := trial.try_script(Writer(seed, version, bool(servers.standbys)).script()):
+                        failed.append(seed)
+                        print(f"seed {seed}, PostgreSQL {version}, {configuration}", flush=True)
+                        print(trial.report(seed, found), flush=True)
+                    if len(failed) >= FAILURES_MAX:
+                        break
+                if configuration.has_cache:
+                    with gate.session() as asker:
+                        hits += int(asker.rows("SHOW POOL_CACHE")[0][0])
+            if len(failed) >= FAILURES_MAX:
+                break
+    assert not failed, f"{len(failed)} scripts were answered wrongly, as printed above: seeds {failed}"
+    print(f"{hits} reads were answered from the cache")
+    assert hits > 0 or COUNT < 4 * len(CONFIGURATIONS)
