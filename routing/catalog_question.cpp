@@ -217,6 +217,8 @@ bool catalog_question::add_row(std::span<const std::byte> body)
         const auto& asked = names_[*item];
         facts.leaves_state |= facts.calls_volatile_function && asked.kind == name_kind::function &&
                               !is_listed_function(asked.name);
+    } else if (what == "namespace" && fields[2]) {
+        signature_ = *fields[2];
     } else if (what == "found") {
         facts.has_unresolved_name = false;
     } else if (what == "candidate" && fields[2]) {

@@ -81,8 +81,11 @@ public:
     [[nodiscard]] bool add_row(std::span<const std::byte> body);
     /// What the rows said of names()[index].
     const catalog_facts& answer(std::size_t index) const { return answers_[index]; }
+    /// Of the namespace in which it was asked: see namespace_signature_sql.
+    const std::string& signature() const { return signature_; }
 
 private:
+    std::string signature_;
     std::vector<catalog_name> names_;
     std::string sql_;
     std::vector<catalog_facts> answers_;

@@ -1,4 +1,5 @@
 #include "routing/catalog_sql.hpp"
+#include "routing/catalog_stamp.hpp"
 
 #include <fmt/format.h>
 
@@ -93,7 +94,7 @@ constexpr std::string_view value_keeps_state =
 /// A standby would run it, and then be the only server that has the change.
 constexpr std::string_view sets_state =
     "({0} OPERATOR(pg_catalog.~*) '(set_config|setseed|advisory_lock|dblink_connect"
-    "|(^|;|[[:<:]](begin|then|else|loop))[[:space:]]*(re)?set[[:space:]])')";
+    "|(^|[;''$]|[[:<:]](begin|then|else|loop))[[:space:]]*(re)?set[[:space:]])')";
 
 /// Whether the text {0} may run code without calling it by name: by a view that calls set_config()
 /// or a function of users, or reads another view; by a domain whose condition does; by an operator
@@ -635,6 +636,8 @@ std::string catalog_sql(std::span<const catalog_name> names)
         if (!sql.empty()) sql += " UNION ALL ";
         sql += candidates_sql(i, names[i].name);
     }
+    if (!sql.empty())
+        sql.append(" UNION ALL SELECT 0, 'namespace', ").append(namespace_signature_sql);
     return sql;
 }
 

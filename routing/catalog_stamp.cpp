@@ -95,13 +95,11 @@ std::string make_aftermath_sql()
         " pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())::pg_catalog.int8)"
         " FROM pg_catalog.unnest('{{{}}}'::pg_catalog.regclass[]) AS c"
         " HAVING {} OPERATOR(pg_catalog.=) 0::pg_catalog.numeric) END,"
-        " pg_catalog.format(E'\\nSET client_encoding TO %L\\nSELECT"
-        " pg_catalog.set_config(''session_authorization'', %L, false),"
-        " pg_catalog.set_config(''role'', %L, false), pg_catalog.set_config(''search_path'', %L, "
-        "false)',"
-        " pg_catalog.current_setting('client_encoding'), session_user,"
-        " pg_catalog.current_setting('role'), pg_catalog.current_setting('search_path')))",
-        rows_written(""), catalogs, rows_written("xact_"));
+        " E'\\x01', EXISTS (SELECT FROM pg_catalog.pg_depend WHERE"
+        " refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_namespace'::pg_catalog.regclass AND"
+        " refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema()),"
+        " E'\\x01', {})",
+        rows_written(""), catalogs, rows_written("xact_"), namespace_signature_sql);
 }
 
 }  // namespace
@@ -121,13 +119,21 @@ const std::string& aftermath::sql()
 
 std::optional<aftermath> aftermath::read(std::string_view answer)
 {
-    const auto first = answer.find('\n');
-    const auto second = first == std::string_view::npos ? first : answer.find('\n', first + 1);
-    if (second == std::string_view::npos) return std::nullopt;
-    return aftermath{
-        .counters = std::string{answer.substr(0, first)},
-        .namespace_statements = {std::string{answer.substr(first + 1, second - first - 1)},
-                                 std::string{answer.substr(second + 1)}}};
+    const auto whole = answer;
+    std::array<std::string_view, 5> parts;
+    for (auto& part : parts) {
+        const auto end = answer.find('\x01');
+        if (end == std::string_view::npos) return std::nullopt;
+        part = answer.substr(0, end);
+        answer.remove_prefix(end + 1);
+    }
+    return aftermath{.counters = std::string{parts[0]},
+                     .has_temporary = parts[1] != "f",
+                     .signature = std::string{whole.substr(parts[0].size() + parts[1].size() + 2)},
+                     .names_settings = {{"client_encoding", std::string{parts[2]}},
+                                        {"session_authorization", std::string{parts[3]}},
+                                        {"role", std::string{parts[4]}},
+                                        {"search_path", std::string{answer}}}};
 }
 
 }  // namespace pgtorii::routing

@@ -3,6 +3,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace pgtorii::routing {
@@ -15,6 +16,11 @@ namespace pgtorii::routing {
 /// only to cached results.
 const std::string& stamp_sql(bool with_columns);
 
+/// An expression for the values of the settings by which names resolve.
+inline constexpr std::string_view namespace_signature_sql =
+    "pg_catalog.concat_ws(E'\\x01', pg_catalog.current_setting('client_encoding'), session_user,"
+    " pg_catalog.current_setting('role'), pg_catalog.current_setting('search_path'))";
+
 /// What a session's connection is asked after a transaction whose verdict was unknown. Its cost
 /// does not depend on the size of the catalog.
 struct aftermath {
@@ -22,8 +28,11 @@ struct aftermath {
     /// nothing, and no stamp is needed. Empty: they prove nothing. That is so before PostgreSQL 15,
     /// which collects them with a delay and may lose some.
     std::string counters;
-    /// What makes names resolve on another connection as they do on this one.
-    std::vector<std::string> namespace_statements;
+    bool has_temporary = false;  ///< Objects.
+    std::string signature;       ///< See namespace_signature_sql.
+    /// The settings by which names resolve, with their values, in an order in which they can be
+    /// set.
+    std::vector<std::pair<std::string_view, std::string>> names_settings;
 
     static const std::string& sql();
     /// Nullopt: this is no answer to sql().

@@ -264,7 +264,8 @@ reason functions(const question& asked)
     // can be done only between transactions, and only for settings.
     const auto found = verdict_of(*asked.work, catalog);
     const bool may_set = found.leaves(verdict::set_by_code) ||
-                         (asked.session.in_transaction && found.leaves(verdict::anything));
+                         ((asked.session.in_transaction || asked.session.in_pipeline) &&
+                          found.leaves(verdict::anything));
     return may_set ? reason::writing_function : reason::read_balanced;
 }
 

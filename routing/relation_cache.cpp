@@ -307,6 +307,7 @@ relation_cache::answered(std::uint64_t id, const catalog_question& answer, clock
                                                                         : clock::time_point::max()};
     // The schema has changed meanwhile: what was answered may be of before.
     if (!valid.holds(*over.space, now)) return over.waiters;
+    over.space->signature = answer.signature();
     // First the text, whose names may be more than are kept.
     (void)compose(over.space, over.text, valid, &answer, now);
     for (std::size_t i = 0; i < over.names.size(); ++i) {

@@ -30,6 +30,8 @@ struct catalog_namespace {
     std::vector<std::string> statements;
     /// Grows with every change of the schema of the database that anybody here has seen.
     std::shared_ptr<const std::atomic<std::uint64_t>> generation;
+    /// What the server has made of them, at the last look-up: see namespace_signature_sql.
+    std::string signature{};
     /// No look-up before: the last one found no server.
     clock::time_point refused_until{};
 };

@@ -106,7 +106,12 @@ void session_tracker::begin_unit()
 /// text does; of several statements nobody knows which.
 void session_tracker::note_end(const statement_facts& facts, bool writes)
 {
+    const bool may_allow_writes = ends_transaction(facts.kind) || facts.effects_unknown ||
+                                  facts.kind == sk::set_transaction ||
+                                  facts.name == "transaction_read_only";
+    if (may_allow_writes) is_read_only_ = false;
     if (facts.kind == sk::begin) {
+        is_read_only_ = facts.begin_read_only && !unit_.is_open;
         unit_.is_open = true;
     } else if (ends_transaction(facts.kind)) {
         if (facts.kind != sk::rollback) unit_.may_commit = true;
@@ -151,7 +156,7 @@ void session_tracker::sent_unknown()
     ++unit_.statements;
     unit_.writes = true;
     unit_.may_commit = unit_.may_commit || !unit_.is_open;
-    unit_.is_read = false;
+    unit_.is_read = is_read_only_ = false;
     tables().of_unit.add_everything();
 }
 
@@ -313,7 +318,7 @@ void session_tracker::ready(char status)
         if (tables_) tables_->written.add(tables_->of_unit);
     } else {
         is_shareable_ = false;
-        is_plain_ = false;
+        is_plain_ = is_read_only_ = false;
         has_passing_table_ = false;
     }
     status_ = status;
@@ -325,7 +330,7 @@ void session_tracker::lost_transaction()
     settle_default(false);
     status_ = 'I';
     is_written_ = has_ddl_ = is_shareable_ = is_plain_ = is_in_block_ = false;
-    has_passing_table_ = false;
+    has_passing_table_ = is_read_only_ = false;
     isolation_ = isolation::unspecified;
     if (tables_) tables_->written.clear();
     unit_.is_over = true;

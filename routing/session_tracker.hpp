@@ -109,7 +109,9 @@ public:
     /// The schema may have changed, by the unit or by the transaction that it has ended: what the
     /// catalog said of the database holds no longer.
     bool unit_changes_schema() const { return unit_.changes_schema || ended_ddl_; }
-    /// The transaction that is open, or the unit at work, may have.
+    /// What is sent now runs in a transaction that BEGIN has made READ ONLY.
+    bool is_read_only() const { return is_read_only_; }
+    /// The transaction that is open, or the unit at work, may have changed the schema.
     bool has_changed_schema() const { return has_ddl_ || (!unit_.is_over && unit_.changes_schema); }
 
     /// Tables whose writes the last ready() has made visible to others: for written_table_clock.
@@ -149,6 +151,7 @@ private:
     // The transaction.
     bool has_passing_table_ = false;  // a temporary one, which ends with it
     bool is_written_ = false;
+    bool is_read_only_ = false;  // as of the last statement sent
     bool has_ddl_ = false;
     bool ended_ddl_ = false;  // the last ready() has ended a transaction with DDL
     bool is_shareable_ = false;

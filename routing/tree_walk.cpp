@@ -189,8 +189,8 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
     } else if ((key == "VariableSetStmt" || key == "setstmt") &&
                facts_.kind == statement_kind::ddl) {
         return;  // the SET clause of a function or role, which may name pg_temp
-    } else if (key == "intoClause") {
-        facts_.has_into = true;
+    } else if (key == "intoClause" || key == "CreateTableAsStmt" || key == "RefreshMatViewStmt") {
+        facts_.has_into = true;  // the last two stand below EXPLAIN
     } else if (key == "ExecuteStmt") {
         if (tree_object node; value.get(node) == simdjson::SUCCESS)
             facts_.executed.emplace_back(text_in(node, "name"));

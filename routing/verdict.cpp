@@ -140,7 +140,8 @@ verdict of_definition(const statement_facts& facts)
                 .doubt = facts.calls_unknown_function ? doubt::function : doubt::event_trigger};
     }
     // DROP may name permanent objects beside the temporary one, and a query may run anything.
-    if (facts.relations.empty() || facts.creates_from_query) return {.doubt = doubt::event_trigger};
+    if (facts.relations.empty() || facts.creates_from_query || facts.calls_unknown_function)
+        return {.doubt = doubt::event_trigger};
     return {.state = 0, .catalog = catalog_effect::none, .doubt = doubt::none};
 }
 

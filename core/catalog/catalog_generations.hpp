@@ -22,6 +22,12 @@ public:
         return found;
     }
 
+    void doubt_all()
+    {
+        const std::lock_guard guard{mutex_};
+        for (const auto& [database, catalog] : catalogs_) catalog->doubt();
+    }
+
 private:
     std::mutex mutex_;
     std::unordered_map<std::string, std::shared_ptr<database_catalog>> catalogs_;

@@ -261,7 +261,7 @@ void catalog_lookup::give_back()
                          link_->transport.is_open();
     if (is_kept) {
         link_->note_discard_all();
-        home_.links.put(std::move(link_), home_.loop.now());
+        home_.links.put(std::move(link_), home_.loop.now(), true);
     } else {
         link_.reset();
     }

@@ -68,6 +68,7 @@ catalog_service::catalog_service(link_home& home, catalog_generations& generatio
       generations_(generations),
       on_answered_(std::move(on_answered)),
       on_changed_(std::move(on_changed)),
+      known_primary_(home.view->primary),
       random_(std::random_device{}()),
       cache_(limits_of(*home.settings))
 {
@@ -137,7 +138,9 @@ std::vector<catalog_service::deferred>* catalog_service::check_stamp(const asker
     const auto told = [this, catalog, space, stamp,
                        asked = catalog->begin_check(now)](catalog_lookup::failure outcome) {
         using enum routing::look_up_failure;
-        if (outcome && *outcome != refused_text) {
+        if (outcome == busy) {
+            // The next who wants to know asks again.
+        } else if (outcome && *outcome != refused_text) {
             space->refused_until =
                 home_.loop.now() + (*outcome == not_admitted
                                         ? routing::relation_cache::long_refusal_time
@@ -171,7 +174,8 @@ void catalog_service::on_checked(database_catalog& catalog)
     }
 }
 
-/// The primary; or, when it is so configured, a node as a session would choose it.
+/// The primary; or, when it is so configured, a node as a session would choose it. While that one
+/// is away, any other: reads go on without a primary.
 int catalog_service::node_to_ask() const
 {
     const auto& view = *home_.view;
@@ -182,9 +186,14 @@ int catalog_service::node_to_ask() const
         node = routing::choose_node(view, nullptr,
                                     std::uniform_real_distribution<double>{0.0, 1.0}(random_));
     }
-    const bool is_there =
-        view.is_valid(node) && !view.nodes[static_cast<std::size_t>(node)].is_closed;
-    return is_there ? node : -1;
+    const auto is_there = [&view](int id) {
+        return view.is_valid(id) && !view.nodes[static_cast<std::size_t>(id)].is_closed;
+    };
+    if (is_there(node)) return node;
+    if (is_there(view.primary)) return view.primary;
+    const auto other = std::ranges::find_if(
+        view.nodes, [&](const auto& each) { return is_there(each.id) && !each.is_astray; });
+    return other == view.nodes.end() ? -1 : other->id;
 }
 
 bool catalog_service::ask(const asker& who, const routing::query_facts_ptr& text,
@@ -326,6 +335,9 @@ void catalog_service::ask_process(const std::shared_ptr<pool>& of, int node, std
 void catalog_service::on_view_changed()
 {
     for (const auto& [id, look_up] : look_ups_) look_up->on_view_changed();
+    // A new primary may lack DDL of the old one, and have some that a standby lacked when asked.
+    const int primary = home_.view->primary;
+    if (std::exchange(known_primary_, primary) != primary && primary >= 0) generations_.doubt_all();
 }
 
 void catalog_service::on_told(std::uint64_t id, const routing::catalog_question& question,

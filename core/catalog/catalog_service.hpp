@@ -51,6 +51,11 @@ public:
         const auto& space = who.settings.known_namespace();
         return cache_.find(space ? space : space_of(who), text, home_.loop.now());
     }
+    /// Whether the session's namespace is known to have this signature.
+    bool has_signature(const asker& who, std::string_view signature)
+    {
+        return who.settings.is_certain() && space_of(who)->signature == signature;
+    }
     /// Has the catalog asked what facts_for() doesn't know. True: event_catalog wakes `session`
     /// (perhaps more than once, perhaps without an answer: then this is to be called again). False:
     /// there will be no answer soon, the statement belongs to the primary.
@@ -102,6 +107,7 @@ private:
     std::function<void(std::uint64_t)> on_answered_;
     std::function<void()> on_changed_;
     std::unordered_map<const database_catalog*, std::vector<deferred>> checks_;  // under way
+    int known_primary_;
     mutable std::minstd_rand random_;
     routing::relation_cache cache_;
     /// Of the last session that had set nothing.

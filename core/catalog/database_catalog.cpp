@@ -23,11 +23,13 @@ database_catalog::finding database_catalog::end_check(const check& asked, std::s
                                                       clock::duration interval)
 {
     const std::lock_guard guard{mutex_};
-    if (asked.epoch != epoch_) return finding::outdated;
+    const bool is_recent = asked.epoch == epoch_;
+    if (!is_recent && !stamp_) return finding::outdated;
     auto found = finding::first;
     if (stamp_) found = stamp == *stamp_ && !stamp.empty() ? finding::same : finding::changed;
     if (found == finding::changed) ++generation;
     stamp_ = std::move(stamp);
+    if (!is_recent) return found;
     confirmed_until_ = std::max(confirmed_until_.load(), asked.began + 2 * interval);
     due_at_ = confirmed_until_.load() - interval;
     return found;

@@ -21,6 +21,9 @@ public:
     /// Grows with every change that is noticed.
     std::atomic<std::uint64_t> generation{0};
 
+    /// An administrator has revoked set_config(), so checks can't limit their waits for locks.
+    std::atomic<bool> refuses_set_config{false};
+
     /// The stamp should be compared again, or must be.
     bool is_due(clock::time_point now) const
     {
@@ -36,6 +39,7 @@ public:
         clock::time_point began;
     };
     check begin_check(clock::time_point now) const;
+    /// `outdated`: a change has become known since the check began.
     enum class finding : std::uint8_t { outdated, first, same, changed };
     /// Its answer. It confirms the catalog for two `interval`s, and is due again after one. An
     /// empty stamp, of a server that refuses to tell, equals none.
@@ -65,7 +69,7 @@ private:
     std::atomic<clock::time_point> confirmed_until_{clock::time_point::min()};
     std::atomic<bool> is_relied_on_{false};
     mutable std::mutex mutex_;
-    std::uint64_t epoch_ = 0;  // checks that began in an earlier one prove nothing
+    std::uint64_t epoch_ = 0;  // checks that began in an earlier one confirm nothing
     std::optional<std::string> stamp_;
     std::string counters_;
     std::string shared_version_;

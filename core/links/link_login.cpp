@@ -25,15 +25,25 @@ constexpr std::array<std::string_view, 2> trigger_questions{
     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT FROM pg_catalog.pg_event_trigger WHERE "
     "evtevent OPERATOR(pg_catalog.=) 'login' AND evtenabled OPERATOR(pg_catalog.<>) 'D'"};
 
-/// PostgreSQL has them since version 17. A replication connection is never used again anyway.
-bool may_have_login_trigger(const server_link& link)
+/// Gives a row on a standby. PostgreSQL reports in_hot_standby only since version 14. A query would
+/// be refused there if transactions are serializable by default.
+constexpr std::string_view recovery_question =
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT WHERE pg_catalog.pg_is_in_recovery()";
+
+/// Zero: not told, or a replication connection, which is asked nothing.
+int major_of(const server_link& link)
 {
     int major = 0;
     for (const auto& [name, value] : link.parameters) {
         if (name == "server_version")
             std::from_chars(value.data(), value.data() + value.size(), major);
     }
-    return major >= 17 && !protocol::startup_value(link.home()->key, "replication");
+    return protocol::startup_value(link.home()->key, "replication") ? 0 : major;
+}
+
+bool may_have_login_trigger(const server_link& link)
+{
+    return major_of(link) >= 17;
 }
 
 std::string end_point_of(const server_link& link)
@@ -101,7 +111,7 @@ link_login::step link_login::fail(std::string_view why)
 link_login::step link_login::on_message(char type)
 {
     const auto body = message_.subspan(protocol::frame_header::size);
-    if (question_count_ > 0) return on_trigger_answer(type, body);
+    if (question_count_ > 0) return on_own_answer(type, body);
     switch (type) {
     case 'R': return on_challenge(body);
     case 'S':
@@ -148,16 +158,23 @@ link_login::step link_login::on_ready()
         }
         link_.has_login_trigger = true;  // the server does not say that there is none
     }
+    if (const int major = major_of(link_); major > 0 && major < 14 && question_count_ == 0) {
+        ++question_count_;
+        answer_.query(recovery_question);
+        return step::answer;
+    }
     link_.status = 'I';
     link_.is_message_cut = false;
     outcome_.what = opening::outcome::ready;
     return step::ready;
 }
 
-link_login::step link_login::on_trigger_answer(char type, std::span<const std::byte> body)
+link_login::step link_login::on_own_answer(char type, std::span<const std::byte> body)
 {
     switch (type) {
-    case 'D': link_.has_login_trigger = true; return step::need_more;
+    case 'D':
+        (may_have_login_trigger(link_) ? link_.has_login_trigger : link_.began_in_recovery) = true;
+        return step::need_more;
     case 'E': {
         const auto said = protocol::read_error(body);
         if (said.is_fatal()) return fail(said.to_error().message);

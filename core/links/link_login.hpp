@@ -51,7 +51,7 @@ public:
 private:
     step on_message(char type);
     step on_ready();
-    step on_trigger_answer(char type, std::span<const std::byte> body);
+    step on_own_answer(char type, std::span<const std::byte> body);
     step on_challenge(std::span<const std::byte> body);
     step prove(const protocol::authentication_message& asked);
     step on_unprovable(const protocol::authentication_message& asked);
@@ -66,7 +66,7 @@ private:
     std::vector<std::byte> received_;
     std::size_t used_ = 0;            // of received_
     std::size_t received_bytes_ = 0;  // in all
-    std::size_t question_count_ = 0;  // about login event triggers
+    std::size_t question_count_ = 0;  // of our own
     bool is_trigger_told_ = false;
     std::span<const std::byte> message_;
     protocol::login_proof proof_;

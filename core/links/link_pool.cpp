@@ -164,14 +164,15 @@ std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, 
     return made;
 }
 
-void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now)
+void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up)
 {
     link->park();
     link->returned_at = now;
     std::unique_ptr<server_link> surplus;  // declared before the guard, so destroyed after it
     const std::lock_guard guard{mutex_};
     if (link->home()->is_retired || now < link->home()->left_until || is_outdated(*link) ||
-        link_counts_[link->node()] > link_limit_of(link->node())) {
+        link_counts_[link->node()] >
+            link_limit_of(link->node()) + (is_of_look_up ? 0 : extra_turn_count_)) {
         surplus = std::move(link);
         return;
     }

@@ -217,8 +217,8 @@ public:
     /// may be closed for it. Null: the node has a limit of its own, and all its links are in use.
     std::unique_ptr<server_link> make(const std::shared_ptr<pool>& home, int node);
     /// Parks a clean link. The caller has detached its session's state from it. Where the extra
-    /// turns have made more links than there may be, it is closed instead.
-    void put(std::unique_ptr<server_link> link, clock::time_point now);
+    /// turns have made more links than there may be, a look-up's is closed instead.
+    void put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up = false);
 
     /// Takes note of a link that has just logged in; `is_primary`: at the primary. Returns true if
     /// it is the first to show that its pool has a login event trigger. The pool's older links

@@ -75,7 +75,7 @@ void server_link::note_discard_all()
     statements.clear();
     names_to_close.clear();
     last_holder = {};
-    has_foreign_numbers = has_taken_numbers = false;
+    has_foreign_numbers = has_taken_numbers = may_hide_settings = false;
     const auto reported = std::ranges::find(parameters, "application_name",
                                             &std::pair<std::string, std::string>::first);
     if (reported != parameters.end()) application_name = reported->second;

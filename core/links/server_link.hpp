@@ -87,6 +87,9 @@ public:
     bool has_run_code = false;
     /// Why it may have state that no record holds, until its server is asked.
     routing::doubt doubt = routing::doubt::none;
+    bool is_doubt_of_standby = false;  ///< Its server was one when the doubt began.
+    /// No audit finds a custom setting whose name it can't guess: another session gets a reset.
+    bool may_hide_settings = false;
     bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
@@ -106,6 +109,7 @@ public:
     /// A login event trigger may have run on it. No reset leads back to what the trigger has left,
     /// so the link stays with its first user and is closed then.
     bool has_login_trigger = false;
+    bool began_in_recovery = false;  ///< As a server has told that does not report in_hot_standby.
     /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
     void note_sequences_discarded() { sequences_are_new_ = true; }
     std::vector<std::string> names_to_close;  ///< Of those, what the session may have forgotten.

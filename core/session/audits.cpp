@@ -5,6 +5,7 @@
 #include "core/session/own_talk.hpp"
 #include "core/session/router.hpp"
 #include "core/session/traces.hpp"
+#include "core/session/verdicts.hpp"
 #include "core/state/settings_look.hpp"
 
 #include <algorithm>
@@ -163,7 +164,9 @@ task<finding> audit_wholly(session_state& session, server_link& link)
 {
     const auto* const custom = co_await ask_custom_settings(session, link);
     if (!custom) co_return finding::no_answer;
-    const bool is_standby = link.node() != session.lease.main_node();
+    const bool is_standby = link.doubt != routing::doubt::none
+                                ? link.is_doubt_of_standby
+                                : link.node() != session.lease.main_node();
     // Code that is seen to call set_config() goes to the primary.
     const bool may_hide_more = custom->may_be_any && !routing::is_remote(link.doubt) && !is_standby;
     const auto question = audit_question(
@@ -205,11 +208,25 @@ void end_doubts(session_state& session)
 
 task<> audit_standby(session_state& session, server_link& link)
 {
-    const bool is_there = co_await bring_state(session, link) != readiness_of_link::lost;
-    if (!is_there || co_await audit_wholly(session, link) >= finding::state)
-        co_return session.drop(link);
-    co_await learn_names(session, link);
-    session.binding.note_doubt();
+    auto found = finding::no_answer;
+    // Recovery may cancel any statement, and so may a late request of the client's.
+    for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_spoiled; ++tries) {
+        if (co_await bring_state(session, link) == readiness_of_link::lost) break;
+        found = co_await audit_wholly(session, link);
+    }
+    if (found < finding::state) {
+        co_await learn_names(session, link);
+        co_return session.binding.note_doubt();
+    }
+    if (!routing::is_remote(link.doubt) && !session.client.is_over()) {
+        session.client.send_fatal(
+            {.sqlstate = "57P01",
+             .message =
+                 fmt::format("could not read the session's state from server {}", link.node()),
+             .detail = "A function has run there that may have changed settings."});
+        session.client.is_ending = true;
+    }
+    session.drop(link);
 }
 
 task<> audit_primary(session_state& session, server_link& link)
@@ -264,15 +281,23 @@ task<> audit_links(session_state& session)
     record.tracker.unpin();
 }
 
+task<> audit_standbys(session_state& session)
+{
+    auto& lease = session.lease;
+    for (auto i = lease.links.size(); i > 0 && !session.is_open(); --i) {
+        auto& link = *lease.links[i - 1];
+        if (link.doubt != routing::doubt::none && link.is_doubt_of_standby)
+            co_await audit_standby(session, link);
+    }
+    end_doubts(session);
+}
+
 task<> audit_for_unit(session_state& session, const unit_route& way)
 {
     auto& lease = session.lease;
     session.work->way.has_audited = true;
-    for (auto i = lease.links.size(); i > 0 && !session.is_open(); --i) {
-        auto& link = *lease.links[i - 1];
-        if (link.doubt != routing::doubt::none && link.node() != lease.main_node())
-            co_await audit_standby(session, link);
-    }
+    co_await audit_standbys(session);
+    if (session.client.is_over()) co_return;
     if (wants_primary_audited(session, way)) co_await audit_primary(session, *lease.main_link());
     end_doubts(session);
 }

@@ -14,8 +14,11 @@ bool is_audit_due(session_state& session);
 /// Asks the session's servers what they keep of it. When that is nothing but what the record holds,
 /// the pin ends.
 runtime::task<> audit_links(session_state& session);
-/// Asks the servers that are in doubt, for the unit at hand. What is found set on a standby becomes
-/// part of the record. With what is found on the primary, that alone can answer reads.
+/// What is found set on a standby becomes part of the record. If that can't be found out, the
+/// session ends: it might go on as another tenant.
+runtime::task<> audit_standbys(session_state& session);
+/// That, and the primary if the unit at hand needs it. With what is found on the primary, that
+/// alone can answer reads.
 runtime::task<> audit_for_unit(session_state& session, const unit_route& way);
 
 }  // namespace pgtorii::core

@@ -41,10 +41,13 @@ std::vector<routing::query_facts_ptr> texts_of_unit(const session_state& session
     if (what.type == unit::kind::query) return {session.work->facts};
     std::vector<routing::query_facts_ptr> texts;
     for (const auto& item : session.work->items) {
-        if (item.type != 'E') continue;
+        if (item.type != 'E' && item.type != 'B') continue;
         const auto* const run = item.statement.get();
         const bool is_prepare = run && run->facts && run->is_sql;
-        texts.push_back(is_prepare ? routing::content_of(run->facts) : run ? run->facts : nullptr);
+        auto text = run ? run->facts : nullptr;
+        if (is_prepare) text = routing::content_of(run->facts);
+        if (item.type == 'B' || texts.empty() || texts.back() != text)
+            texts.push_back(std::move(text));
     }
     return texts;
 }
@@ -76,8 +79,9 @@ task<bool> refresh_facts(session_state& session, const std::vector<routing::quer
 /// The verdict of the whole unit, as far as others have to know.
 task<routing::verdict> verdict_of_unit(session_state& session, const unit& what)
 {
-    if (!what.is_whole || !what.has_end || what.type == unit::kind::function_call)
-        co_return routing::verdict{.writes = extent::cluster};
+    if (!what.is_whole) co_return routing::verdict{.writes = extent::cluster};
+    // DDL in what is still to come is announced when it has run: see end_writes().
+    if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
     const auto texts = texts_of_unit(session, what);
     auto all = routing::verdict::harmless();
     const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
@@ -85,13 +89,19 @@ task<routing::verdict> verdict_of_unit(session_state& session, const unit& what)
     });
     if (has_names && !co_await refresh_facts(session, texts))
         all.add({.doubt = routing::doubt::no_facts});
+    bool has_other_kind = false;
     for (const auto& each : texts) {
         // Names may resolve to something else by the time that this statement runs.
         constexpr auto moves = routing::verdict::recorded_settings | routing::verdict::namespace_ |
                                routing::verdict::temporary_tables;
         if (each && all.leaves(moves) && routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
+        // So may the transaction, which is read-only now, have ended.
+        const bool may_have_ended = session.record.tracker.is_read_only() && has_other_kind;
+        if (may_have_ended && each && routing::needs_catalog(*each))
+            all.add({.doubt = routing::doubt::function});
         all.add(verdict_now(session, each));
+        has_other_kind |= !each || each->first().kind != routing::statement_kind::select;
     }
     co_return all;
 }
@@ -136,6 +146,7 @@ void note_written(session_state& session, const routing::verdict& found)
     for_each_written(session, found, [&](std::string_view database, std::string_view table) {
         writes_of(session).add(cache->tables.of(database, table));
     });
+    session.doubts.has_written_cluster |= found.writes == extent::cluster;
     // Outside of a transaction everything commits, also what the administrator has called a read.
     const auto& tracker = session.record.tracker;
     if (session.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
@@ -154,7 +165,11 @@ void end_writes(session_state& session)
 {
     const bool has_looked = std::exchange(session.doubts.has_shared_version, false);
     if (!session.writes || session.writes->is_empty()) return;
-    if (has_looked) watch_for_overtaking_ddl(session, *session.home.services.cache->shared);
+    auto* const shared = session.home.services.cache->shared.get();
+    const bool is_untold = std::exchange(session.doubts.has_written_cluster, false) && shared &&
+                           !session.writes->is_announced(table_versions::name_of({}, {}));
+    if (is_untold) invalidate_shared(*shared, {});
+    if (has_looked && shared) watch_for_overtaking_ddl(session, *shared);
     session.writes->end(session.home.services.causal.request());
 }
 

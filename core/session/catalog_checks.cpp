@@ -3,6 +3,7 @@
 #include "core/session/cache_writes.hpp"
 #include "core/session/own_messages.hpp"
 #include "core/session/own_talk.hpp"
+#include "core/session/verdicts.hpp"
 #include "routing/catalog_stamp.hpp"
 
 #include <utility>
@@ -16,11 +17,21 @@ namespace {
 /// A Query would end the client's unnamed statement, which may be too long to be made again.
 task<bool> ask_beside_client(session_state& session, server_link& link, std::string_view sql)
 {
+    auto& refuses_limit = session.catalog().refuses_set_config;
     // The client has committed, and must not wait for somebody's lock on a catalog.
-    run_within(session, link, "SELECT pg_catalog.set_config('lock_timeout', '1s', true)", own_tag);
-    run_within(session, link, sql, own_tag);
-    send_own_sync(session, link);
-    co_return co_await finish_own(session, link);
+    for (bool has_limit = !refuses_limit;; has_limit = false) {
+        if (has_limit)
+            run_within(session, link, "SELECT pg_catalog.set_config('lock_timeout', '1s', true)",
+                       own_tag);
+        run_within(session, link, sql, own_tag);
+        send_own_sync(session, link);
+        if (co_await finish_own(session, link)) {
+            if (!has_limit) refuses_limit = true;
+            co_return true;
+        }
+        const auto& error = session.work->own.error;
+        if (!has_limit || !error || error->sqlstate != "42501") co_return false;
+    }
 }
 
 /// Whether the catalog has changed, or may have; then its facts are void already.
@@ -38,7 +49,7 @@ task<bool> compare_stamp(session_state& session, server_link& link, std::string 
     const auto found = catalog.end_check(asked, session.work->own.value,
                                          session.client.settings->catalog_check_interval);
     if (found != finding::outdated) catalog.keep_counters(std::move(counters));
-    co_return found != finding::same;
+    co_return found == finding::changed || found == finding::first;
 }
 
 }  // namespace
@@ -50,8 +61,8 @@ task<> check_catalog(session_state& session, server_link* link)
     std::optional<routing::aftermath> said;
     if (link && co_await ask_beside_client(session, *link, routing::aftermath::sql()))
         said = routing::aftermath::read(session.work->own.value);
-    if (said && std::exchange(doubts.of_namespace, false))
-        session.record.settings.observe_namespace(std::move(said->namespace_statements));
+    if (said && std::exchange(doubts.of_namespace, false)) note_namespace(session, *said);
+    if (said) doubts.has_temporary = said->has_temporary;
     if (std::exchange(doubts.of_catalog, false)) {
         if (!said) session.catalog().doubt();
         if (!said || co_await compare_stamp(session, *link, std::move(said->counters)))

@@ -48,8 +48,7 @@ bool lease::has_dead_link() const
     return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
 }
 
-/// A primary that has crashed may let readers in before its recovery has ended. Servers since
-/// PostgreSQL 14 tell.
+/// A primary that has crashed may let readers in before its recovery has ended.
 bool lease::is_main_in_recovery(const server_link& link) const
 {
     const auto node = static_cast<std::size_t>(link.node());
@@ -57,9 +56,11 @@ bool lease::is_main_in_recovery(const server_link& link) const
     const bool is_expected = client_.settings->backend_clustering_mode !=
                                  config::clustering_mode::streaming_replication ||
                              node >= nodes.size() || nodes[node].may_be_in_recovery;
-    return !is_expected && std::ranges::any_of(link.parameters, [](const auto& each) {
+    const auto is_standby = [](const auto& each) {
         return each.first == "in_hot_standby" && each.second == "on";
-    });
+    };
+    return !is_expected &&
+           (link.began_in_recovery || std::ranges::any_of(link.parameters, is_standby));
 }
 
 void lease::note_role(int node, std::string_view parameter, std::string_view value) const

@@ -16,7 +16,7 @@ std::uint64_t fingerprint(const session_state& session, std::string_view sql)
         key += '\0';
         key += part;
     }
-    for (const auto& each : session.record.settings.namespace_statements()) {
+    for (const auto& each : session.record.settings.recorded_namespace()) {
         key += '\0';
         key += each;
     }

@@ -95,6 +95,9 @@ routing::session_traits traits_for(session_state& session, const routing::query_
         session.lease.is_exclusive ||
         (is_primary_in_doubt(session) && (work.way.has_audited || !may_ask_primary(session)));
     known.is_extended = is_extended;
+    known.in_pipeline =
+        is_extended && work.way.is_pipeline &&
+        session.client.settings->pin_unknown_functions != config::unknown_function_policy::trust;
     known.prepared = prepared.get();
     known.catalog = catalog_of(session, facts, prepared);
     known.balanced_node = work.way.reader_node;
@@ -192,15 +195,21 @@ bool wants_primary_audited(session_state& session, const unit_route& way)
             (has_others && way.choice.reason == reason::session_pinned));
 }
 
+bool has_standby_to_audit(const session_state& session)
+{
+    const auto& lease = session.lease;
+    // After a failover the link to the old primary is in no doubt of this kind.
+    return !session.is_open() && !lease.is_exclusive &&
+           std::ranges::any_of(lease.links, [](const auto& link) {
+               return link->doubt != routing::doubt::none && link->is_doubt_of_standby;
+           });
+}
+
 bool must_audit(session_state& session, const unit_route& way)
 {
     if (!session.doubts.of_links || session.work->way.has_audited || session.lease.is_exclusive)
         return false;
-    const bool has_standby_in_doubt =
-        !session.is_open() && std::ranges::any_of(session.lease.links, [&](const auto& link) {
-            return link->doubt != routing::doubt::none && link->node() != session.lease.main_node();
-        });
-    return has_standby_in_doubt || wants_primary_audited(session, way);
+    return has_standby_to_audit(session) || wants_primary_audited(session, way);
 }
 
 bool must_wait(session_state& session, const unit_route& way)

@@ -27,7 +27,9 @@ unit_route resolve(session_state& session, routing::decision why);
 /// A read that could come from a standby or the cache, unless code has set something on the
 /// primary.
 bool wants_primary_audited(session_state& session, const unit_route& way);
-/// That, or code may have set something on a standby, which any statement would have to see.
+/// Code may have set something on a standby, which any statement would have to see.
+bool has_standby_to_audit(const session_state& session);
+/// Either of these.
 bool must_audit(session_state& session, const unit_route& way);
 /// A decision that may become another one when something else is known.
 bool must_wait(session_state& session, const unit_route& way);

@@ -81,6 +81,18 @@ place place_of(session_state& session, const unit_item& item)
             .why = {target::primary, reason::portal_place}};
 }
 
+int execute_count(const session_state& session, const unit& what)
+{
+    const auto bytes = session.client.input.bytes();
+    int count = 0;
+    for (std::size_t at = 0; at < what.bytes;) {
+        const auto header = *protocol::peek_header(bytes.subspan(at));
+        count += header.type == 'E' ? 1 : 0;
+        at += header.total();
+    }
+    return count;
+}
+
 /// Reads messages up to the first that another server has to serve, or that depends on what a
 /// server makes of an earlier one. `has_work`: something is asked of a server.
 place read_segment(session_state& session, unit& what, bool& has_work)
@@ -136,6 +148,7 @@ unit_route route_extended(session_state& session, unit& what)
         work.portals.forget_journal();
         if (const auto way = route_single_read(session, what)) return *way;
     }
+    work.way.is_pipeline = !is_first || !what.has_end || execute_count(session, what) > 1;
     work.names.begin_segment();
     bool has_work = !what.is_whole || what.type == unit::kind::function_call;
     auto where = read_segment(session, what, has_work);

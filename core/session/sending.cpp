@@ -16,6 +16,7 @@
 #include "protocol/message.hpp"
 
 #include <algorithm>
+#include <functional>
 
 namespace pgtorii::core {
 
@@ -129,6 +130,25 @@ void expect_call(session_state& session, server_link& link, std::uint32_t functi
     }
     link.ledger.expect(protocol::expected_kind::function_call);
     session.work->now.is_open_ended = link.ledger.is_skipping();
+}
+
+/// The planner runs functions, and resolves names as they are now. An Execute that follows at once
+/// accounts for both.
+void note_bind(session_state& session, server_link& link, const unit_item& item)
+{
+    if (!item.statement || !item.statement->facts) return;
+    const auto& items = session.work->items;
+    const bool is_listed =
+        !items.empty() && !std::less{}(&item, items.data()) && !std::less{}(&items.back(), &item);
+    if (is_listed) {
+        auto next = items.begin() + (&item - items.data()) + 1;
+        if (next != items.end() && next->type == 'D') ++next;
+        if (next != items.end() && next->type == 'E' && next->statement == item.statement) return;
+    }
+    const auto& content = routing::content_of(item.statement->facts);
+    if (routing::needs_catalog(*content))
+        act_on(session, link,
+               verdict_now(session, content, link.node() == session.lease.main_node()));
 }
 
 /// A portal is about to be run.
@@ -318,6 +338,7 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
         break;
     case 'B':
         if (item.statement) log_node_statement(session, link, prefix_of('B'), item.statement->text);
+        note_bind(session, link, item);
         number = work.bound.add(item.statement);
         if (is_of_journal) work.portals.note_sent('B', link.node(), number);
         link.ledger.expect(expected_kind::bind, number);

@@ -420,6 +420,12 @@ task<bool> audit(session_state& session)
     co_return true;
 }
 
+task<bool> audit_reader(session_state& session)
+{
+    co_await audit_standbys(session);
+    co_return !is_over(session);
+}
+
 task<bool> wait_for_message(session_state& session)
 {
     co_await wait_for_rest(session);
@@ -459,6 +465,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
         if (is_audit_due(session)) return audit(session);
         share_links(session);
     }
+    // At once: while the client is idle, the standby may be lost with what code has set there.
+    if (session.doubts.of_links && has_standby_to_audit(session)) return audit_reader(session);
     session.silence.begin(session.is_open());
     client.note_activity(session.status() == 'I' ? session_activity::idle
                                                  : session_activity::idle_in_transaction);

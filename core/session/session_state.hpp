@@ -75,8 +75,6 @@ struct session_state {
     {
         work->lost_error = nullptr;
         work->portals.forget(link.node());
-        if (link.doubt != routing::doubt::none && &link == lease.main_link())
-            record.settings.observe_namespace({});
         lease.drop(link);
         client.is_in_message = lease.is_message_under_way();
     }

@@ -76,6 +76,7 @@ void pin_for_doubt(session_state& session, doubt why)
 void put_in_doubt(session_state& session, server_link& link, doubt why)
 {
     link.doubt = std::max(link.doubt, why);
+    link.is_doubt_of_standby = link.node() != session.lease.main_node();
     session.doubts.of_links = true;
 }
 
@@ -85,6 +86,7 @@ void note_unknown_state(session_state& session, server_link& link, doubt why)
     (routing::is_remote(why) ? link.has_written_rows : link.has_run_code) = true;
     if (is_trusted(session, why)) return;
     put_in_doubt(session, link, why);
+    link.may_hide_settings = true;
     pin_for_doubt(session, why);
     if (!needs_verdicts(session)) return;
     session.doubts.of_namespace = true;
@@ -174,7 +176,7 @@ bool close_verdicts(session_state& session, server_link& link, char status)
         doubts.generation != static_cast<std::uint32_t>(session.catalog().generation);
     if (is_overtaken) {
         session.home.invalidate_results(session.client.database());
-        doubts.of_catalog = true;
+        if (!has_ddl) session.catalog().doubt();  // one check for all who were overtaken
     }
     if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))
         note_unknown_state(session, link, doubt::no_facts);

@@ -26,14 +26,7 @@ void note_names_told(session_state& session, server_link& link,
 /// The transaction has ended on this link, which has told `status`. True: the client's
 /// ReadyForQuery has to wait for check_catalog().
 bool close_verdicts(session_state& session, server_link& link, char status);
-/// The primary may have settings that no record holds: a standby would be read without them.
-inline bool is_primary_in_doubt(session_state& session)
-{
-    if (!session.doubts.of_links) return false;
-    const auto* const primary = session.lease.main_link();
-    return primary && primary->doubt != routing::doubt::none;
-}
-/// Any of the session's servers may.
+/// One of the session's servers may have settings that no record holds.
 bool is_in_doubt(const session_state& session);
 /// Where links are shared, the primary is asked between transactions as soon as the client
 /// pauses.

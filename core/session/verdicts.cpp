@@ -2,6 +2,7 @@
 
 #include "core/catalog/catalog_service.hpp"
 #include "core/session/named_statements.hpp"
+#include "core/state/settings_look.hpp"
 
 #include <algorithm>
 
@@ -14,6 +15,9 @@ namespace {
 
 catalog_service::asker asker_of(session_state& session)
 {
+    // What code has made of search_path is gone with the link that had it.
+    if (session.doubts.of_links && !is_primary_in_doubt(session)) [[unlikely]]
+        session.record.settings.observe_namespace({});
     return {.pool = session.client.pool,
             .settings = session.record.settings,
             .catalog = session.catalog(),
@@ -141,12 +145,32 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
 verdict verdict_now(session_state& session, const routing::query_facts_ptr& text,
                     bool is_on_primary)
 {
-    return verdict_at(session, text, is_on_primary, 0);
+    auto found = verdict_at(session, text, is_on_primary, 0);
+    // The server refuses writes, and a query can't change that any more.
+    const bool is_refused = session.record.tracker.is_read_only() && text && !text->is_multi() &&
+                            text->first().kind == statement_kind::select;
+    if (is_refused) {
+        found.writes = routing::extent::nothing;
+        found.catalog = routing::catalog_effect::none;
+    }
+    return found;
 }
 
 void ask_sometimes(session_state& session, const routing::query_facts_ptr& text)
 {
     session.home.catalog().ask_sometimes(asker_of(session), text);
+}
+
+void note_namespace(session_state& session, const routing::aftermath& said)
+{
+    auto& settings = session.record.settings;
+    settings.observe_namespace({});
+    if (session.home.catalog().has_signature(asker_of(session), said.signature)) return;
+    std::vector<std::string> statements;
+    statements.reserve(said.names_settings.size());
+    for (const auto& [name, value] : said.names_settings)
+        statements.push_back(statement_to_set(name, value));
+    settings.observe_namespace(std::move(statements));
 }
 
 bool is_catalog_confirmed(session_state& session)

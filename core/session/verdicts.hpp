@@ -2,11 +2,20 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/session_state.hpp"
+#include "routing/catalog_stamp.hpp"
 #include "routing/verdict.hpp"
 
 namespace pgtorii::core {
 
 // The verdict of a statement in a session, and the catalog's facts that it needs.
+
+/// The primary may have settings that no record holds: a standby would be read without them.
+inline bool is_primary_in_doubt(session_state& session)
+{
+    if (!session.doubts.of_links) return false;
+    const auto* const primary = session.lease.main_link();
+    return primary && primary->doubt != routing::doubt::none;
+}
 
 /// What the catalog says of the names in a text, as the session's record makes them resolve. Null:
 /// not known. Valid until the catalog is asked anything else.
@@ -18,6 +27,8 @@ const routing::catalog_facts* ask_behind(session_state& session,
 /// See catalog_service::ask_sometimes() and is_confirmed().
 void ask_sometimes(session_state& session, const routing::query_facts_ptr& text);
 bool is_catalog_confirmed(session_state& session);
+/// The primary has told what names resolve to there.
+void note_namespace(session_state& session, const routing::aftermath& said);
 /// Whether anything depends on the verdicts of this session: its own links or reads, the query
 /// cache, or other sessions of its database. If not, no server is asked for them.
 bool needs_verdicts(session_state& session);

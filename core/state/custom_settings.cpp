@@ -74,16 +74,19 @@ std::string_view custom_settings::question()
            " 'set_config[[:space:]]*[(][[:space:]]*''[^'']*''[[:space:]]*[|]'"
            " OR p.prosrc OPERATOR(pg_catalog.~*)"
            " '[[:<:]]set[[:space:]]+(session[[:space:]]+)?[a-z0-9_$.]*([.][[:space:]]*''|%)'"
+           " OR p.prosrc OPERATOR(pg_catalog.~*)"
+           " '''[[:space:]]*set[[:space:]]+(session[[:space:]]+)?[a-z0-9_$.\"]*''[[:space:]]*[|]'"
            " OR (pg_catalog.to_jsonb(p) OPERATOR(pg_catalog.->>) 'prosqlbody')"
            " OPERATOR(pg_catalog.~) ':funcid 2078 '))"
            " OR EXISTS (SELECT FROM trees t"
            " WHERE t.tree OPERATOR(pg_catalog.~) ':funcid 2078 [^{]*[{](?!CONST)')),"
            " (SELECT pg_catalog.string_agg(DISTINCT pg_catalog.lower(n.name), E'\\n') FROM ("
-           "SELECT f.part[1] FROM pg_catalog.pg_proc p CROSS JOIN LATERAL"
+           "SELECT pg_catalog.replace(f.part[1], '\"', '') FROM pg_catalog.pg_proc p CROSS JOIN "
+           "LATERAL"
            " pg_catalog.regexp_matches(p.prosrc,"
            " '(?:(?:set_config|current_setting)[[:space:]]*[(][[:space:]]*''+"
            "|(?:^|[^[:alnum:]_])set[[:space:]]+(?:session[[:space:]]+)?)"
-           "([a-z_][a-z0-9_$]*[.][a-z0-9_$.]+)', 'gi') AS f(part)"
+           "((?:[a-z0-9_$\"]|[^[:ascii:]])+[.](?:[a-z0-9_$.\"]|[^[:ascii:]])+)', 'gi') AS f(part)"
            " WHERE p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
            " UNION ALL SELECT pg_catalog.array_to_string(ARRAY(SELECT pg_catalog.chr(b) FROM"
            " pg_catalog.unnest(pg_catalog.string_to_array(f.part[1], ' ')::pg_catalog.int4[]) AS "
@@ -93,7 +96,7 @@ std::string_view custom_settings::question()
            " ((?:(?:[3-9]|1[01])[0-9] |12[0-2] )*(?:(?:[3-9]|1[01])[0-9]|12[0-2])) []]', 'g') AS "
            "f(part)"
            ") AS n(name) WHERE n.name OPERATOR(pg_catalog.~*) "
-           "'^[a-z_][a-z0-9_$]*[.][a-z0-9_$.]+$')), 4000)";
+           "'^([a-z_][a-z0-9_$]*[.][a-z0-9_$.]+$|.*[^[:ascii:]])')), 4000)";
 }
 
 const custom_settings::known* custom_settings::find(const std::string& database,

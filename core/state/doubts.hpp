@@ -24,6 +24,8 @@ struct doubts {
     bool of_end = false;
     /// The transaction may have changed the settings that a login reports.
     bool of_defaults = false;
+    /// The transaction has run DDL, which those who share a memcached must hear of.
+    bool has_written_cluster = false;
     /// The session may have temporary objects, which hide permanent ones of the same name.
     bool has_temporary = false;
 

@@ -74,6 +74,8 @@ public:
     {
         return one == other || (one && other && *one == *other);
     }
+    /// These and one that no record has, so that the way from there begins with a reset.
+    static link_settings_ptr with_unknown(const link_settings_ptr& known);
     /// What brings a link from one of them to another, in order; empty when they are equal.
     static std::vector<std::string> statements_between(const link_settings_ptr& from,
                                                        const link_settings_ptr& to);
@@ -82,6 +84,8 @@ public:
     /// encoding of the names), in order: a fresh link that runs these finds what the session finds.
     /// With what the present transaction has set. The record must be certain.
     std::vector<std::string> namespace_statements() const;
+    /// The same by the committed record alone, whatever code has changed.
+    std::vector<std::string> recorded_namespace() const;
     /// Code has changed these on the primary, or may have, and the server has told how they are: it
     /// takes the place of the record in namespace_statements(). Empty: the record is right again.
     void observe_namespace(std::vector<std::string> statements);

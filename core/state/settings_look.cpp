@@ -87,15 +87,15 @@ std::string list_constants(std::string_view value)
     return constants + string_constant(item);
 }
 
-std::string set_statement(std::string_view name, std::string_view value)
+}  // namespace
+
+std::string statement_to_set(std::string_view name, std::string_view value)
 {
     const bool is_list =
         name == "search_path" || name == "temp_tablespaces" || name.ends_with("_preload_libraries");
     return "SET " + quoted_setting(name) + " TO " +
            (is_list ? list_constants(value) : string_constant(value));
 }
-
-}  // namespace
 
 std::vector<found_setting> settings_between(std::string_view expected, std::string_view found)
 {
@@ -109,16 +109,16 @@ std::vector<found_setting> settings_between(std::string_view expected, std::stri
     for (const auto& [name, value] : after.values) {
         const auto there = before.values.find(name);
         if (there == before.values.end() || there->second != value)
-            changes.push_back({name, set_statement(name, value)});
+            changes.push_back({name, statement_to_set(name, value)});
     }
     const bool is_other_user = after.session_user != before.session_user;
     if (is_other_user) {
-        changes.push_back(
-            {"session_authorization", set_statement("session_authorization", after.session_user)});
+        changes.push_back({"session_authorization",
+                           statement_to_set("session_authorization", after.session_user)});
     }
     if (after.current_user != (is_other_user ? after.session_user : before.current_user)) {
         const bool is_own = after.current_user == after.session_user;
-        changes.push_back({"role", set_statement("role", is_own ? "none" : after.current_user)});
+        changes.push_back({"role", statement_to_set("role", is_own ? "none" : after.current_user)});
     }
     return changes;
 }

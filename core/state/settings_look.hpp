@@ -13,6 +13,9 @@ struct found_setting {
     bool operator==(const found_setting&) const = default;
 };
 
+/// The SET that gives a setting the value that a server shows.
+std::string statement_to_set(std::string_view name, std::string_view value);
+
 /// What leads from one look of a session's settings to another, in order. A look is what an audit
 /// is told: the session user, the current user and lists of name=value, with \x01 between them and
 /// \x02 within a list.

@@ -100,7 +100,7 @@ std::vector<std::string> session_settings::statements_after(std::uint64_t versio
     return statements;
 }
 
-std::vector<std::string> session_settings::namespace_statements() const
+std::vector<std::string> session_settings::recorded_namespace() const
 {
     // RESET needs no statement: a fresh link is as it leaves things, and what came before it is
     // forgotten here.
@@ -110,8 +110,14 @@ std::vector<std::string> session_settings::namespace_statements() const
     }
     std::ranges::sort(deciding, {}, [](const entry* each) { return each->version; });
     std::vector<std::string> statements;
-    if (!kept().observed.empty()) deciding.clear();
     for (const auto* each : deciding) statements.push_back(each->sql);
+    return statements;
+}
+
+std::vector<std::string> session_settings::namespace_statements() const
+{
+    std::vector<std::string> statements;
+    if (kept().observed.empty()) statements = recorded_namespace();
     for (const auto& each : kept().observed) statements.push_back(each.sql);
     for (const auto& each : kept().uncommitted) {
         if (moves_names(each)) statements.push_back(as_lasting(each.sql));
@@ -193,6 +199,13 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
     go(*made, at, last);
     if (!made->empty()) link_settings_ = std::move(made);
     return link_settings_;
+}
+
+session_settings::link_settings_ptr session_settings::with_unknown(const link_settings_ptr& known)
+{
+    auto more = known ? *known : std::vector<setting>{};
+    more.push_back({"*", {}});
+    return std::make_shared<const std::vector<setting>>(std::move(more));
 }
 
 bool session_settings::is_in_order()

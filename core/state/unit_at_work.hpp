@@ -91,6 +91,7 @@ struct unit_way {
     bool has_end = true;                ///< What is routed is all of the unit.
     bool has_drawn = false;             ///< A load balance node, for this unit.
     bool has_waited = false;            ///< For what the way depends on: it takes what there is.
+    bool is_pipeline = false;           ///< An extended unit that may run more than one statement.
     bool has_audited = false;           ///< Servers in doubt have been asked for it.
     bool has_looked_at_shared = false;  ///< And so has heard of DDL through other pgtorii.
     bool is_single_read = false;        ///< The items are those of single_reads.hpp.

@@ -140,7 +140,7 @@ def test_readme(cluster):
 
 def test_authentication(cluster):
     machine = Machine(cluster)
-    function, settings, rule, passwords, more = blocks_of(ROOT / "docs/authentication.md")
+    function, settings, rule, passwords, by_expression, more = blocks_of(ROOT / "docs/authentication.md")
     machine.play(settings)
     machine.play(more)
     for command in passwords.splitlines():
@@ -149,16 +149,17 @@ def test_authentication(cluster):
     cluster.run(function)
     cluster.wait_for_replay()
     machine = Machine(cluster, settings)
-    machine.write("pool_hba.conf", rule + "\n")
+    machine.write("pool_hba.conf", f"{by_expression}\n{rule}\n")
     with machine.served():
         assert machine.run("PGPASSWORD=wonderland psql -U alice -d postgres -Atc 'SELECT current_user'") == "alice\n"
 
 
 def test_routing(cluster):
     machine = Machine(cluster)
-    statement, *settings = blocks_of(ROOT / "docs/routing.md")
+    statement, verdict, *settings = blocks_of(ROOT / "docs/routing.md")
     with machine.served():
-        assert "node 1" in machine.play(statement)
+        told = machine.play(statement)
+        assert "node 1" in told and all(line in told for line in verdict.splitlines()), told
     for each in settings:
         machine.play(f"{each}\nbackend_hostname2 = 'db3'\nbackend_port2 = 5432")
 

@@ -3,6 +3,7 @@
 import re
 import struct
 
+import harness
 from wire import Message
 
 NAMES = {"Q": "Query", "P": "Parse", "B": "Bind", "D": "Describe", "E": "Execute", "C": "Close", "S": "Sync",
@@ -63,9 +64,26 @@ def _without_table_ids(body: bytes) -> bytes:
     return found
 
 
+def without_repeated_reports(messages: list[Message], known: dict[bytes, bytes]) -> list[Message]:
+    """PostgreSQL 13 reports a parameter at each assignment and rollback, changed or not. How often a client hears the
+    value that it knows means nothing. `known`: what it has heard so far."""
+    if harness.major_of(harness.find_server_programs()) > 13:
+        return messages
+    found = []
+    for each in messages:
+        if each.kind == "S":
+            name, value, _ = each.body.split(b"\0")
+            if known.get(name) == value:
+                continue
+            known[name] = value
+        found.append(each)
+    return found
+
+
 def normal(stream: bytes) -> list[Message]:
     """A server's stream, ready to be compared. A message that is cut off stands at its end, as kind "cut off"."""
     messages, rest = split(stream)
+    messages = without_repeated_reports(messages, {})
     return in_units(comparable(each) for each in messages) + ([Message("cut off", rest)] if rest else [])
 
 

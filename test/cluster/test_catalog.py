@@ -232,7 +232,7 @@ def test_one_question_for_all_who_ask_at_once(cluster):
             cluster.primary.session() as holder:
         clients = [gate.wire() for _ in range(6)]
         for client in clients:
-            client.query("SELECT 1")
+            client.query("SELECT immutable()")  # the first name has the catalog's stamp taken
         mark = cluster.primary.log.mark()
         holder.run("BEGIN; LOCK TABLE pg_catalog.pg_aggregate IN ACCESS EXCLUSIVE MODE")
         for client in clients:

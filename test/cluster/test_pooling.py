@@ -221,8 +221,9 @@ def test_a_client_killed_in_mid_query_costs_no_link(cluster):
                     "SELECT pg_sleep(1)", "INSERT INTO t SELECT 100 + i FROM generate_series(1, 200000) i"):
             client = gate.wire(application_name="test")
             client.send(wire.query(sql))
-            harness.wait_until(lambda: any(server.count_backends("state = 'active' AND application_name = 'test'")
-                                           for server in cluster.servers), "the statement runs")
+            runs = f"state = 'active' AND application_name = 'test' AND query = $${sql}$$"
+            harness.wait_until(lambda runs=runs: any(server.count_backends(runs) for server in cluster.servers),
+                               "the statement runs")
             client.abort()
             after = pids(gate)
             assert len(set(after) & set(before)) >= 1, (sql, before, after)

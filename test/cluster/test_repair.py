@@ -217,7 +217,8 @@ def test_a_transaction_that_may_write_fails_as_it_should(cluster):
 
 def test_a_reply_that_has_begun_is_not_taken_back(cluster):
     late = "SELECT filling, CASE WHEN i > 280 THEN sneaky() END FROM big"  # a sort would come behind it
-    with new_gate(cluster) as gate, gate.wire() as client:
+    # Unless it is trusted, a function with EXECUTE runs on the primary when its unit is sent in parts.
+    with new_gate(cluster, pin_unknown_functions="trust") as gate, gate.wire() as client:
         before = last_taken(cluster)
         for answer in (client.query(late), client.ask(parse(late), bind(), execute(), SYNC)):
             assert answer.error and answer.error["C"] == "25006" and answer.status == "I"

@@ -291,6 +291,7 @@ def test_a_reader_of_a_transaction_sees_nobody_elses_name(cluster):
 def test_nobody_sees_a_name_that_an_audit_has_brought_to_a_standby(cluster):
     with Gate(cluster, **ONE_LINK) as gate:
         with gate.session() as first:
+            first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")  # a question for new names parts the links
             assert first.one(PLACE) == cluster.standbys[0].port
             mark = cluster.standbys[0].log.mark()
             first.run("SET shop.tenant = '1'; SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")

@@ -90,14 +90,16 @@ def groups(seed: int) -> list[bytes]:
     return made
 
 
+def answer_to(client: wire.Wire, part: bytes) -> list[wire.Message]:
+    messages = client.send(part).answer().messages
+    return replies.without_repeated_reports([replies.comparable(each) for each in messages],
+                                            vars(client).setdefault("reported", {}))
+
+
 def play(port: int, script: list[bytes]) -> list[list[wire.Message]]:
     """The answers to each part."""
     with wire.Wire(port).log_in(user="postgres", database="postgres", application_name="sharing") as client:
-        found = []
-        for part in script:
-            client.send(part)
-            found.append([replies.comparable(each) for each in client.answer().messages])
-        return found
+        return [answer_to(client, part) for part in script]
 
 
 def is_as_wanted(wanted: list[wire.Message], got: list[wire.Message], in_failed: bool) -> bool:
@@ -226,8 +228,7 @@ class Turns:
         status, used = b"I", []
         for at, wanted in ahead:
             mark = self._primary.log.mark()
-            client.send(script[at])
-            got = [replies.comparable(each) for each in client.answer().messages]
+            got = answer_to(client, script[at])
             assert is_as_wanted(wanted, got, status == b"E"), difference(seed, script, at, wanted, got)
             used += re.findall(r"^(\d+)\|sharing\|.*LOG:  (?:statement|execute)", self._primary.log.since(mark),
                                re.MULTILINE)
@@ -311,6 +312,7 @@ def test_numbers_that_were_missed_once_are_kept(cluster):
     with Gate(cluster, pool_mode="transaction", num_init_children=3, max_pool=1, weights=(1, 0),
               worker_threads=1) as gate, \
             gate.wire() as first, gate.wire() as second:
+        first.query("SELECT 1; SELECT nextval('s'), lastval()")  # in a transaction, its names would take a second link
         for client in (first, second):
             client.query("BEGIN")
             client.query("SELECT nextval('s')")

@@ -437,13 +437,18 @@ SHORT = {
 SHORT = {name: replies.cut(b"".join(script)) for name, script in SHORT.items()}
 
 
+def is_alike(cluster, name: str) -> bool:
+    """PostgreSQL 18 leaves the transaction of a pipeline open behind a Query: see docs/pooling.md."""
+    return cluster.major < 18 or name not in ("a query inside a unit", "prepared in SQL inside a unit")
+
+
 def test_short_scripts_in_any_pieces(cluster):
     """At once, byte by byte, message by message, and with the waits of a driver."""
     def by_byte(script, _random, _direct):
         return [(bytes([each]), 0) for each in b"".join(script)]
     with Gate(cluster) as gate, Stage(cluster, gate) as stage:
         found = [f"{name}: {text}" for name, script in SHORT.items()
-                 if (text := stage.check(script, (at_once, by_byte, by_message, with_waits), 1))]
+                 if is_alike(cluster, name) and (text := stage.check(script, (at_once, by_byte, by_message, with_waits), 1))]
         assert not found, f"\n{len(found)} of {len(SHORT)} scripts:\n" + "\n".join(found)
 
 
@@ -451,7 +456,7 @@ def check_every_cut(cluster, names, **settings):
     """Each script is cut in two at each of its bytes."""
     with Gate(cluster, **settings) as gate, Stage(cluster, gate) as stage:
         found = []
-        for name in names:
+        for name in (each for each in names if is_alike(cluster, each)):
             script = [*SHORT[name], *END]
             wanted = stage.direct(script)
             length = len(b"".join(script))

@@ -40,13 +40,15 @@ TEST_CASE("A catalog is used only while its stamp is recent")
     {
         const auto asked = catalog.begin_check(start);
         catalog.doubt();
-        CHECK(catalog.end_check(asked, "a", 10s) == finding::outdated);
+        CHECK(catalog.end_check(asked, "a", 10s) == finding::same);
         CHECK_FALSE(catalog.is_confirmed(start));
         CHECK(check("a", 1s) == finding::same);
     }
     SECTION("known DDL is not found a second time")
     {
+        const auto asked = catalog.begin_check(start);
         catalog.changed();
+        CHECK(catalog.end_check(asked, "a", 10s) == finding::outdated);
         CHECK_FALSE(catalog.is_confirmed(start));
         CHECK(check("b", 1s) == finding::first);
         CHECK(catalog.generation == 1);

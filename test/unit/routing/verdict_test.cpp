@@ -76,7 +76,7 @@ TEST_CASE("Proof narrows a verdict")
           extent::tables);
     CHECK(verdict_for("TABLE t FOR UPDATE").touches_data);
 
-    catalog_facts trigger{.writing_runs_code = true};
+    catalog_facts trigger{.writing_runs_code = true, .tables = {}};
     CHECK(verdict_for("TABLE t", &trigger).doubt == doubt::none);
     CHECK(is_wholly_unknown(verdict_for("DELETE FROM t", &trigger)));
     trigger.code_is_clean = true;
