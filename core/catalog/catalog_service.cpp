@@ -160,7 +160,7 @@ std::vector<catalog_service::deferred>* catalog_service::check_stamp(const asker
            .reads_whole_catalogs = true},
           {.sql = routing::stamp_sql(home_.settings->memory_cache_enabled), .take_row = take_row},
           told);
-    const auto found = checks_.find(catalog);  // it may have failed at once
+    const auto found = checks_.find(catalog);  // it may be over already
     return found == checks_.end() ? nullptr : &found->second;
 }
 
@@ -203,8 +203,10 @@ bool catalog_service::ask(const asker& who, const routing::query_facts_ptr& text
         home_.settings->catalog_wait_timeout.count() == 0) {
         return false;
     }
-    if (is_confirmed(who)) return ask_names(who.pool, space_of(who), text, session);
-    auto* const waiting = check_stamp(who);
+    auto* const waiting = is_confirmed(who) ? nullptr : check_stamp(who);
+    // Also if a quick server has answered the check before anything had to wait for it.
+    if (who.catalog.is_confirmed(home_.loop.now()))
+        return ask_names(who.pool, space_of(who), text, session);
     constexpr std::size_t waiting_count_max = 10'000;
     if (!waiting || waiting->size() >= waiting_count_max) return false;
     waiting->push_back({.of = who.pool, .space = space_of(who), .text = text, .session = session});

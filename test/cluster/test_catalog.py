@@ -333,3 +333,11 @@ def test_a_question_costs_no_more_with_many_tables_and_functions(cluster):
         own.run(settings)
         plan = own.one(f"EXPLAIN (ANALYZE, FORMAT JSON) {question}")
     assert rows_read(plan[0]["Plan"]) < 200
+
+
+def test_the_first_read_after_ddl_is_balanced(cluster):
+    """It waits for the catalog's stamp and for its names, however quickly they come."""
+    with Gate(cluster) as gate, gate.wire() as client:
+        for _ in range(60):
+            client.query("DROP TABLE IF EXISTS nothing")
+            assert not is_on_primary(cluster, client, "SELECT * FROM t")
