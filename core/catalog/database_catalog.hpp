@@ -21,6 +21,9 @@ public:
     /// Grows with every change that is noticed.
     std::atomic<std::uint64_t> generation{0};
 
+    /// Of the last stamp. Unlike `generation` it is the same in every pgtorii.
+    std::atomic<std::uint64_t> stamp_hash{0};
+
     /// An administrator has revoked set_config(), so checks can't limit their waits for locks.
     std::atomic<bool> refuses_set_config{false};
 

@@ -172,9 +172,13 @@ std::string_view key_of(session_state& session, const asked_read& read, std::uin
     const auto& pool = *session.client.pool;
     cache_key key{session.home.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key).add(defaults);
-    // Any change of the schema may mean another answer, or other types in it. Who shares a
-    // memcached hears of it there, and counts other changes than the others.
-    if (!session.home.services.cache->shared) key.add(session.catalog().generation.load());
+    // Any change of the schema may mean another answer, or other types in it. Those who share a
+    // memcached count other changes, and one may have made a result before another first looked.
+    const auto& catalog = session.catalog();
+    if (!session.home.services.cache->shared)
+        key.add(catalog.generation.load());
+    else if (!routing::is_nameless(**read.facts))
+        key.add(catalog.stamp_hash.load());
     if (const auto& settings = session.record.settings.link_settings()) {
         for (const auto& each : *settings) key.add(each.sql);
     }

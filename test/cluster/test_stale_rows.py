@@ -348,3 +348,13 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
         assert stage.is_hit(client, READ)
         expect(client, READ, "2")
     play(cluster, story, stages.CACHED_SESSIONS, load_balance_mode="off")
+
+
+def test_a_result_in_memcached_is_not_of_a_catalog_that_its_reader_never_saw(cluster):
+    def story(stage: Stage):
+        stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t")
+        other = stage.share_results(stage.enter_context(Memcached()))
+        stage.caches(stage.client(), "TABLE w")
+        stage.define("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t")
+        stages.reads(stage.client(other), "TABLE w", "2", "the first client of another pgtorii")
+    play(cluster, story, stages.CACHED_SESSIONS)
