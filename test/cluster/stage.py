@@ -30,7 +30,7 @@ PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
 TOO_HIGH = "+".join(["1"] * 600)  # an expression that servers take, and that pgtorii does not parse
 READS = 5  # so many bring a result into the cache, if it may be there
-SOON = 10  # seconds, for what is promised within one
+SOON = 10  # seconds, for what catalog_check_interval promises within one
 
 EMPTYING = """
 DO $$ DECLARE name text; BEGIN
@@ -158,8 +158,8 @@ class Stage(contextlib.ExitStack):
         return client.log_in(**{"user": "postgres", "database": "postgres", **start_up})
 
     def start_gate(self, **more) -> Gate:
-        gate = Gate(self.cluster, **{"catalog_wait_timeout": "60s", "catalog_check_interval": "500ms", "causal_reads_poll": 1,
-                                     **self.settings, **more})
+        usual = {"catalog_wait_timeout": "60s", "catalog_check_interval": "500ms", "causal_reads_poll": 1}
+        gate = Gate(self.cluster, **usual | self.settings | more)
         self.callback(lambda: gate.process.returncode is not None or gate.stop())
         return gate
 

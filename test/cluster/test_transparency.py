@@ -448,7 +448,8 @@ def test_short_scripts_in_any_pieces(cluster):
         return [(bytes([each]), 0) for each in b"".join(script)]
     with Gate(cluster) as gate, Stage(cluster, gate) as stage:
         found = [f"{name}: {text}" for name, script in SHORT.items()
-                 if is_alike(cluster, name) and (text := stage.check(script, (at_once, by_byte, by_message, with_waits), 1))]
+                 if is_alike(cluster, name)
+                 and (text := stage.check(script, (at_once, by_byte, by_message, with_waits), 1))]
         assert not found, f"\n{len(found)} of {len(SHORT)} scripts:\n" + "\n".join(found)
 
 
