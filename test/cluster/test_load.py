@@ -129,6 +129,8 @@ def test_a_thousand_clients_wait_and_finish(cluster):
             for key, _ in ready:
                 number, client = key.data
                 first = client.read()
+                while first.kind == "N" and client.has_unread():  # the socket will not tell of it again
+                    first = client.read()
                 if first.kind == "N":
                     continue  # it waits
                 rest = client.answer()

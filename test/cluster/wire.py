@@ -294,6 +294,10 @@ class Wire:
                 return self._input
             self._input += received
 
+    def has_unread(self) -> bool:
+        """Whether more has been received than was read."""
+        return bool(self._input)
+
     def read(self) -> Message | None:
         """The next message. None: the other side has closed."""
         head = self.read_bytes(5)
