@@ -5,6 +5,8 @@
 #include <fmt/format.h>
 #include <re2/re2.h>
 
+#include <algorithm>
+
 namespace pgtorii::config {
 namespace {
 
@@ -25,6 +27,7 @@ RE2::Options expression_options()
 std::string find_ambiguity(std::string_view text)
 {
     constexpr std::string_view escapes = "bBCQEpPzZ";
+    std::size_t bracket = text.npos;  // the first one
     for (std::size_t at = 0; at + 1 < text.size(); ++at) {
         const char next = text[at + 1];
         if (text[at] == '\\') {
@@ -33,6 +36,11 @@ std::string find_ambiguity(std::string_view text)
         } else if (text[at] == '(' && next == '?' && text.substr(at, 3) != "(?:" &&
                    !(at == 0 && text.starts_with("(?i)"))) {
             return std::string(text.substr(at, 3));
+        } else if (text[at] == '[' && (next == '.' || next == '=') &&
+                   text.find(std::string{next, ']'}, at + 3) != text.npos && at > bracket) {
+            return std::string(text.substr(at, 2));  // a collating element
+        } else if (text[at] == '[') {
+            bracket = std::min(bracket, at);
         }
     }
     return {};

@@ -188,8 +188,8 @@ TEST_CASE("Expressions are found anywhere in a name")
     CHECK(line_of(in, from("1.1.1.1", "db12", "abc")) == 0);
     CHECK(line_of(in, from("1.1.1.1", "axb", "abc")) == 2);
     CHECK(line_of(in, from("1.1.1.1", "123", "rootless")) == 3);
-    for (const auto* wrong : {"/(", "/\\1", "/(a)\\1", "/\\bx", "/a(?=b)", "/(?m)x", "/a\\",
-                              "/[[:nothing:]]", "/\\yx", "/x{1000}{1000}"}) {
+    for (const auto* wrong : {"/(", "/[[.a.]]", "/[x[=a=]]", "/\\1", "/(a)\\1", "/\\bx", "/a(?=b)",
+                              "/(?m)x", "/a\\", "/[[:nothing:]]", "/\\yx", "/x{1000}{1000}"}) {
         INFO(wrong);
         CHECK(read_hba("host all "s + wrong + " all trust\n").has_errors());
     }
