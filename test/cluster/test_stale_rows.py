@@ -288,7 +288,7 @@ def test_ddl_on_a_direct_connection_is_noticed_soon(cluster):
 
 def test_results_end_soon_after_ddl_on_a_direct_connection(cluster):
     def story(stage: Stage, ddl: str, wanted: str):
-        stage.define(COUNTER + "CREATE VIEW w WITH (security_invoker) AS SELECT v FROM t")
+        stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t; ALTER VIEW w OWNER TO app")
         client = stage.client(user="app")
         stage.caches(client, "SELECT v FROM w")
         stage.define(ddl)
