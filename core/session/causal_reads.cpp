@@ -77,17 +77,7 @@ task<> causal_reads::wait_for_sample(int node, clock::time_point until)
     board.want();
     // A sample may have come just before this session was listed.
     if (has_replayed(node)) co_return;
-    client_.home.loop.arm(client_.deadline, std::chrono::ceil<std::chrono::milliseconds>(left));
-    bool has_news = false;
-    while (!has_news && !client_.is_over() && !client_.wants_cancel &&
-           !client_.deadline_has_passed) {
-        const auto events = co_await client_.events;
-        client_.note(events);
-        client_.flush();
-        has_news = (events & event_causal) != 0;
-    }
-    client_.deadline.disarm();
-    client_.deadline_has_passed = false;
+    (void)co_await client_.wait_for(event_causal, left);
 }
 
 }  // namespace pgtorii::core

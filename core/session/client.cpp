@@ -93,6 +93,21 @@ void client::note_activity(session_activity what)
     home.figures.of(what).add();
 }
 
+runtime::task<bool> client::wait_for(std::uint32_t event, clock::duration limit)
+{
+    home.loop.arm(deadline, std::chrono::ceil<std::chrono::milliseconds>(limit));
+    bool has_come = false;
+    while (!has_come && !is_over() && !wants_cancel && !deadline_has_passed) {
+        const auto happened = co_await events;
+        note(happened);
+        flush();
+        has_come = (happened & event) != 0;
+    }
+    deadline.disarm();
+    deadline_has_passed = false;
+    co_return has_come;
+}
+
 void client::note(std::uint32_t happened)
 {
     if (happened & event_end) is_ending = true;

@@ -7,6 +7,7 @@
 #include "core/runtime/deadlines.hpp"
 #include "core/runtime/event_set.hpp"
 #include "core/runtime/log.hpp"
+#include "core/runtime/task.hpp"
 #include "core/runtime/transport.hpp"
 #include "core/session/hosted_session.hpp"
 #include "core/session/input_buffer.hpp"
@@ -108,6 +109,9 @@ public:
     /// Takes note of events besides what the caller waits for. The client's bytes are taken as far
     /// as there is room, so that one who leaves is seen while its statement runs or waits.
     void note(std::uint32_t happened);
+    /// Waits for an event while the unit at hand is not sent. False: the time is over, the client
+    /// has cancelled, or it is gone.
+    runtime::task<bool> wait_for(std::uint32_t event, clock::duration limit);
     bool is_over() const { return is_gone || is_ending; }
     std::span<const std::byte> unread() const { return input.bytes(); }
     /// Reads what it has sent, up to `wanted` bytes in all or a buffer full. False: it is gone.

@@ -129,17 +129,7 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_verdicts(session);  // which voids a question that is under way
     if (!home.catalog().ask(asker_of(session), text, client.id)) co_return false;
-    home.loop.arm(client.deadline, std::chrono::ceil<std::chrono::milliseconds>(left));
-    bool has_news = false;
-    while (!has_news && !client.is_over() && !client.wants_cancel && !client.deadline_has_passed) {
-        const auto events = co_await client.events;
-        client.note(events);
-        client.flush();
-        has_news = (events & event_catalog) != 0;
-    }
-    client.deadline.disarm();
-    client.deadline_has_passed = false;
-    co_return has_news;
+    co_return co_await client.wait_for(event_catalog, left);
 }
 
 verdict verdict_now(session_state& session, const routing::query_facts_ptr& text,
