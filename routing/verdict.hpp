@@ -33,7 +33,7 @@ enum class doubt : std::uint8_t {
 };
 
 /// No code is known to run: it only can't be ruled out.
-inline bool is_remote(doubt why)
+inline bool is_unlikely(doubt why)
 {
     return why < doubt::code_of_table;
 }

@@ -168,7 +168,8 @@ task<finding> audit_wholly(session_state& session, server_link& link)
                                 ? link.is_doubt_of_standby
                                 : link.node() != session.lease.main_node();
     // Code that is seen to call set_config() goes to the primary.
-    const bool may_hide_more = custom->may_be_any && !routing::is_remote(link.doubt) && !is_standby;
+    const bool may_hide_more =
+        custom->may_be_any && !routing::is_unlikely(link.doubt) && !is_standby;
     const auto question = audit_question(
         binding::anything, custom->sql + own_custom_sql(session.record.settings.link_settings()));
     if (!co_await run_own(session, link, question)) co_return finding::no_answer;
@@ -218,7 +219,7 @@ task<> audit_standby(session_state& session, server_link& link)
         co_await learn_names(session, link);
         co_return session.binding.note_doubt();
     }
-    if (!routing::is_remote(link.doubt) && !session.client.is_over()) {
+    if (!routing::is_unlikely(link.doubt) && !session.client.is_over()) {
         session.client.send_fatal(
             {.sqlstate = "57P01",
              .message =

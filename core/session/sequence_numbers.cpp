@@ -32,7 +32,7 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
         });
     }
     use.is_unlikely =
-        is_read && !found.leaves(verdict::sequence_values) && routing::is_remote(found.doubt);
+        is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
     return use;
 }
 

@@ -66,8 +66,8 @@ void pin_for_doubt(session_state& session, doubt why)
 {
     const auto& work = *session.work;
     const bool is_long = work.facts == session.home.unreadable_facts;
-    const bool is_asked =
-        routing::is_remote(why) || (why == doubt::unparsed && is_trusted(session, doubt::function));
+    const bool is_asked = routing::is_unlikely(why) ||
+                          (why == doubt::unparsed && is_trusted(session, doubt::function));
     pin(session, is_long ? "a text longer than analyze_bytes_max" : cause_of(why),
         is_asked ? pin_end::audit : end_of_unknown(session));
 }
@@ -82,8 +82,8 @@ void put_in_doubt(session_state& session, server_link& link, doubt why)
 
 void note_unknown_state(session_state& session, server_link& link, doubt why)
 {
-    if (routing::is_remote(why) && !needs_verdicts(session)) return;
-    (routing::is_remote(why) ? link.has_written_rows : link.has_run_code) = true;
+    if (routing::is_unlikely(why) && !needs_verdicts(session)) return;
+    (routing::is_unlikely(why) ? link.has_written_rows : link.has_run_code) = true;
     if (is_trusted(session, why)) return;
     put_in_doubt(session, link, why);
     link.may_hide_settings = true;
