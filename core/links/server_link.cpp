@@ -33,14 +33,16 @@ void server_link::note_close_sent(const std::string& name)
     if (found == statements.end()) return;
     found->second = {.is_closed = true};
     closed_names_.push_back(name);
+    has_unsettled_ = true;
 }
 
-void server_link::note_unit_end(bool has_failed)
+void server_link::settle_unit(bool has_failed)
 {
     // Statements of ours that went out in front of the unit have a ReadyForQuery of their own: what
     // is noted of the unit itself is not settled by that one.
     has_failed_ |= has_failed;
-    if (!ledger.is_idle()) return;
+    has_unsettled_ = !ledger.is_idle();
+    if (has_unsettled_) return;
     has_failed = std::exchange(has_failed_, false);
     // The server may have skipped it.
     if (std::exchange(sequences_are_new_, false) && has_failed) has_foreign_numbers = true;
@@ -75,6 +77,7 @@ void server_link::note_discard_all()
     statements.clear();
     names_to_close.clear();
     last_holder = {};
+    catalog_generation_ = nullptr;
     has_foreign_numbers = has_taken_numbers = may_hide_settings = false;
     const auto reported = std::ranges::find(parameters, "application_name",
                                             &std::pair<std::string, std::string>::first);

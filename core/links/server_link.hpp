@@ -13,6 +13,7 @@
 #include "protocol/reply_ledger.hpp"
 #include "routing/verdict.hpp"
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <span>
@@ -91,14 +92,36 @@ public:
     /// No audit finds a custom setting whose name it can't guess: another session gets a reset.
     bool may_hide_settings = false;
     bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
+    /// The generation of its database's catalog, from when it is first shared; null before.
+    void watch_catalog(const std::atomic<std::uint64_t>& catalog_generation)
+    {
+        catalog_generation_ = &catalog_generation;
+        seen_generation_ = catalog_generation.load(std::memory_order_relaxed);
+    }
+    bool watches_catalog() const { return catalog_generation_ != nullptr; }
+    /// True once for each change of the catalog. Statements that ran before it was noticed were
+    /// judged by old facts, and may have left settings.
+    bool notice_catalog_change()
+    {
+        if (!catalog_generation_) return false;
+        const auto now = catalog_generation_->load(std::memory_order_relaxed);
+        return std::exchange(seen_generation_, now) != now;
+    }
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
     /// there, of whatever session.
     void note_close_sent(const std::string& name);
     /// A statement of the session is prepared here in the middle of a unit, under this name.
-    void note_brought(const std::string& name) { brought_names_.push_back(name); }
+    void note_brought(const std::string& name)
+    {
+        brought_names_.push_back(name);
+        has_unsettled_ = true;
+    }
     /// ReadyForQuery has come.
-    void note_unit_end(bool has_failed);
+    void note_unit_end(bool has_failed)
+    {
+        if (has_failed || has_unsettled_) settle_unit(has_failed);
+    }
     /// The session that has shared it last; nobody: it is fresh.
     session_key last_holder{};
     /// currval() and lastval() may tell numbers that others have taken from sequences.
@@ -111,7 +134,7 @@ public:
     bool has_login_trigger = false;
     bool began_in_recovery = false;  ///< As a server has told that does not report in_hot_standby.
     /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
-    void note_sequences_discarded() { sequences_are_new_ = true; }
+    void note_sequences_discarded() { sequences_are_new_ = has_unsettled_ = true; }
     std::vector<std::string> names_to_close;  ///< Of those, what the session may have forgotten.
     std::uint32_t cancels_under_way =
         0;  ///< While not zero, nothing new is sent and it is not handed on.
@@ -177,6 +200,11 @@ public:
     void park();
 
 private:
+    void settle_unit(bool has_failed);
+
+    const std::atomic<std::uint64_t>* catalog_generation_ = nullptr;
+    std::uint64_t seen_generation_ = 0;
+    bool has_unsettled_ = false;              // any of the next four
     bool has_failed_ = false;                 // this unit, or one before it that is not settled
     std::vector<std::string> closed_names_;   // in this unit
     std::vector<std::string> brought_names_;  // in this unit

@@ -60,11 +60,13 @@ void lease::note_taken_over(server_link& link)
 {
     link.note_leased(home_.loop.now());
     link.note_sharer(client_.began);
+    bool needs_reset = link.notice_catalog_change();
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
         link.has_foreign_numbers = true;
-        if (std::exchange(link.may_hide_settings, false)) [[unlikely]]
-            link.settings = session_settings::with_unknown(link.settings);
+        needs_reset |= std::exchange(link.may_hide_settings, false);
     }
+    if (needs_reset) [[unlikely]]
+        link.settings = session_settings::with_unknown(link.settings);
     // Most often it is as the session wants it, and nothing has to be brought.
     if (link.settings_version != server_link::unknown_version || !record_.settings.is_certain())
         return;

@@ -196,7 +196,7 @@ void session_settings::forget_earlier(const change& made)
     }
 }
 
-bool session_settings::has_uncommitted() const
+bool session_settings::record_has_uncommitted() const
 {
     return std::ranges::any_of(
         kept().uncommitted, [](const change& each) { return each.kind != setting_change::none; });
@@ -211,7 +211,7 @@ std::vector<std::string> session_settings::transaction_statements(std::size_t fr
     return statements;
 }
 
-void session_settings::committed()
+void session_settings::apply_uncommitted()
 {
     const auto version_before = version_;
     for (const auto& each : kept().uncommitted) {

@@ -29,13 +29,16 @@ public:
     /// inside an explicit one.
     void completed(const routing::statement_facts& facts, std::string_view text,
                    bool in_transaction);
-    void committed();
+    void committed()
+    {
+        if (record_ || is_overfull_ || has_savepoint_ || change_count_ != 0) apply_uncommitted();
+    }
     void rolled_back();
 
     /// Grows with every change; a link that was brought to this version has all of it. Zero: as at
     /// start-up.
     std::uint64_t version() const { return version_; }
-    bool has_uncommitted() const;
+    bool has_uncommitted() const { return record_ && record_has_uncommitted(); }
     /// Changes of the present transaction, SET LOCAL too, as long as it has no savepoint: what a
     /// reader that joins it must be brought to, in order. `from`: so many were made before.
     std::size_t transaction_change_count() const { return change_count_; }
@@ -140,6 +143,7 @@ private:
         std::vector<setting> observed;  // with what was set since
     };
     const record& kept() const;
+    bool record_has_uncommitted() const;
     std::string statement_now(const std::string& name) const;
     std::string date_style_with_rest(std::string_view text, bool is_local) const;
     origin_ptr origin_of(std::string_view name) const;
@@ -151,6 +155,7 @@ private:
     void note_uncommitted(change&& made);
     void forget_earlier(const change& made);
     void apply(const change& what);
+    void apply_uncommitted();
     void end_transaction();
     void leave_savepoint(const std::string& name, bool keeps_changes);
 

@@ -203,6 +203,7 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
 
 session_settings::link_settings_ptr session_settings::with_unknown(const link_settings_ptr& known)
 {
+    if (known && !known->empty() && known->back().name == "*") return known;
     auto more = known ? *known : std::vector<setting>{};
     more.push_back({"*", {}});
     return std::make_shared<const std::vector<setting>>(std::move(more));
@@ -227,8 +228,10 @@ std::vector<std::string> session_settings::statements_between(const link_setting
         there.size() <= wanted.size() && std::equal(there.begin(), there.end(), wanted.begin());
     if (!is_start) {
         // RESET ALL leaves the identity alone; and another one may not be allowed what follows.
-        if (std::ranges::any_of(there,
-                                [](const auto& each) { return is_of_identity(each.name); })) {
+        const auto may_be_identity = [](const setting& each) {
+            return is_of_identity(each.name) || each.name == "*";
+        };
+        if (std::ranges::any_of(there, may_be_identity)) {
             statements.emplace_back("RESET SESSION AUTHORIZATION");
             statements.emplace_back("RESET ROLE");
         }

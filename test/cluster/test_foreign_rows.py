@@ -1,10 +1,11 @@
 """No session gets the rows, the role or the locks of another, by whatever way that one has changed its state."""
 
+import harness
 import stage as stages
 import wire
-from stage import (CACHED, DIRECT, PINNING, READ, SESSIONS, TENANTS, TOO_HIGH,
-                   TRANSACTIONS, Stage, expect, of_tenant, play, reads, reset_holds, run, state_is_its_own,
-                   tenant_function, tenants_keep_apart)
+from stage import (CACHED, DIRECT, ON_PRIMARY, PINNING, READ, SESSIONS, SOON, TENANTS, TOO_HIGH, TRANSACTIONS, Stage,
+                   expect, of_tenant, outcome, play, reads, reset_holds, run, state_is_its_own, tenant_function,
+                   tenants_keep_apart, wait_for_catalog)
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -255,6 +256,36 @@ def test_the_planner_sets_the_path_for_a_portal_that_never_runs(cluster):
         expect(stranger, READ + " FOR UPDATE", "public", "a stranger")
         expect(client, READ, "s1")
     play(cluster, story, DIRECT | TRANSACTIONS, worker_threads=1)
+
+
+def test_what_a_replaced_function_has_set_ends_when_the_change_is_noticed(cluster):
+    call = "SELECT public.tenant(v) FROM public.t FOR SHARE"
+
+    def story(stage: Stage, volatility: str, setting: str, question: str, usual: str):
+        function = f"FUNCTION tenant(s text) RETURNS text LANGUAGE plpgsql {volatility} AS $$BEGIN RETURN %s; END$$"
+        stage.define(f"{TENANTS} CREATE {function % 's'}")
+        callers, strangers = ([stage.client(user="member") for _ in range(3)] for _ in range(2))
+        for caller in callers:
+            reads(caller, call, "public")
+            wait_for_catalog(caller)
+        stage.define("CREATE OR REPLACE " + function % f"set_config({setting}, false)")
+        for caller in callers:  # each on a connection of its own
+            run(caller, "BEGIN", call)
+        for caller in callers:
+            run(caller, "COMMIT")
+
+        def are_unharmed() -> bool:
+            for stranger in strangers:  # their transactions take all connections that are free
+                run(stranger, "BEGIN", ON_PRIMARY + "SELECT")
+            answers = {outcome(stranger, ON_PRIMARY + question) for stranger in strangers}
+            for stranger in strangers:
+                run(stranger, "ROLLBACK")
+            return answers == {usual}
+        harness.wait_until(are_unharmed, "strangers have their own settings", seconds=SOON)
+    play(cluster, story, DIRECT | TRANSACTIONS, {
+        "the path": ("STABLE", "'search_path', 's1'", READ, "public"),
+        "the role": ("VOLATILE", "'role', 'seller'", "SELECT current_user FROM t", "member"),
+    }, worker_threads=1, catalog_check_interval="2s")
 
 
 def test_a_custom_setting_whose_name_is_hidden_reaches_no_stranger(cluster):
