@@ -58,17 +58,35 @@ constexpr std::string_view is_volatile =
     " WHERE a.aggfnoid::pg_catalog.oid OPERATOR(pg_catalog.=) p.oid"
     " AND t.provolatile OPERATOR(pg_catalog.=) 'v'))";
 
-/// Whether the function in pg_proc's row `p` may answer otherwise though its arguments, all tables
+/// Whether the function in pg_proc's row {0} may answer otherwise though its arguments, all tables
 /// and all settings are the same. Those that stand here by their names depend on settings alone.
 constexpr std::string_view is_changing =
-    "(p.provolatile OPERATOR(pg_catalog.<>) 'i' AND NOT ("
-    "p.oid OPERATOR(pg_catalog.<) 16384::pg_catalog.oid AND p.proname OPERATOR(pg_catalog.~)"
+    "({0}.provolatile OPERATOR(pg_catalog.<>) 'i' AND NOT ("
+    "{0}.oid OPERATOR(pg_catalog.<) 16384::pg_catalog.oid AND {0}.proname OPERATOR(pg_catalog.~)"
     " '^(to_char|to_date|to_timestamp|to_number|date_trunc|date_part|extract|timezone|timestamptz"
     "|timestamp|date|time|timetz|interval|concat|concat_ws|format|length|array_to_string|array_agg"
     "|string_agg|to_json|to_jsonb|json_agg|jsonb_agg|json_object_agg|jsonb_object_agg|row_to_json"
     "|array_to_json|json_build_object|jsonb_build_object|json_build_array|jsonb_build_array"
     "|to_tsvector|to_tsquery|plainto_tsquery|phraseto_tsquery|websearch_to_tsquery|ts_headline"
     "|generate_series)$'))";
+
+/// Whether the text {0} of a function may read a table, the clock or the role. PostgreSQL does not
+/// check that an IMMUTABLE one keeps its word.
+constexpr std::string_view looks_around =
+    "{0} OPERATOR(pg_catalog.~*) '[[:<:]](from|table|execute|current_[a-z]+|localtime(stamp)?"
+    "|(session_)?user)[[:>:]]'";
+
+/// The type {0} and those of users that its values are made of: of elements, of fields, below a
+/// domain or a range. To read a value runs the conditions of each.
+constexpr std::string_view parts_of_type =
+    "ANY (ARRAY(WITH RECURSIVE parts(type) AS (SELECT {0} UNION SELECT m.type FROM parts o"
+    " CROSS JOIN LATERAL (SELECT t.typbasetype, t.typelem, t.typrelid FROM pg_catalog.pg_type t"
+    " WHERE o.type OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
+    " AND t.oid OPERATOR(pg_catalog.=) o.type OFFSET 0) AS t CROSS JOIN LATERAL ("
+    "VALUES (t.typbasetype), (t.typelem) UNION ALL SELECT e.atttypid FROM pg_catalog.pg_attribute e"
+    " WHERE e.attrelid OPERATOR(pg_catalog.=) t.typrelid UNION ALL SELECT g.rngsubtype"
+    " FROM pg_catalog.pg_range g WHERE g.rngtypid OPERATOR(pg_catalog.=) o.type OFFSET 0)"
+    " AS m(type) WHERE m.type OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid) TABLE parts))";
 
 /// Whether `p` is an aggregate of users with a support function `q` of users for which {} holds.
 constexpr std::string_view aggregates_with =
@@ -213,7 +231,8 @@ constexpr std::string_view trees =
     " AND (y.polcmd OPERATOR(pg_catalog.=) 'r' OR y.polcmd OPERATOR(pg_catalog.=) '*')";
 
 /// What is computed when a row of the table `b` is written, as parse trees: default values and
-/// conditions, those of domains too, of triggers and of row security.
+/// conditions, those of domains too, of triggers and of row security, the keys of indexes and
+/// partitions. {0} are the parts of the type of the column `a`.
 constexpr std::string_view trees_of_writes =
     "SELECT d.adbin::pg_catalog.text FROM pg_catalog.pg_attrdef d"
     " WHERE d.adrelid OPERATOR(pg_catalog.=) b.relation "
@@ -221,7 +240,7 @@ constexpr std::string_view trees_of_writes =
     " WHERE k.conrelid OPERATOR(pg_catalog.=) b.relation "
     "UNION ALL SELECT k.conbin::pg_catalog.text FROM pg_catalog.pg_attribute a"
     " CROSS JOIN LATERAL (SELECT c.conbin FROM pg_catalog.pg_constraint c"
-    " WHERE c.contypid OPERATOR(pg_catalog.=) a.atttypid"
+    " WHERE c.contypid OPERATOR(pg_catalog.=) {0}"
     " UNION ALL SELECT y.typdefaultbin FROM pg_catalog.pg_type y"
     " WHERE y.oid OPERATOR(pg_catalog.=) a.atttypid OFFSET 0) AS k"
     " WHERE a.attrelid OPERATOR(pg_catalog.=) b.relation "
@@ -231,7 +250,9 @@ constexpr std::string_view trees_of_writes =
     " CROSS JOIN LATERAL (VALUES (y.polqual), (y.polwithcheck)) AS u(tree)"
     " WHERE y.polrelid OPERATOR(pg_catalog.=) b.relation "
     "UNION ALL SELECT pg_catalog.concat(x.indexprs, x.indpred) FROM pg_catalog.pg_index x"
-    " WHERE x.indrelid OPERATOR(pg_catalog.=) b.relation";
+    " WHERE x.indrelid OPERATOR(pg_catalog.=) b.relation "
+    "UNION ALL SELECT x.partexprs::pg_catalog.text FROM pg_catalog.pg_partitioned_table x"
+    " WHERE x.partrelid OPERATOR(pg_catalog.=) b.relation";
 
 /// From the relations asked to all that are read with them: `below` holds partitions, inheritance
 /// children and what the trees {0} read, `seen` their rows in pg_class, `called` the functions that
@@ -376,7 +397,8 @@ std::string cast_source()
            "ARRAY[c.castfunc, y.typinput::pg_catalog.oid] OPERATOR(pg_catalog.||) ARRAY("
            "SELECT f.part[1]::pg_catalog.oid FROM pg_catalog.pg_constraint k CROSS JOIN LATERAL "
            "pg_catalog.regexp_matches(k.conbin::pg_catalog.text, ':funcid ([0-9]+)', 'g')"
-           " AS f(part) WHERE k.contypid OPERATOR(pg_catalog.=) y.oid)) AS u(function)" +
+           " AS f(part) WHERE k.contypid OPERATOR(pg_catalog.=) " +
+           fmt::format(fmt::runtime(parts_of_type), "y.oid") + ")) AS u(function)" +
            function_with("p", "u.function");
 }
 
@@ -407,11 +429,27 @@ std::string leaves_state()
                        fmt::format(fmt::runtime(aggregates_with), keeps("q")));
 }
 
+/// Of pg_proc's row `p`, whatever it is declared to be. Of what its calls call in turn the name is
+/// enough.
 std::string may_answer_otherwise()
 {
+    const auto looks = [](std::string_view row) {
+        return fmt::format(fmt::runtime(looks_around), text_of_function(row));
+    };
+    const auto changes = [](std::string_view row) {
+        return fmt::format(fmt::runtime(is_changing), row);
+    };
+    const auto by_calls = fmt::format(
+        "EXISTS (SELECT 1 FROM {} WHERE {} OR q.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
+        " AND q.oid OPERATOR(pg_catalog.<>) p.oid AND ({} OR EXISTS (SELECT 1 FROM {} WHERE {}"
+        " OR r.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
+        " AND r.oid OPERATOR(pg_catalog.<>) q.oid)))",
+        functions_called_by(text_of_function("p"), "q"), changes("q"), looks("q"),
+        functions_called_by(text_of_function("q"), "r"), changes("r"));
     return fmt::format(
-        "({} OR {})", is_changing,
-        fmt::format(fmt::runtime(aggregates_with), "q.provolatile OPERATOR(pg_catalog.<>) 'i'"));
+        "({} OR {} OR {} AND ({} OR {}))", changes("p"),
+        fmt::format(fmt::runtime(aggregates_with), "q.provolatile OPERATOR(pg_catalog.<>) 'i'"),
+        is_of_users, looks("p"), by_calls);
 }
 
 /// Whether the function in pg_proc's row `p`, or one that it calls by name, is seen to change the
@@ -562,7 +600,8 @@ constexpr std::string_view sources_of =
     " FROM pg_catalog.pg_namespace n WHERE n.oid OPERATOR(pg_catalog.=) f.pronamespace)";
 
 /// What a field may call: functions of users that take one argument. What an operator may call
-/// besides builtin functions. {0} is the item. IMMUTABLE ones change nothing about a statement.
+/// besides builtin functions. {0} is the item, {1} whether it can change anything about a
+/// statement.
 constexpr std::string_view field_candidates =
     "SELECT {0}, 'candidate', p.proname::pg_catalog.text FROM pg_catalog.pg_proc p"
     " WHERE p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
@@ -579,8 +618,9 @@ std::string candidates_sql(std::size_t item, std::string_view implicit)
 {
     return fmt::format(
         fmt::runtime(implicit == implicit_fields ? field_candidates : symbol_candidates), item,
-        "(p.provolatile OPERATOR(pg_catalog.<>) 'i' OR p.prosrc OPERATOR(pg_catalog.~*) "
-        "'set_config')",
+        fmt::format("(p.provolatile OPERATOR(pg_catalog.<>) 'i'"
+                    " OR p.prosrc OPERATOR(pg_catalog.~*) 'set_config' OR {})",
+                    fmt::format(fmt::runtime(looks_around), "p.prosrc")),
         "OPERATOR(pg_catalog.=) ANY (ARRAY(SELECT n.oid FROM pg_catalog.pg_namespace n WHERE"
         " n.nspname OPERATOR(pg_catalog.=) ANY (pg_catalog.current_schemas(true))))");
 }
@@ -588,8 +628,10 @@ std::string candidates_sql(std::size_t item, std::string_view implicit)
 /// The relations asked, and all that is read and called with them: the start of a question.
 std::string behind_relations(const std::string& asked)
 {
+    static const auto of_writes = fmt::format(
+        fmt::runtime(trees_of_writes), fmt::format(fmt::runtime(parts_of_type), "a.atttypid"));
     static const auto tables =
-        fmt::format(fmt::runtime(relation_tables), trees, trees_of_writes, cascades);
+        fmt::format(fmt::runtime(relation_tables), trees, of_writes, cascades);
     return "WITH RECURSIVE asked(item, relation) AS (" + asked + tables;
 }
 

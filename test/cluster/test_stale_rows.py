@@ -114,6 +114,21 @@ def test_a_read_depends_on_what_its_hidden_functions_read(cluster):
     })
 
 
+def test_an_immutable_function_reads_a_table(cluster):
+    def immutable(signature: str, body: str) -> str:
+        return f"CREATE FUNCTION {signature} RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT {body}';"
+
+    inner = immutable("f()", "v FROM t")
+    play(cluster, read_is_fresh, CACHED, variants={
+        "itself": (inner, "SELECT f()"),
+        "in a view": (inner + "CREATE VIEW w AS SELECT f()", "SELECT * FROM w"),
+        "by another one": (inner + immutable("g()", "f()"), "SELECT g()"),
+        "by two others": (inner + immutable("g()", "f()") + immutable("h()", "g()"), "SELECT h()"),
+        "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
+        "as a computed column": (ONE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
+    })
+
+
 def test_a_function_named_like_a_built_in_one_writes(cluster):
     play(cluster, write_is_seen, CACHED, {
         "in a SELECT": (LOG, "SELECT log('x'::text)"),
