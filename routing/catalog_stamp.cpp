@@ -56,16 +56,36 @@ std::string part_of(const watched& each)
                        each.catalog, condition);
 }
 
+constexpr std::string_view folding_mark = "stamp folds ";
+
+/// The word "folds" if an IMMUTABLE function reads a setting or the role, itself or by a function
+/// that it calls. A body that is kept as a tree has numbers for names.
+constexpr std::string_view folding_sql =
+    "(WITH code AS MATERIALIZED (SELECT p.oid, p.proname,"
+    " p.provolatile OPERATOR(pg_catalog.=) 'i' AS is_immutable, pg_catalog.lower("
+    "CASE WHEN p.prosrc OPERATOR(pg_catalog.=) ''"
+    " THEN pg_catalog.to_jsonb(p) OPERATOR(pg_catalog.->>) 'prosqlbody' ELSE p.prosrc END) AS body"
+    " FROM pg_catalog.pg_proc p WHERE p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
+    " AND p.probin IS NULL),"
+    " readers AS MATERIALIZED (SELECT * FROM code WHERE body OPERATOR(pg_catalog.~)"
+    " '(current_(setting|user|role|schema)|session_user|sqlvaluefunction|:funcid (2077|3294) )')"
+    " SELECT 'folds' FROM readers r WHERE r.is_immutable OR EXISTS (SELECT FROM code c"
+    " WHERE c.is_immutable AND (pg_catalog.strpos(pg_catalog.translate(c.body, '\" ', ''),"
+    " pg_catalog.lower(pg_catalog.concat(r.proname, '('))) OPERATOR(pg_catalog.>) 0"
+    " OR pg_catalog.strpos(c.body, pg_catalog.concat(':funcid ', r.oid, ' '))"
+    " OPERATOR(pg_catalog.>) 0)) LIMIT 1)";
+
 std::string make_stamp_sql(bool with_columns)
 {
     // Only superusers may read pg_authid, and its view has no xmin.
-    std::string sql =
+    auto sql = fmt::format(
         "WITH temporary AS (SELECT c.oid FROM pg_catalog.pg_class c"
         " WHERE c.relpersistence OPERATOR(pg_catalog.=) 't')"
-        " SELECT pg_catalog.concat_ws(' ', 'stamp', (SELECT pg_catalog.sum(pg_catalog.hashtext("
+        " SELECT pg_catalog.concat_ws(' ', 'stamp', {}, (SELECT pg_catalog.sum(pg_catalog.hashtext("
         "pg_catalog.concat(r.oid, r.rolsuper, r.rolinherit, r.rolbypassrls, pg_catalog.encode("
         "pg_catalog.convert_to(r.rolname::pg_catalog.text, 'SQL_ASCII'), 'hex'))))"
-        " FROM pg_catalog.pg_roles r)";
+        " FROM pg_catalog.pg_roles r)",
+        folding_sql);
     for (const auto& each : watched_catalogs) {
         if (with_columns || each.catalog != "pg_attribute") sql += ", " + part_of(each);
     }
@@ -109,6 +129,11 @@ const std::string& stamp_sql(bool with_columns)
     static const auto whole = make_stamp_sql(true);
     static const auto without_columns = make_stamp_sql(false);
     return with_columns ? whole : without_columns;
+}
+
+bool tells_of_folded_settings(std::string_view stamp)
+{
+    return stamp.starts_with(folding_mark);
 }
 
 const std::string& aftermath::sql()

@@ -15,6 +15,8 @@ namespace pgtorii::routing {
 /// reads whole catalogs. `with_columns`: pg_attribute too, which is the largest by far, and matters
 /// only to cached results.
 const std::string& stamp_sql(bool with_columns);
+/// Whether a stamp tells of an IMMUTABLE function that reads a setting or the role.
+bool tells_of_folded_settings(std::string_view stamp);
 
 /// An expression for the values of the settings by which names resolve.
 inline constexpr std::string_view namespace_signature_sql =

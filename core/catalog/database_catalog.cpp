@@ -1,5 +1,7 @@
 #include "core/catalog/database_catalog.hpp"
 
+#include "routing/catalog_stamp.hpp"
+
 #include <algorithm>
 #include <functional>
 #include <utility>
@@ -30,6 +32,7 @@ database_catalog::finding database_catalog::end_check(const check& asked, std::s
     if (stamp_) found = stamp == *stamp_ && !stamp.empty() ? finding::same : finding::changed;
     if (found == finding::changed) ++generation;
     stamp_hash = std::hash<std::string>{}(stamp);
+    folds_settings = routing::tells_of_folded_settings(stamp);
     stamp_ = std::move(stamp);
     if (!is_recent) return found;
     confirmed_until_ = std::max(confirmed_until_.load(), asked.began + 2 * interval);

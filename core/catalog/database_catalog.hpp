@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "core/state/catalog_signs.hpp"
 
 #include <atomic>
 #include <cstdint>
@@ -16,11 +17,8 @@ namespace pgtorii::core {
 /// Invariants:
 /// - Facts and cached results are used only while is_confirmed(), and only of this `generation`.
 /// - The stamp (routing/catalog_stamp.hpp) was taken before any fact of this generation was.
-class database_catalog {
+class database_catalog : public catalog_signs {
 public:
-    /// Grows with every change that is noticed.
-    std::atomic<std::uint64_t> generation{0};
-
     /// Of the last stamp. Unlike `generation` it is the same in every pgtorii.
     std::atomic<std::uint64_t> stamp_hash{0};
 

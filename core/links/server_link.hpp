@@ -3,6 +3,7 @@
 #include "core/base/clock.hpp"
 #include "core/links/pending_output.hpp"
 #include "core/runtime/transport.hpp"
+#include "core/state/catalog_signs.hpp"
 #include "core/state/census.hpp"
 #include "core/state/custom_names.hpp"
 #include "core/state/message_run.hpp"
@@ -13,7 +14,6 @@
 #include "protocol/reply_ledger.hpp"
 #include "routing/verdict.hpp"
 
-#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <span>
@@ -92,21 +92,24 @@ public:
     /// No audit finds a custom setting whose name it can't guess: another session gets a reset.
     bool may_hide_settings = false;
     bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
-    /// The generation of its database's catalog, from when it is first shared; null before.
-    void watch_catalog(const std::atomic<std::uint64_t>& catalog_generation)
+    /// Called when it is first shared. `catalog` outlives the link.
+    void watch_catalog(const catalog_signs& catalog)
     {
-        catalog_generation_ = &catalog_generation;
-        seen_generation_ = catalog_generation.load(std::memory_order_relaxed);
+        catalog_ = &catalog;
+        seen_generation_ = catalog.generation;
     }
-    bool watches_catalog() const { return catalog_generation_ != nullptr; }
+    bool watches_catalog() const { return catalog_ != nullptr; }
     /// True once for each change of the catalog. Statements that ran before it was noticed were
     /// judged by old facts, and may have left settings.
     bool notice_catalog_change()
     {
-        if (!catalog_generation_) return false;
-        const auto now = catalog_generation_->load(std::memory_order_relaxed);
+        if (!catalog_) return false;
+        const std::uint64_t now = catalog_->generation;
         return std::exchange(seen_generation_, now) != now;
     }
+    bool folds_settings() const { return catalog_ && catalog_->folds_settings; }
+    /// Its cached plans may hold what another session has set, if only for one transaction.
+    bool has_foreign_plans = false;
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
     /// there, of whatever session.
@@ -202,7 +205,7 @@ public:
 private:
     void settle_unit(bool has_failed);
 
-    const std::atomic<std::uint64_t>* catalog_generation_ = nullptr;
+    const catalog_signs* catalog_ = nullptr;
     std::uint64_t seen_generation_ = 0;
     bool has_unsettled_ = false;              // any of the next four
     bool has_failed_ = false;                 // this unit, or one before it that is not settled

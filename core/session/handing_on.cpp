@@ -181,7 +181,7 @@ void share_links(session_state& session)
     for (auto& link : lease.links) {
         link->last_holder = session.client.identity();
         if (!link->watches_catalog()) [[unlikely]]
-            link->watch_catalog(session.catalog().generation);
+            link->watch_catalog(session.catalog());
         link->names_to_close.clear();
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;

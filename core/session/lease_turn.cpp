@@ -63,13 +63,16 @@ void lease::note_taken_over(server_link& link)
     bool needs_reset = link.notice_catalog_change();
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
         link.has_foreign_numbers = true;
+        link.has_foreign_plans |= link.folds_settings();
         needs_reset |= std::exchange(link.may_hide_settings, false);
     }
     if (needs_reset) [[unlikely]]
         link.settings = session_settings::with_unknown(link.settings);
     // Most often it is as the session wants it, and nothing has to be brought.
-    if (link.settings_version != server_link::unknown_version || !record_.settings.is_certain())
+    if (link.settings_version != server_link::unknown_version || !record_.settings.is_certain() ||
+        link.has_foreign_plans) {
         return;
+    }
     if (session_settings::are_equal(link.settings, record_.settings.link_settings()))
         link.settings_version = record_.settings.version();
 }

@@ -166,9 +166,10 @@ task<bool> bring_settings(session_state& session, server_link& link)
     const auto settings = record.settings.link_settings();
     const bool is_others = link.settings_version == server_link::unknown_version ||
                            (record.settings.is_certain() && !record.settings.is_in_order());
-    const auto statements = is_others
-                                ? session_settings::statements_between(link.settings, settings)
+    auto statements = is_others ? session_settings::statements_between(link.settings, settings)
                                 : record.settings.statements_after(link.settings_version);
+    if (link.has_foreign_plans && (statements.empty() || statements.back() != "DISCARD PLANS"))
+        statements.emplace_back("DISCARD PLANS");
     if (statements.empty()) {
         link.settings_version = wanted;
         link.settings = settings;

@@ -77,11 +77,14 @@ std::string as_local(std::string_view set)
     return "SET LOCAL" + std::string{rest};
 }
 
-/// Settings of users' own ("app.user").
-bool are_custom(std::span<const session_settings::setting> settings)
+/// Whether any may become a constant in the cached plans of prepared statements and functions:
+/// one of users' own ("app.user") by an IMMUTABLE function that reads it all the same, the time
+/// zone and the date style by a literal.
+bool may_be_in_plans(std::span<const session_settings::setting> settings)
 {
     return std::ranges::any_of(settings, [](const session_settings::setting& each) {
-        return each.name.find('.') != std::string::npos;
+        return each.name.find('.') != std::string::npos || each.name == "timezone" ||
+               each.name == "datestyle";
     });
 }
 
@@ -239,9 +242,7 @@ std::vector<std::string> session_settings::statements_between(const link_setting
     }
     const auto added = std::span{wanted}.subspan(is_start ? there.size() : 0);
     for (const auto& each : added) statements.push_back(each.sql);
-    // Functions that are declared IMMUTABLE and read one all the same have become constants in the
-    // plans of prepared statements and of other functions: the tenant of the last session.
-    if (are_custom(added) || (!is_start && are_custom(there)))
+    if (may_be_in_plans(added) || (!is_start && may_be_in_plans(there)))
         statements.emplace_back("DISCARD PLANS");
     return statements;
 }

@@ -59,6 +59,8 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
                    "STABLE AS 'SELECT tenant($1)'; CREATE CAST (text AS place) WITH FUNCTION place_of(text)",
                    "SELECT 'TENANT'::text::place"),
         "a domain's check": (DOMAIN, "SELECT 'TENANT'::entering"),
+        "a domain below a domain": (DOMAIN + "CREATE DOMAIN above AS entering", "SELECT 'TENANT'::above"),
+        "a domain in a composite type": (DOMAIN + "CREATE TYPE place AS (s entering)", "SELECT '(TENANT)'::place"),
         "a computed column": (STABLE + ENTRY + "INSERT INTO entry VALUES ('s1'), ('s2'); CREATE FUNCTION enter(entry) "
                               "RETURNS text LANGUAGE sql STABLE AS 'SELECT tenant($1.s)'",
                               "SELECT entry.enter FROM entry WHERE s = 'TENANT'"),
@@ -80,6 +82,7 @@ def test_other_writes_set_the_path(cluster):
         "a column's default": (STABLE + for_both("CREATE TABLE enter_TENANT (s text DEFAULT tenant('TENANT'));"),
                                "INSERT INTO enter_TENANT DEFAULT VALUES"),
         "a column's domain": (DOMAIN + "CREATE TABLE entry (s entering)", ENTER),
+        "an array of a domain": (DOMAIN + "CREATE TABLE entry (s entering[])", "INSERT INTO entry VALUES ('{TENANT}')"),
         "a rule": (STABLE + ENTRY + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)", ENTER),
     })
 
@@ -307,3 +310,39 @@ def test_a_custom_setting_whose_name_is_hidden_reaches_no_stranger(cluster):
         "not in ASCII": ("IF k <> 'other' THEN PERFORM set_config('app.société', 'a', false); END IF", "société", True),
         "put together": ("EXECUTE concat_ws(' ', 'SET', concat('app', chr(46), k), 'TO a')", "t", False),
     }, worker_threads=1)
+
+
+# Cached plans --------------------------------------------------------------------------------------------------------
+
+CLAIM = "CREATE FUNCTION claim() RETURNS text LANGUAGE sql {} AS $$SELECT current_setting('app.tenant')$$;"
+
+
+def test_plans_made_for_one_session_serve_no_other(cluster):
+    def story(stage: Stage, definitions: str, value: str, setting: str, answers: dict[str, str]):
+        stage.define(f"{definitions} CREATE FUNCTION mine() RETURNS text LANGUAGE plpgsql STABLE AS "
+                     f"$$BEGIN RETURN (SELECT {value}); END$$")
+        clients = {tenant: stage.client(user="member") for tenant in answers}
+        for tenant in 3 * list(answers):
+            run(clients[tenant], "BEGIN", of_tenant(setting, tenant))
+            expect(clients[tenant], ON_PRIMARY + "SELECT mine()", answers[tenant], f"the client of {tenant}")
+            run(clients[tenant], "COMMIT")
+
+    def in_zones(stage: Stage):
+        stage.define("CREATE FUNCTION hour() RETURNS int LANGUAGE plpgsql STABLE AS "
+                     "$$BEGIN RETURN date_part('epoch', timestamptz '1970-01-01 12:00') / 3600; END$$")
+        clients = {"12": stage.client(), "3": stage.client()}
+        run(clients["12"], "SET TIME ZONE 'UTC'")
+        run(clients["3"], "SET TIME ZONE 'Asia/Tokyo'")
+        for wanted in 3 * list(clients):
+            expect(clients[wanted], ON_PRIMARY + "SELECT hour()", wanted)
+
+    own = {"seller": "seller", "visitor": "visitor"}
+    immutable = "CREATE FUNCTION tenant() RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT {}';"
+    one_link = {"worker_threads": 1, "num_init_children": 1, "load_balance_mode": "off"}
+    play(cluster, story, DIRECT | TRANSACTIONS, {
+        "SET LOCAL": (CLAIM.format("IMMUTABLE"), "claim()", "SET LOCAL app.tenant = 'TENANT'", own),
+        "by another function": (CLAIM.format("STABLE") + immutable.format("claim()"), "tenant()",
+                                "SELECT set_config('app.tenant', 'TENANT', true)", own),
+        "the role": (immutable.format("current_user::text"), "tenant()", "SET LOCAL ROLE TENANT", own),
+    }, **one_link)
+    play(cluster, in_zones, DIRECT | TRANSACTIONS, **one_link)
