@@ -246,7 +246,7 @@ def test_random_sessions_in_turn_over_one_link(cluster):
     """Nearly each transaction finds what another session has left on its link."""
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate:
         turns = Turns(gate, cluster, random.Random(FIRST_SEED))
-        seeds = range(3_000_000 + FIRST_SEED, 3_000_000 + FIRST_SEED + COUNT // (4 if Gate.sanitizer else 1))
+        seeds = range(3_000_000 + FIRST_SEED, 3_000_000 + FIRST_SEED + COUNT)  # fewer make the share uncertain
         turns.play(list(seeds), at_once=5)
         share = turns.from_others / turns.transactions
         print(f"{turns.transactions} transactions, {share:.1%} of them on a link that another session used just before")
