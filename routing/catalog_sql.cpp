@@ -100,9 +100,15 @@ constexpr std::string_view aggregates_with =
 constexpr std::string_view is_of_users = "p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid";
 
 /// Builtin functions whose effect stays with the session, or that run a query given as text.
-constexpr std::string_view keeps_state =
-    "p.proname OPERATOR(pg_catalog.~) '^(set_config|setseed|nextval|setval"
-    "|pg_(try_)?advisory_lock(_shared)?|(query|cursor)_to_xml.*|ts_stat|ts_rewrite)$'";
+constexpr std::string_view names_that_keep_state =
+    "(set_config|setseed|nextval|setval|pg_(try_)?advisory_lock(_shared)?"
+    "|(query|cursor)_to_xml.*|ts_stat|ts_rewrite)";
+
+/// Whether pg_proc's row `p` is one of them.
+std::string keeps_state()
+{
+    return fmt::format("p.proname OPERATOR(pg_catalog.~) '^{}$'", names_that_keep_state);
+}
 
 /// The same in a default value or condition, where nextval() is told apart.
 constexpr std::string_view value_keeps_state =
@@ -114,31 +120,40 @@ constexpr std::string_view sets_state =
     "({0} OPERATOR(pg_catalog.~*) '(set_config|setseed|advisory_lock|dblink_connect"
     "|(^|[;''$]|[[:<:]](begin|then|else|loop))[[:space:]]*(re)?set[[:space:]])')";
 
-/// Whether the text {0} may run code without calling it by name: by a view that calls set_config()
-/// or a function of users, or reads another view; by a domain whose condition does; by an operator
-/// that is not written in C.
+/// Whether the text {0} may run code without calling it by name: by a view that reads another view;
+/// by a view or the condition of a domain that calls a function of users, or a builtin one of the
+/// names {1}; by a policy that calls such a builtin one, or one of users that is volatile or names
+/// one; by an operator that is not written in C. {2} are the parts of the type `y`.
 constexpr std::string_view runs_code_unnamed =
     "EXISTS (SELECT 1 FROM (SELECT DISTINCT ARRAY[w.part[1], pg_catalog.lower(w.part[1])]"
-    "::pg_catalog.name[] FROM pg_catalog.regexp_matches({0}, "
-    "'[[:alnum:]_$]+|[-+*/<>=~!@#%^&|`?]+', 'g')"
-    " AS w(part)) AS word(names) CROSS JOIN LATERAL ("
-    "SELECT 1 FROM pg_catalog.pg_class v WHERE v.relname OPERATOR(pg_catalog.=) ANY (word.names)"
-    " AND v.relkind OPERATOR(pg_catalog.=) 'v' AND v.relnamespace OPERATOR(pg_catalog.<>) "
-    "11::pg_catalog.oid"
-    " AND EXISTS (SELECT 1 FROM pg_catalog.pg_rewrite e WHERE e.ev_class OPERATOR(pg_catalog.=) "
-    "v.oid"
-    " AND e.ev_action::pg_catalog.text OPERATOR(pg_catalog.~) pg_catalog.format("
-    "'funcid (2078|[0-9]{{5,}}) |:relid (?!%s )[0-9]+ (:inh [a-z]+ )?:relkind v', v.oid) OFFSET 0)"
-    " UNION ALL SELECT 1 FROM pg_catalog.pg_type y WHERE y.typname OPERATOR(pg_catalog.=) ANY "
-    "(word.names)"
-    " AND EXISTS (SELECT 1 FROM pg_catalog.pg_constraint k WHERE k.contypid OPERATOR(pg_catalog.=) "
-    "y.oid"
-    " AND k.conbin::pg_catalog.text OPERATOR(pg_catalog.~) 'funcid (2078|[0-9]{{5,}}) ' OFFSET 0)"
-    " UNION ALL SELECT 1 FROM pg_catalog.pg_operator o WHERE o.oprname OPERATOR(pg_catalog.=) "
-    "word.names[1]"
-    " AND o.oprnamespace OPERATOR(pg_catalog.<>) 11::pg_catalog.oid AND (SELECT f.probin IS NULL "
-    "AND"
-    " (f.provolatile OPERATOR(pg_catalog.<>) 'i' OR f.prosrc OPERATOR(pg_catalog.~*) 'set_config')"
+    "::pg_catalog.name[] FROM pg_catalog.regexp_matches({0},"
+    " '[[:alnum:]_$]+|[-+*/<>=~!@#%^&|`?]+', 'g')"
+    " AS w(part)) AS word(names) CROSS JOIN LATERAL (SELECT 1 FROM ("
+    "SELECT e.ev_action::pg_catalog.text, v.oid, false FROM pg_catalog.pg_class v"
+    " CROSS JOIN LATERAL (SELECT e.ev_action FROM pg_catalog.pg_rewrite e"
+    " WHERE e.ev_class OPERATOR(pg_catalog.=) v.oid OFFSET 0) AS e"
+    " WHERE v.relname OPERATOR(pg_catalog.=) ANY (word.names) AND v.relkind OPERATOR(pg_catalog.=)"
+    " 'v' AND v.relnamespace OPERATOR(pg_catalog.<>) 11::pg_catalog.oid"
+    " UNION ALL SELECT e.polqual::pg_catalog.text, v.oid, true FROM pg_catalog.pg_class v"
+    " CROSS JOIN LATERAL (SELECT e.polqual FROM pg_catalog.pg_policy e"
+    " WHERE e.polrelid OPERATOR(pg_catalog.=) v.oid OFFSET 0) AS e"
+    " WHERE v.relname OPERATOR(pg_catalog.=) ANY (word.names) AND v.relrowsecurity"
+    " UNION ALL SELECT e.conbin::pg_catalog.text, y.oid, false FROM pg_catalog.pg_type y"
+    " CROSS JOIN LATERAL (SELECT e.conbin FROM pg_catalog.pg_constraint e"
+    " WHERE e.contypid OPERATOR(pg_catalog.=) {2} OFFSET 0) AS e"
+    " WHERE y.typname OPERATOR(pg_catalog.=) ANY (word.names) AND y.typtype OPERATOR(pg_catalog.=)"
+    " 'd') AS x(tree, owner, is_policy)"
+    " WHERE x.tree OPERATOR(pg_catalog.~) pg_catalog.format("
+    "':relid (?!%s )[0-9]+ (:inh [a-z]+ )?:relkind v', x.owner)"
+    " OR EXISTS (SELECT 1 FROM pg_catalog.regexp_matches(x.tree, 'funcid ([0-9]+) ', 'g')"
+    " AS m(part) WHERE (SELECT CASE WHEN f.oid OPERATOR(pg_catalog.<) 16384::pg_catalog.oid"
+    " THEN f.proname OPERATOR(pg_catalog.~) '^{1}$' ELSE NOT x.is_policy"
+    " OR f.provolatile OPERATOR(pg_catalog.=) 'v' OR f.prosrc OPERATOR(pg_catalog.~*) '{1}' END"
+    " FROM pg_catalog.pg_proc f WHERE f.oid OPERATOR(pg_catalog.=) m.part[1]::pg_catalog.oid))"
+    " UNION ALL SELECT 1 FROM pg_catalog.pg_operator o WHERE o.oprname OPERATOR(pg_catalog.=)"
+    " word.names[1] AND o.oprnamespace OPERATOR(pg_catalog.<>) 11::pg_catalog.oid"
+    " AND (SELECT f.probin IS NULL AND (f.provolatile OPERATOR(pg_catalog.<>) 'i'"
+    " OR f.prosrc OPERATOR(pg_catalog.~*) '{1}')"
     " FROM pg_catalog.pg_proc f WHERE f.oid OPERATOR(pg_catalog.=) o.oprcode::pg_catalog.oid)"
     " OFFSET 0) AS u)";
 
@@ -415,7 +430,8 @@ std::string leaves_state()
     const auto keeps = [](std::string_view row) {
         const auto text = text_of_function(row);
         return fmt::format(fmt::runtime(keeps_something), row, text,
-                           fmt::format(fmt::runtime(runs_code_unnamed), text));
+                           fmt::format(fmt::runtime(runs_code_unnamed), text, names_that_keep_state,
+                                       fmt::format(fmt::runtime(parts_of_type), "y.oid")));
     };
     const auto calls = [](std::string_view row, std::string_view other, std::string_view what) {
         return fmt::format("EXISTS (SELECT 1 FROM {} WHERE {}.oid OPERATOR(pg_catalog.>=)"
@@ -550,8 +566,8 @@ std::string make_relation_sql()
         fmt::format(fmt::runtime(only_computes), functions_called_by("p.prosrc", "q"));
     return fmt::format(fmt::runtime(rows_of_called), function_with("p", "c.function"),
                        leaves_state(), asks_of_server(), computes, is_of_users, is_volatile,
-                       keeps_state, may_answer_otherwise(),
-                       fmt::format(fmt::runtime(value_keeps_state), keeps_state),
+                       keeps_state(), may_answer_otherwise(),
+                       fmt::format(fmt::runtime(value_keeps_state), keeps_state()),
                        changes_session()) +
            fmt::format(fmt::runtime(rows_of_relations), cascades,
                        catalog_question::table_count_max + 1, cascades_on);
@@ -642,8 +658,8 @@ std::string sources_sql(std::span<const catalog_name> names)
     std::string sql;
     if (const auto asked = relations_asked(names); !asked.empty()) {
         sql = behind_relations(asked) +
-              fmt::format(fmt::runtime(sources_behind), source_fields, keeps_state, cascades_on,
-                          fmt::format(fmt::runtime(value_keeps_state), keeps_state));
+              fmt::format(fmt::runtime(sources_behind), source_fields, keeps_state(), cascades_on,
+                          fmt::format(fmt::runtime(value_keeps_state), keeps_state()));
     }
     if (const auto asked = wanted(names, name_kind::function); !asked.empty()) {
         if (!sql.empty()) sql += " UNION ALL ";

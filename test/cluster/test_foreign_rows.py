@@ -172,6 +172,30 @@ def test_a_stable_function_sets_something_else(cluster):
     })
 
 
+def test_a_stable_function_takes_a_lock_without_showing_a_call(cluster):
+    lock = "pg_try_advisory_lock(1)"
+    reader = "CREATE FUNCTION f() RETURNS bool STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT {}); END';"
+    locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
+    policy = "CREATE TABLE w AS SELECT true AS v; ALTER TABLE w ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON w USING"
+    ways = {
+        "a view": f"CREATE VIEW w AS SELECT {lock} AS v;" + reader.format("v FROM w"),
+        "a policy": f"{policy} ({lock});" + reader.format("v FROM w"),
+        "a policy's function": f"CREATE FUNCTION g() RETURNS bool STABLE LANGUAGE sql AS 'SELECT {lock}';"
+                               f"{policy} (g());" + reader.format("v FROM w"),
+        "a domain": f"CREATE DOMAIN d AS bool CHECK ({lock}); CREATE DOMAIN e AS d;" + reader.format("true::e"),
+    }
+
+    def story(stage: Stage, definitions: str):
+        stage.define(definitions)
+        client, stranger = stage.client(user="app"), stage.client(user="app")
+        expect(client, "SELECT f()", "t")
+        expect(stranger, locks, "0", "a stranger")
+        expect(client, locks, "1")
+        run(client, "DISCARD ALL")
+    play(cluster, story, DIRECT | TRANSACTIONS, {name: (each,) for name, each in ways.items()}, worker_threads=1,
+         load_balance_mode="off")
+
+
 def test_a_computed_column_gives_each_client_its_own_value(cluster):
     def story(stage: Stage, read):
         stage.define(TENANTS + "CREATE FUNCTION who(t) RETURNS text LANGUAGE sql STABLE AS "
