@@ -134,6 +134,9 @@ class Gate:
             environment |= {"LD_PRELOAD": str(self.heap_meter), "PGTORII_HEAP_METER": str(self.directory / "heap")}
         if self._preloads:
             environment["LD_PRELOAD"] = str(self._preloads)
+            # To give memory back, a sanitizer's malloc reads the clock, and a preloaded clock calls malloc.
+            for name in ("ASAN_OPTIONS", "TSAN_OPTIONS"):
+                environment[name] += ":allocator_release_to_os_interval_ms=-1"
         command = [*self.launcher(), "-n", "-f", self.conf, *self.arguments]
         descriptors = ()
         if self._given:
