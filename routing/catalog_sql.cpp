@@ -101,7 +101,7 @@ constexpr std::string_view is_of_users = "p.oid OPERATOR(pg_catalog.>=) 16384::p
 
 /// Builtin functions whose effect stays with the session, or that run a query given as text.
 constexpr std::string_view names_that_keep_state =
-    "(set_config|setseed|nextval|setval|pg_(try_)?advisory_lock(_shared)?"
+    "(set_config|setseed|nextval|setval|pg_(try_)?advisory_(un)?lock(_shared|_all)?"
     "|(query|cursor)_to_xml.*|ts_stat|ts_rewrite)";
 
 /// Whether pg_proc's row `p` is one of them.
@@ -117,7 +117,7 @@ constexpr std::string_view value_keeps_state =
 /// Whether the function in pg_proc's row `p` is, or is seen to call, one that changes the session.
 /// A standby would run it, and then be the only server that has the change.
 constexpr std::string_view sets_state =
-    "({0} OPERATOR(pg_catalog.~*) '(set_config|setseed|advisory_lock|dblink_connect"
+    "({0} OPERATOR(pg_catalog.~*) '(set_config|setseed|advisory_(un)?lock|dblink_connect"
     "|(^|[;''$]|[[:<:]](begin|then|else|loop))[[:space:]]*(re)?set[[:space:]])')";
 
 /// Whether the text {0} may run code without calling it by name: by a view that reads another view;
@@ -169,8 +169,8 @@ constexpr std::string_view keeps_something =
     "{0}.provolatile OPERATOR(pg_catalog.=) 'v'"
     " OR {0}.proargdefaults::pg_catalog.text OPERATOR(pg_catalog.~) ':funcid'"
     " OR {1} OPERATOR(pg_catalog.~*)"
-    " '(set_config|setseed|nextval|setval|advisory_lock|dblink_connect|_to_xml|ts_stat|ts_rewrite"
-    "|[[:<:]]execute[[:>:]])' OR {2}";
+    " '(set_config|setseed|nextval|setval|advisory_(un)?lock|dblink_connect|_to_xml|ts_stat"
+    "|ts_rewrite|[[:<:]]execute[[:>:]])' OR {2}";
 
 /// Whether the function in pg_proc's row `p` tells what each server has of its own: counters, its
 /// role, where a sequence stands. Of the builtin ones those that are not volatile.

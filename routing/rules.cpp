@@ -59,9 +59,13 @@ reason rules::judge_functions(const statement_facts& facts, const catalog_facts*
     if (facts.calls_set_config || is_set_by_select(facts) || facts.takes_advisory_lock)
         return reason::writing_function;
     if (has_function_lists()) {
-        const bool may_write = std::ranges::any_of(facts.functions, [this](const auto& name) {
+        const auto is_listed = [this](const auto& name) {
             return may_write_by_lists(parameters_, name);
-        });
+        };
+        // t.f is a call of f(t) where the catalog has such a function.
+        const bool may_write = std::ranges::any_of(facts.functions, is_listed) ||
+                               (catalog != nullptr && catalog->leaves_state &&
+                                std::ranges::any_of(facts.fields, is_listed));
         return may_write ? reason::function_list : reason::read_balanced;
     }
     const bool is_volatile = catalog != nullptr && catalog->calls_volatile_function;

@@ -196,6 +196,22 @@ def test_a_stable_function_takes_a_lock_without_showing_a_call(cluster):
          load_balance_mode="off")
 
 
+def test_a_lock_is_released_where_it_was_taken(cluster):
+    def story(stage: Stage, volatility: str, body: str, call: str):
+        stage.define(f"CREATE TABLE t AS SELECT 1 AS v; CREATE FUNCTION release(t) RETURNS bool {volatility} "
+                     f"LANGUAGE plpgsql AS $$BEGIN {body}; END$$")
+        client = stage.client()
+        run(client, "SELECT pg_advisory_lock(1)")
+        expect(client, call, "t")
+        run(client, "DISCARD ALL")
+
+    plain = "RETURN pg_advisory_unlock(1)"
+    hidden = "DECLARE done bool; BEGIN EXECUTE 'SELECT pg_advisory' || '_unlock(1)' INTO done; RETURN done; END"
+    play(cluster, story, DIRECT | SESSIONS, {"a stable function": ("STABLE", plain, "SELECT release(t) FROM t")})
+    play(cluster, story, DIRECT | SESSIONS, {"a listed column": ("VOLATILE", hidden, "SELECT t.release FROM t")},
+         write_function_list="release")
+
+
 def test_a_computed_column_gives_each_client_its_own_value(cluster):
     def story(stage: Stage, read):
         stage.define(TENANTS + "CREATE FUNCTION who(t) RETURNS text LANGUAGE sql STABLE AS "

@@ -119,11 +119,12 @@ def test_an_immutable_function_reads_a_table(cluster):
         return f"CREATE FUNCTION {signature} RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT {body}';"
 
     inner = immutable("f()", "v FROM t")
+    of_row = ONE + immutable("f(int)", "v FROM t")  # PostgreSQL 18 keeps a call with constants in its caller's plan
     play(cluster, read_is_fresh, CACHED, variants={
         "itself": (inner, "SELECT f()"),
         "in a view": (inner + "CREATE VIEW w AS SELECT f()", "SELECT * FROM w"),
-        "by another one": (inner + immutable("g()", "f()"), "SELECT g()"),
-        "by two others": (inner + immutable("g()", "f()") + immutable("h()", "g()"), "SELECT h()"),
+        "by another one": (of_row + immutable("g(int)", "f($1)"), "SELECT g(n) FROM one"),
+        "by two others": (of_row + immutable("g(int)", "f($1)") + immutable("h(int)", "g($1)"), "SELECT h(n) FROM one"),
         "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
         "as a computed column": (ONE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
     })
