@@ -120,6 +120,10 @@ constexpr std::string_view sets_state =
     "({0} OPERATOR(pg_catalog.~*) '(set_config|setseed|advisory_(un)?lock|dblink_connect"
     "|(^|[;''$]|[[:<:]](begin|then|else|loop))[[:space:]]*(re)?set[[:space:]])')";
 
+/// Whether the text {0} takes an advisory lock for its transaction. One on a standby excludes
+/// nobody on the primary.
+constexpr std::string_view takes_lock = "({0} OPERATOR(pg_catalog.~*) 'advisory_xact_lock')";
+
 /// Whether the text {0} may run code without calling it by name: by a view that reads another view;
 /// by a view or the condition of a domain that calls a function of users, or a builtin one of the
 /// names {1}; by a policy that calls such a builtin one, or one of users that is volatile or names
@@ -316,7 +320,7 @@ constexpr std::string_view relation_tables =
 
 /// What is so of the functions called. {0} is their row in pg_proc, {1} whether it leaves something
 /// with its session, {2} what asks of the server, {3} what only computes, {8} and {9} what keeps
-/// state in a value and what is seen to change the session.
+/// state in a value and what is seen to change the session, {10} what takes a lock.
 constexpr std::string_view rows_of_called =
     "SELECT c.item, x.what, NULL::pg_catalog.text FROM called c {0}"
     " CROSS JOIN LATERAL (SELECT c.how OPERATOR(pg_catalog.<>) 'trigger' AND {4} AND {1} AS leaves,"
@@ -327,6 +331,7 @@ constexpr std::string_view rows_of_called =
     " ('code of writes', CASE WHEN c.how OPERATOR(pg_catalog.=) 'trigger' THEN {4} AND NOT {3}"
     " ELSE c.how OPERATOR(pg_catalog.=) 'value' AND (j.leaves OR {8}) END),"
     " ('volatile', c.how OPERATOR(pg_catalog.=) 'read' AND j.is_volatile),"
+    " ('locks', c.how OPERATOR(pg_catalog.=) 'read' AND {10}),"
     " ('server', c.how OPERATOR(pg_catalog.=) 'read' AND {2}),"
     " ('changing', c.how OPERATOR(pg_catalog.=) ANY ('{{read,cast}}') AND {7})) AS x(what, holds)"
     " WHERE x.holds GROUP BY c.item, x.what ";
@@ -378,8 +383,7 @@ constexpr std::string_view rows_of_functions =
     ") AS w(item, schema, name) {0}"
     " CROSS JOIN LATERAL (VALUES ('leaves'::pg_catalog.text, {1} AND {2}), ('cursor', {1} AND {3}),"
     " ('server', {1} AND {4}), ('volatile', {5}), ('changing', {6}), ('sets', {1} AND {7}),"
-    " ('found', true)) AS x(what, holds) WHERE "
-    "x.holds"
+    " ('locks', {1} AND {8}), ('found', true)) AS x(what, holds) WHERE x.holds"
     " AND CASE WHEN w.schema IS NULL THEN n.nspname OPERATOR(pg_catalog.=) ANY"
     " (pg_catalog.current_schemas(true)) ELSE n.nspname OPERATOR(pg_catalog.=) w.schema END"
     " GROUP BY w.item, x.what";
@@ -468,17 +472,17 @@ std::string may_answer_otherwise()
         is_of_users, looks("p"), by_calls);
 }
 
-/// Whether the function in pg_proc's row `p`, or one that it calls by name, is seen to change the
-/// session. The source of a builtin function is its name.
-std::string changes_session()
+/// Whether `condition` holds for the text of the function in pg_proc's row `p`, or of one that it
+/// calls by name. The source of a builtin function is its name.
+std::string is_seen_in_code(std::string_view condition)
 {
-    const auto sets = [](std::string_view row) {
-        return fmt::format(fmt::runtime(sets_state), text_of_function(row));
+    const auto holds = [condition](std::string_view row) {
+        return fmt::format(fmt::runtime(condition), text_of_function(row));
     };
     return fmt::format("({} OR {} AND EXISTS (SELECT 1 FROM {} WHERE q.oid OPERATOR(pg_catalog.>=)"
                        " 16384::pg_catalog.oid AND {}))",
-                       sets("p"), is_of_users, functions_called_by(text_of_function("p"), "q"),
-                       sets("q"));
+                       holds("p"), is_of_users, functions_called_by(text_of_function("p"), "q"),
+                       holds("q"));
 }
 
 std::string asks_of_server()
@@ -568,7 +572,7 @@ std::string make_relation_sql()
                        leaves_state(), asks_of_server(), computes, is_of_users, is_volatile,
                        keeps_state(), may_answer_otherwise(),
                        fmt::format(fmt::runtime(value_keeps_state), keeps_state()),
-                       changes_session()) +
+                       is_seen_in_code(sets_state), is_seen_in_code(takes_lock)) +
            fmt::format(fmt::runtime(rows_of_relations), cascades,
                        catalog_question::table_count_max + 1, cascades_on);
 }
@@ -578,7 +582,7 @@ std::string make_function_sql(const std::string& source)
 {
     return fmt::format(fmt::runtime(rows_of_functions), source, is_of_users, leaves_state(),
                        uses_cursor, asks_of_server(), is_volatile, may_answer_otherwise(),
-                       changes_session());
+                       is_seen_in_code(sets_state), is_seen_in_code(takes_lock));
 }
 
 /// Two fields: the language and the source of the function of users in pg_proc's row `f`. Two

@@ -212,6 +212,23 @@ def test_a_lock_is_released_where_it_was_taken(cluster):
          write_function_list="release")
 
 
+def test_a_lock_for_a_transaction_is_tried_on_the_primary(cluster):
+    def story(stage: Stage, definitions: str, call: str):
+        stage.define(definitions)
+        holder = stage.client()
+        run(holder, "SELECT pg_advisory_lock(1)")
+        reads(stage.client(), call, "f")
+        run(holder, "DISCARD ALL")
+
+    lock = "pg_try_advisory_xact_lock(1)"
+    function = "CREATE FUNCTION {}() RETURNS bool STABLE LANGUAGE sql AS 'SELECT {}';"
+    play(cluster, story, DIRECT | SESSIONS, {
+        "a view": (f"CREATE VIEW w AS SELECT {lock}", "SELECT * FROM w"),
+        "a stable function": (function.format("f", lock), "SELECT f()"),
+        "below another": (function.format("f", lock) + function.format("g", "f()"), "SELECT g()"),
+    }, write_function_list="nextval")
+
+
 def test_a_computed_column_gives_each_client_its_own_value(cluster):
     def story(stage: Stage, read):
         stage.define(TENANTS + "CREATE FUNCTION who(t) RETURNS text LANGUAGE sql STABLE AS "
