@@ -159,7 +159,7 @@ add_subdirectory(packaging)
 
 # Micro-benchmark of the routing decision; bench/run measures the whole program.
 add_executable(routing_bench EXCLUDE_FROM_ALL bench/routing_bench.cpp)
-target_link_libraries(routing_bench PRIVATE pgtorii_routing)
+target_link_libraries(routing_bench PRIVATE pgtorii_routing pg_query)
 
 if(PGTORII_TESTS)
   enable_testing()

@@ -31,7 +31,7 @@ struct catalog_facts {
     bool asks_of_server = false;
     /// A function of users may leave a cursor open, or is given one.
     bool uses_cursor = false;
-    /// A view locks rows (FOR UPDATE) inside.
+    /// A view locks rows (FOR UPDATE) inside, or code takes an advisory lock for the transaction.
     bool locks_rows = false;
     /// To read a relation runs a volatile function of users, or one that leaves something with its
     /// session: in a view, in a condition of row security.

@@ -48,7 +48,7 @@ if(NOT PGTORII_VARIANT STREQUAL tsan)  # nothing in these has threads
   pgtorii_unit_test(config pgtorii_config)
   pgtorii_unit_test(protocol pgtorii_protocol)
 endif()
-pgtorii_unit_test(routing pgtorii_routing)
+pgtorii_unit_test(routing pgtorii_routing pg_query)
 pgtorii_unit_test(ha pgtorii_ha)
 pgtorii_unit_test(core pgtorii_core)
 # simdjson by its target: a file built without its definitions has another layout of the parser.

@@ -1,6 +1,7 @@
 #include "routing/analyze.hpp"
 
 #include <catch2/catch.hpp>
+#include <pg_query.h>
 
 #include <atomic>
 #include <string>
@@ -302,6 +303,9 @@ TEST_CASE("Relations are named as written, and catalogs noticed")
     CHECK_FALSE(first_of("SELECT 1 FROM information_schema.tables").reads_system_catalog);
 }
 
+/// From libpg_query 18 on a statement begins at its first word, not behind the last semicolon.
+constexpr bool places_skip_blanks = PG_VERSION_NUM >= 180000;
+
 TEST_CASE("Several statements have their places in the text")
 {
     const std::string sql = "SELECT 1; /* x */ UPDATE t SET a = 'ä;' ;; BEGIN";
@@ -314,7 +318,8 @@ TEST_CASE("Several statements have their places in the text")
         const auto length = statement.text_length == 0 ? std::string::npos : statement.text_length;
         joined += sql.substr(statement.text_offset, length) + "|";
     }
-    CHECK(joined == "SELECT 1| /* x */ UPDATE t SET a = 'ä;' | BEGIN|");
+    CHECK(joined == (places_skip_blanks ? "SELECT 1|UPDATE t SET a = 'ä;' |BEGIN|"
+                                        : "SELECT 1| /* x */ UPDATE t SET a = 'ä;' | BEGIN|"));
     CHECK(facts->statements[1].kind == kind::update);
     SECTION("a single one is the whole text")
     {
@@ -335,7 +340,8 @@ TEST_CASE("Texts that are not UTF-8 are read as well, names and places unharmed"
     CHECK(facts->first().relations == std::vector<std::string>{"stra\xDF"
                                                                "e"});
     CHECK(facts->statements[1].functions == std::vector<std::string>{"\xE9t\xE9"});
-    CHECK(sql.substr(facts->statements[1].text_offset) == " SELECT \xE9t\xE9()");
+    CHECK(sql.substr(facts->statements[1].text_offset) ==
+          (places_skip_blanks ? "SELECT \xE9t\xE9()" : " SELECT \xE9t\xE9()"));
     CHECK(facts->first().text_length == sql.find(';'));
     CHECK(analyze("SELECT 'grün' FROM größe", {})->first().relations ==
           std::vector<std::string>{"größe"});
