@@ -22,7 +22,7 @@ namespace {
 /// The row {0} of pg_proc for which {1} is true.
 constexpr std::string_view function_row =
     " CROSS JOIN LATERAL (SELECT f.oid, f.proname, f.pronamespace, f.provolatile, f.prosrc,"
-    " f.prolang, f.prorettype, f.proargtypes, f.proallargtypes, f.proargdefaults"
+    " f.probin, f.prolang, f.prorettype, f.proargtypes, f.proallargtypes, f.proargdefaults"
     " FROM pg_catalog.pg_proc f"
     " WHERE {1} OFFSET 0) AS {0}";
 
@@ -72,7 +72,7 @@ constexpr std::string_view is_changing =
 
 /// Whether the text {0} of a function may read a table, the clock or the role. PostgreSQL does not
 /// check that an IMMUTABLE one keeps its word.
-constexpr std::string_view looks_around =
+constexpr std::string_view reads_outside_arguments =
     "{0} OPERATOR(pg_catalog.~*) '[[:<:]](from|table|execute|current_[a-z]+|localtime(stamp)?"
     "|(session_)?user)[[:>:]]'";
 
@@ -145,8 +145,8 @@ constexpr std::string_view runs_code_unnamed =
     " UNION ALL SELECT e.conbin::pg_catalog.text, y.oid, false FROM pg_catalog.pg_type y"
     " CROSS JOIN LATERAL (SELECT e.conbin FROM pg_catalog.pg_constraint e"
     " WHERE e.contypid OPERATOR(pg_catalog.=) {2} OFFSET 0) AS e"
-    " WHERE y.typname OPERATOR(pg_catalog.=) ANY (word.names) AND y.typtype OPERATOR(pg_catalog.=)"
-    " 'd') AS x(tree, owner, is_policy)"
+    " WHERE y.typname OPERATOR(pg_catalog.=) ANY (word.names) AND y.oid OPERATOR(pg_catalog.>=)"
+    " 16384::pg_catalog.oid) AS x(tree, owner, is_policy)"
     " WHERE x.tree OPERATOR(pg_catalog.~) pg_catalog.format("
     "':relid (?!%s )[0-9]+ (:inh [a-z]+ )?:relkind v', x.owner)"
     " OR EXISTS (SELECT 1 FROM pg_catalog.regexp_matches(x.tree, 'funcid ([0-9]+) ', 'g')"
@@ -275,7 +275,8 @@ constexpr std::string_view trees_of_writes =
 
 /// From the relations asked to all that are read with them: `below` holds partitions, inheritance
 /// children and what the trees {0} read, `seen` their rows in pg_class, `called` the functions that
-/// run with a read or a write. {1} are the trees of writes, {2} the cascades.
+/// run with a read or a write. {1} are the trees of writes, {2} the cascades, {3} the parts of the
+/// type `y`.
 constexpr std::string_view relation_tables =
     "), below(item, relation) AS ("
     "SELECT item, relation FROM asked WHERE relation IS NOT NULL UNION "
@@ -299,7 +300,7 @@ constexpr std::string_view relation_tables =
     "UNION SELECT v.item, 'read', f.part[1]::pg_catalog.oid FROM trees v CROSS JOIN LATERAL"
     " pg_catalog.regexp_matches(v.tree, ':resulttype ([0-9]{{5,}})', 'g') AS y(part)"
     " CROSS JOIN LATERAL (SELECT k.conbin::pg_catalog.text FROM pg_catalog.pg_constraint k"
-    " WHERE k.contypid OPERATOR(pg_catalog.=) y.part[1]::pg_catalog.oid OFFSET 0) AS u(tree)"
+    " WHERE k.contypid OPERATOR(pg_catalog.=) {3} OFFSET 0) AS u(tree)"
     " CROSS JOIN LATERAL pg_catalog.regexp_matches(u.tree, 'funcid ([0-9]+)', 'g') AS f(part) "
     // Casts that users have made from the type of a row or column, which no text has to name.
     "UNION SELECT b.item, 'cast', k.castfunc FROM below b CROSS JOIN LATERAL ("
@@ -454,7 +455,7 @@ std::string leaves_state()
 std::string may_answer_otherwise()
 {
     const auto looks = [](std::string_view row) {
-        return fmt::format(fmt::runtime(looks_around), text_of_function(row));
+        return fmt::format(fmt::runtime(reads_outside_arguments), text_of_function(row));
     };
     const auto changes = [](std::string_view row) {
         return fmt::format(fmt::runtime(is_changing), row);
@@ -619,30 +620,32 @@ constexpr std::string_view sources_of =
     " (pg_catalog.current_schemas(true)) ELSE n.nspname OPERATOR(pg_catalog.=) w.schema END"
     " FROM pg_catalog.pg_namespace n WHERE n.oid OPERATOR(pg_catalog.=) f.pronamespace)";
 
-/// What a field may call: functions of users that take one argument. What an operator may call
-/// besides builtin functions. {0} is the item, {1} whether it can change anything about a
-/// statement.
+/// What a field may call: functions of users that take one argument, except IMMUTABLE ones in C.
+/// {0} is the item, {1} tests the schema.
 constexpr std::string_view field_candidates =
     "SELECT {0}, 'candidate', p.proname::pg_catalog.text FROM pg_catalog.pg_proc p"
     " WHERE p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
     " AND p.pronargs OPERATOR(pg_catalog.>) 0"
     " AND (p.pronargs OPERATOR(pg_catalog.-) p.pronargdefaults) OPERATOR(pg_catalog.<=) 1"
-    " AND {1} AND p.pronamespace {2}";
+    " AND (p.provolatile OPERATOR(pg_catalog.<>) 'i' OR p.probin IS NULL) AND p.pronamespace {1}";
+/// What an operator may call besides builtin functions. One that is named like a builtin operator
+/// concerns most statements, so its code is looked into: {2} is the row of its function, {3}
+/// whether that can change anything about a statement.
 constexpr std::string_view symbol_candidates =
-    "SELECT {0}, 'candidate', o.oprname::pg_catalog.text FROM pg_catalog.pg_operator o"
-    " CROSS JOIN LATERAL (SELECT f.provolatile, f.prosrc FROM pg_catalog.pg_proc f"
-    " WHERE f.oid OPERATOR(pg_catalog.=) o.oprcode::pg_catalog.oid OFFSET 0) AS p"
-    " WHERE o.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid AND {1} AND o.oprnamespace {2}";
+    "SELECT {0}, 'candidate', o.oprname::pg_catalog.text FROM pg_catalog.pg_operator o{2}"
+    " WHERE o.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid AND o.oprnamespace {1}"
+    " AND (p.provolatile OPERATOR(pg_catalog.<>) 'i' OR p.probin IS NULL AND ({3}))";
 
 std::string candidates_sql(std::size_t item, std::string_view implicit)
 {
-    return fmt::format(
-        fmt::runtime(implicit == implicit_fields ? field_candidates : symbol_candidates), item,
-        fmt::format("(p.provolatile OPERATOR(pg_catalog.<>) 'i'"
-                    " OR p.prosrc OPERATOR(pg_catalog.~*) 'set_config' OR {})",
-                    fmt::format(fmt::runtime(looks_around), "p.prosrc")),
+    constexpr std::string_view is_on_path =
         "OPERATOR(pg_catalog.=) ANY (ARRAY(SELECT n.oid FROM pg_catalog.pg_namespace n WHERE"
-        " n.nspname OPERATOR(pg_catalog.=) ANY (pg_catalog.current_schemas(true))))");
+        " n.nspname OPERATOR(pg_catalog.=) ANY (pg_catalog.current_schemas(true))))";
+    if (implicit == implicit_fields)
+        return fmt::format(fmt::runtime(field_candidates), item, is_on_path);
+    static const auto function = function_with("p", "o.oprcode::pg_catalog.oid");
+    static const auto matters = may_answer_otherwise() + " OR " + leaves_state();
+    return fmt::format(fmt::runtime(symbol_candidates), item, is_on_path, function, matters);
 }
 
 /// The relations asked, and all that is read and called with them: the start of a question.
@@ -651,7 +654,8 @@ std::string behind_relations(const std::string& asked)
     static const auto of_writes = fmt::format(
         fmt::runtime(trees_of_writes), fmt::format(fmt::runtime(parts_of_type), "a.atttypid"));
     static const auto tables =
-        fmt::format(fmt::runtime(relation_tables), trees, of_writes, cascades);
+        fmt::format(fmt::runtime(relation_tables), trees, of_writes, cascades,
+                    fmt::format(fmt::runtime(parts_of_type), "y.part[1]::pg_catalog.oid"));
     return "WITH RECURSIVE asked(item, relation) AS (" + asked + tables;
 }
 

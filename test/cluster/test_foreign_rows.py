@@ -61,6 +61,12 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
         "a domain's check": (DOMAIN, "SELECT 'TENANT'::entering"),
         "a domain below a domain": (DOMAIN + "CREATE DOMAIN above AS entering", "SELECT 'TENANT'::above"),
         "a domain in a composite type": (DOMAIN + "CREATE TYPE place AS (s entering)", "SELECT '(TENANT)'::place"),
+        "a view's cast to a domain below a domain": (
+            DOMAIN + "CREATE DOMAIN above AS entering;"
+            + for_both("CREATE VIEW enter_TENANT AS SELECT 'TENANT'::above;"), "SELECT * FROM enter_TENANT"),
+        "a function's cast to a composite type": (
+            DOMAIN + "CREATE TYPE place AS (s entering); CREATE FUNCTION enter(text) RETURNS text LANGUAGE sql STABLE "
+            "AS 'SELECT ROW($1)::place::text'", "SELECT enter('TENANT')"),
         "a computed column": (STABLE + ENTRY + "INSERT INTO entry VALUES ('s1'), ('s2'); CREATE FUNCTION enter(entry) "
                               "RETURNS text LANGUAGE sql STABLE AS 'SELECT tenant($1.s)'",
                               "SELECT entry.enter FROM entry WHERE s = 'TENANT'"),
@@ -83,6 +89,9 @@ def test_other_writes_set_the_path(cluster):
                                "INSERT INTO enter_TENANT DEFAULT VALUES"),
         "a column's domain": (DOMAIN + "CREATE TABLE entry (s entering)", ENTER),
         "an array of a domain": (DOMAIN + "CREATE TABLE entry (s entering[])", "INSERT INTO entry VALUES ('{TENANT}')"),
+        "a partition key": (tenant_function("IMMUTABLE") + "CREATE TABLE entry (s text) PARTITION BY LIST (tenant(s));"
+                            "CREATE TABLE s1_entry PARTITION OF entry FOR VALUES IN ('s1');"
+                            "CREATE TABLE others PARTITION OF entry DEFAULT", ENTER),
         "a rule": (STABLE + ENTRY + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)", ENTER),
     })
 

@@ -127,6 +127,9 @@ def test_an_immutable_function_reads_a_table(cluster):
         "by two others": (of_row + immutable("g(int)", "f($1)") + immutable("h(int)", "g($1)"), "SELECT h(n) FROM one"),
         "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
         "as a computed column": (ONE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
+        "behind a computed column": (ONE + inner + immutable("total(one)", "f()"), "SELECT one.total FROM one"),
+        "behind an operator": (inner + immutable("g(bool)", "f()") + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = bool)",
+                               "SELECT + true"),
     })
 
 
