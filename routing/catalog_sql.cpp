@@ -161,6 +161,12 @@ constexpr std::string_view runs_code_unnamed =
     " FROM pg_catalog.pg_proc f WHERE f.oid OPERATOR(pg_catalog.=) o.oprcode::pg_catalog.oid)"
     " OFFSET 0) AS u)";
 
+/// The text {1} of the function in pg_proc's row {0} with the types that it takes and returns: a
+/// call runs the conditions of their domains.
+constexpr std::string_view with_signature =
+    "pg_catalog.concat_ws(' ', {1}, pg_catalog.oidvectortypes({0}.proargtypes),"
+    " pg_catalog.pg_get_function_result({0}.oid))";
+
 /// What the function of users in pg_proc's row {0} runs, as text. BEGIN ATOMIC ... END is kept as a
 /// tree, and the source is empty then.
 constexpr std::string_view what_it_runs =
@@ -248,6 +254,15 @@ constexpr std::string_view trees =
     " JOIN pg_catalog.pg_policy y ON y.polrelid OPERATOR(pg_catalog.=) v.oid"
     " WHERE v.oid OPERATOR(pg_catalog.=) b.relation AND v.relrowsecurity"
     " AND (y.polcmd OPERATOR(pg_catalog.=) 'r' OR y.polcmd OPERATOR(pg_catalog.=) '*')";
+
+/// The rows {2} of the functions in the trees {1} of the relations that the text {0} names.
+constexpr std::string_view functions_behind_names =
+    "(SELECT DISTINCT ARRAY[n.part[1], pg_catalog.lower(n.part[1])]::pg_catalog.name[]"
+    " FROM pg_catalog.regexp_matches({0}, '[[:alnum:]_$]+', 'g') AS n(part)) AS word(names)"
+    " CROSS JOIN LATERAL (SELECT r.oid FROM pg_catalog.pg_class r"
+    " WHERE r.relname OPERATOR(pg_catalog.=) ANY (word.names) OFFSET 0) AS b(relation)"
+    " CROSS JOIN LATERAL ({1} OFFSET 0) AS u(tree)"
+    " CROSS JOIN LATERAL pg_catalog.regexp_matches(u.tree, 'funcid ([0-9]+) ', 'g') AS m(part){2}";
 
 /// What is computed when a row of the table `b` is written, as parse trees: default values and
 /// conditions, those of domains too, of triggers and of row security, the keys of indexes and
@@ -435,7 +450,9 @@ std::string leaves_state()
     const auto keeps = [](std::string_view row) {
         const auto text = text_of_function(row);
         return fmt::format(fmt::runtime(keeps_something), row, text,
-                           fmt::format(fmt::runtime(runs_code_unnamed), text, names_that_keep_state,
+                           fmt::format(fmt::runtime(runs_code_unnamed),
+                                       fmt::format(fmt::runtime(with_signature), row, text),
+                                       names_that_keep_state,
                                        fmt::format(fmt::runtime(parts_of_type), "y.oid")));
     };
     const auto calls = [](std::string_view row, std::string_view other, std::string_view what) {
@@ -473,17 +490,22 @@ std::string may_answer_otherwise()
         is_of_users, looks("p"), by_calls);
 }
 
-/// Whether `condition` holds for the text of the function in pg_proc's row `p`, or of one that it
-/// calls by name. The source of a builtin function is its name.
+/// Whether `condition` holds for the text of the function in pg_proc's row `p`, of one that it
+/// calls by name, or of one in a view or policy that it names. The source of a builtin function is
+/// its name.
 std::string is_seen_in_code(std::string_view condition)
 {
     const auto holds = [condition](std::string_view row) {
         return fmt::format(fmt::runtime(condition), text_of_function(row));
     };
-    return fmt::format("({} OR {} AND EXISTS (SELECT 1 FROM {} WHERE q.oid OPERATOR(pg_catalog.>=)"
-                       " 16384::pg_catalog.oid AND {}))",
-                       holds("p"), is_of_users, functions_called_by(text_of_function("p"), "q"),
-                       holds("q"));
+    const auto text = text_of_function("p");
+    return fmt::format(
+        "({0} OR {1} AND (EXISTS (SELECT 1 FROM {2} WHERE q.oid OPERATOR(pg_catalog.>=)"
+        " 16384::pg_catalog.oid AND {4}) OR EXISTS (SELECT 1 FROM {3} WHERE {4})))",
+        holds("p"), is_of_users, functions_called_by(text, "q"),
+        fmt::format(fmt::runtime(functions_behind_names), text, trees,
+                    function_with("q", "m.part[1]::pg_catalog.oid")),
+        holds("q"));
 }
 
 std::string asks_of_server()

@@ -67,6 +67,10 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
         "a function's cast to a composite type": (
             DOMAIN + "CREATE TYPE place AS (s entering); CREATE FUNCTION enter(text) RETURNS text LANGUAGE sql STABLE "
             "AS 'SELECT ROW($1)::place::text'", "SELECT enter('TENANT')"),
+        "the domain of an argument": (DOMAIN + "CREATE FUNCTION enter(entering) RETURNS text LANGUAGE sql STABLE "
+                                      "AS 'SELECT upper($1)'", "SELECT enter('TENANT')"),
+        "the domain of a result": (DOMAIN + "CREATE FUNCTION enter(text) RETURNS entering LANGUAGE plpgsql STABLE "
+                                   "AS 'BEGIN RETURN $1; END'", "SELECT enter('TENANT')"),
         "a computed column": (STABLE + ENTRY + "INSERT INTO entry VALUES ('s1'), ('s2'); CREATE FUNCTION enter(entry) "
                               "RETURNS text LANGUAGE sql STABLE AS 'SELECT tenant($1.s)'",
                               "SELECT entry.enter FROM entry WHERE s = 'TENANT'"),
@@ -235,6 +239,10 @@ def test_a_lock_for_a_transaction_is_tried_on_the_primary(cluster):
         "a view": (f"CREATE VIEW w AS SELECT {lock}", "SELECT * FROM w"),
         "a stable function": (function.format("f", lock), "SELECT f()"),
         "below another": (function.format("f", lock) + function.format("g", "f()"), "SELECT g()"),
+        "a view below a function": (f"CREATE VIEW w AS SELECT {lock} AS v;" + function.format("f", "v FROM w"),
+                                    "SELECT f()"),
+        "one for the session, likewise": ("CREATE VIEW w AS SELECT pg_try_advisory_lock(1) AS v;"
+                                          + function.format("f", "v FROM w"), "SELECT f()"),
     }, write_function_list="nextval")
 
 
