@@ -6,7 +6,10 @@
 #include "core/session/traces.hpp"
 #include "core/session/unit_items.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace pgtorii::core {
@@ -91,7 +94,7 @@ void bring_statement(session_state& session, server_link& link, const prepared_s
         out.close_statement(name);
         link.ledger.expect(protocol::expected_kind::close, own_tag, true);
     }
-    const auto detour = detour_for(session, statement);
+    const auto detour = detour_for(session, link, statement);
     for (const auto& each : detour.there) run_within(session, link, each, brought_tag);
     out.parse(name, statement.text, statement.parameter_types);
     link.ledger.expect(protocol::expected_kind::parse,
@@ -119,6 +122,33 @@ void prepare_place(session_state& session, server_link& link, const unit_item& i
     } else {
         bring_statement(session, link, *item.statement);
     }
+}
+
+/// For a link on which code may have changed settings. The record does not know the way back, so
+/// the server saves the values, until the end of the transaction.
+settings_detour detour_with_saved_values(const session_settings::text_settings_ptr& from,
+                                         const session_settings::text_settings_ptr& to,
+                                         bool is_local)
+{
+    settings_detour detour;
+    if (session_settings::are_equal(from, to)) return detour;
+    session_settings::text_settings named;
+    for (const auto& each : {from, to}) {
+        if (each) named.insert(each->begin(), each->end());
+    }
+    for (const auto& [name, sql] : named) {
+        detour.there.push_back(fmt::format("SELECT pg_catalog.set_config('pgtorii.saved_{0}',"
+                                           " pg_catalog.current_setting('{0}'), true)",
+                                           name));
+        detour.back.push_back(fmt::format("SELECT pg_catalog.set_config('{0}',"
+                                          " pg_catalog.current_setting('pgtorii.saved_{0}'), {1})",
+                                          name, is_local));
+    }
+    const auto until =
+        is_local ? session_settings::reach::transaction : session_settings::reach::session;
+    std::ranges::move(session_settings::statements_between(from, to, until),
+                      std::back_inserter(detour.there));
+    return detour;
 }
 
 }  // namespace
@@ -153,7 +183,8 @@ bool must_bring_all(session_state& session, server_link& link,
            });
 }
 
-settings_detour detour_for(session_state& session, const prepared_statement& wanted)
+settings_detour detour_for(session_state& session, const server_link& link,
+                           const prepared_statement& wanted)
 {
     auto& record = session.record;
     if (wanted.facts && !wanted.facts->is_multi() && may_run_alone(wanted.facts->first()))
@@ -161,6 +192,8 @@ settings_detour detour_for(session_state& session, const prepared_statement& wan
     const auto& now = record.settings.text_settings_now();
     // Under another search_path PostgreSQL reads the text anew, by the settings of then.
     if (wanted.search_path != record.settings.search_path_now()) return {};
+    if (!routing::is_unlikely(link.doubt))
+        return detour_with_saved_values(now, wanted.text_settings, session.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
     return {.there = session_settings::statements_between(now, wanted.text_settings, until),
@@ -171,7 +204,7 @@ void bring_within(session_state& session, server_link& link, const prepared_stat
 {
     auto& home = session.home;
     close_on_link(session, link, wanted.name);
-    const auto detour = detour_for(session, wanted);
+    const auto detour = detour_for(session, link, wanted);
     for (const auto& each : detour.there) run_within(session, link, each, brought_tag);
     if (wanted.is_sql) {
         run_within(session, link, wanted.text, brought_tag);

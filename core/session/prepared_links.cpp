@@ -69,7 +69,7 @@ const prepared_statement* unsure_shape(session_state& session, server_link& link
 void prepare_by_name(session_state& session, server_link& link, const prepared_statement& wanted,
                      bool is_guarded)
 {
-    const auto detour = detour_for(session, wanted);
+    const auto detour = detour_for(session, link, wanted);
     if (is_guarded) run_within(session, link, "SAVEPOINT pgtorii", own_tag);
     for (const auto& way : detour.there) run_within(session, link, way, own_tag);
     if (wanted.is_sql) {
@@ -99,7 +99,7 @@ void ask_of_shape(session_state& session, server_link& link, const prepared_stat
 {
     const auto& name = wanted.link_name();
     if (!name.empty() && link.statements.contains(name)) close_on_link(session, link, name);
-    const auto detour = detour_for(session, wanted);
+    const auto detour = detour_for(session, link, wanted);
     for (const auto& way : detour.there) run_within(session, link, way, own_tag);
     session.home.replies.parse(name, wanted.text, wanted.parameter_types).describe_statement(name);
     link.ledger.expect(protocol::expected_kind::parse, own_tag, true);

@@ -185,6 +185,26 @@ def test_a_stable_function_sets_something_else(cluster):
     })
 
 
+def test_a_setting_of_a_function_outlasts_preparing_a_statement_again(cluster):
+    """The statement is parsed on a standby. The primary gets it later, under the time zone of the Parse."""
+    def story(stage: Stage, before: tuple, is_local: str, after: str):
+        stage.define("CREATE FUNCTION move(bool) RETURNS text LANGUAGE sql AS "
+                     "$$ SELECT set_config('timezone', 'Asia/Tokyo', $1) $$")
+        client = stage.client()
+        run(client, "SET timezone = 'Europe/Rome'",
+            wire.parse("SELECT timestamptz '2020-01-01 00:00'::text", "s") + wire.SYNC,
+            "SET timezone = 'UTC'", *before, f"SELECT move({is_local})")
+        expect(client, wire.bind(statement="s") + wire.execute() + wire.SYNC, "2020-01-01 08:00:00+09")
+        run(client, "COMMIT")
+        expect(client, "SHOW timezone", after)
+
+    play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS, {
+        "for the session": ((), "false", "Asia/Tokyo"),
+        "in a transaction": (("BEGIN",), "false", "Asia/Tokyo"),
+        "for the transaction": (("BEGIN",), "true", "UTC"),
+    })
+
+
 def test_a_stable_function_takes_a_lock_without_showing_a_call(cluster):
     lock = "pg_try_advisory_lock(1)"
     reader = "CREATE FUNCTION f() RETURNS bool STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT {}); END';"
