@@ -128,8 +128,8 @@ def test_an_immutable_function_reads_a_table(cluster):
         "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
         "as a computed column": (ONE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
         "behind a computed column": (ONE + inner + immutable("total(one)", "f()"), "SELECT one.total FROM one"),
-        "behind an operator": (inner + immutable("g(bool)", "f()") + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = bool)",
-                               "SELECT + true"),
+        "behind an operator": (inner + immutable("g(bool)", "f()")
+                               + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = bool)", "SELECT + true"),
     })
 
 
