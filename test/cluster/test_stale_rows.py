@@ -120,16 +120,16 @@ def test_an_immutable_function_reads_a_table(cluster):
 
     inner = immutable("f()", "v FROM t")
     of_row = ONE + immutable("f(int)", "v FROM t")  # PostgreSQL 18 keeps a call with constants in its caller's plan
-    play(cluster, read_is_fresh, CACHED, variants={
+    play(cluster, read_is_fresh, DIRECT | CACHED, variants={
         "itself": (inner, "SELECT f()"),
         "in a view": (inner + "CREATE VIEW w AS SELECT f()", "SELECT * FROM w"),
         "by another one": (of_row + immutable("g(int)", "f($1)"), "SELECT g(n) FROM one"),
         "by two others": (of_row + immutable("g(int)", "f($1)") + immutable("h(int)", "g($1)"), "SELECT h(n) FROM one"),
         "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
         "as a computed column": (ONE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
-        "behind a computed column": (ONE + inner + immutable("total(one)", "f()"), "SELECT one.total FROM one"),
-        "behind an operator": (inner + immutable("g(bool)", "f()")
-                               + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = bool)", "SELECT + true"),
+        "behind a computed column": (of_row + immutable("total(one)", "f($1.n)"), "SELECT one.total FROM one"),
+        "behind an operator": (of_row + immutable("g(one)", "f($1.n)")
+                               + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = one)", "SELECT + one FROM one"),
     })
 
 
