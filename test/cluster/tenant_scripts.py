@@ -268,6 +268,11 @@ class Writer:
             depth, is_unparsed = 0, False
         if self._hides_names and action.resolves_late:
             return action, own.choice((Sending.SIMPLE, Sending.EXTENDED)), is_unparsed
+        if depth and "public.label()" in action.text:
+            # PostgreSQL keeps the value of a replaced IMMUTABLE function in a plan that calls it by an inlined one,
+            # so the answer would depend on the age of the plan.
+            depth = 1
+            sending = Sending.EXTENDED if sending in (Sending.NAMED, Sending.PREPARE) else sending
         if client == OUTSIDER:
             return Roads.block(action, own) if depth else action, sending, is_unparsed
         for _ in range(depth):
