@@ -96,7 +96,8 @@ class Runner(InDirectory):
         listed = self.directory / "skipped"
         listed.write_text("")
         done = python(HERE / "cluster/run.py", "--program", sys.executable, "test_some", PGTORII_POSTGRES_BIN="",
-                      PYTHONPATH=str(self.directory), PGTORII_SKIPPED=str(listed))
+                      PYTHONPATH=str(self.directory), PGTORII_SKIPPED=str(listed),
+                      PGTORII_FAILED=str(self.directory / "failed"))
         self.assertRegex(done.stdout, r"\d+ passed, \d+ failed, \d+ skipped")
         return done.returncode, listed.read_text().splitlines()
 
@@ -108,6 +109,11 @@ class Runner(InDirectory):
     def test_a_skip_hides_no_failure(self):
         self.assertEqual(self.play("assert False", "raise Skip('why')"), (1, ["test_some.test_1: why"]))
         self.assertEqual(self.play("leave_out('why'); assert False"), (1, []))
+
+    def test_a_failure_is_listed_with_its_place(self):
+        self.play("pass", "assert False, 'two\\nlines'")
+        self.assertEqual((self.directory / "failed").read_text(),
+                         "test_some.test_1: test_some.py:5: AssertionError: two lines\n")
 
 
 if __name__ == "__main__":

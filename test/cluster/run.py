@@ -7,7 +7,7 @@ A test gets what its parameters name: `cluster`, which the tests of a module sha
 A test that leaves servers changed makes a Cluster of its own.
 
 Exit code 0: all passed; 77: none failed, but some were skipped, wholly or in part. The lines about those are also
-appended to the file that PGTORII_SKIPPED names.
+appended to the file that PGTORII_SKIPPED names, and a line for each failure to that of PGTORII_FAILED.
 """
 
 import argparse
@@ -77,6 +77,21 @@ def show_failure(failure: Exception) -> None:
         print(line[:LINE_LENGTH_MAX])
 
 
+def summary_of(failure: Exception) -> str:
+    """The lines of the tests that led to it, and the start of its text."""
+    places = [f"{Path(frame.filename).name}:{frame.lineno}" for frame in traceback.extract_tb(failure.__traceback__)
+              if Path(frame.filename).name.startswith("test_")]
+    return f"{', '.join(places)}: {type(failure).__name__}: {str(failure)[:300]}"
+
+
+def append_to_list(variable: str, name: str, remark: str) -> None:
+    if listed := os.environ.get(variable):
+        server = f" on PostgreSQL {harness.major_of(harness.find_server_programs())}" \
+            if os.environ.get("PGTORII_POSTGRES_BIN") else ""
+        with open(listed, "a") as file:
+            file.write(" ".join(f"{name}{server}{remark}".split()) + "\n")
+
+
 class Module:
     """One test module with its cluster."""
 
@@ -118,14 +133,12 @@ class Module:
             except Exception as failure:
                 outcome = "FAILED"
                 show_failure(failure)
+                append_to_list("PGTORII_FAILED", name, f": {summary_of(failure)}")
         if watchdog.has_bitten:
             outcome = "FAILED"
         print(f"{outcome:7} {name} ({time.monotonic() - started:.1f} s){remark}", flush=True)
-        if outcome == "skipped" and (listed := os.environ.get("PGTORII_SKIPPED")):
-            server = f" on PostgreSQL {harness.major_of(harness.find_server_programs())}" \
-                if os.environ.get("PGTORII_POSTGRES_BIN") else ""
-            with open(listed, "a") as file:
-                file.write(" ".join(f"{name}{server}{remark}".split()) + "\n")
+        if outcome == "skipped":
+            append_to_list("PGTORII_SKIPPED", name, remark)
         return outcome
 
     def close(self) -> None:
