@@ -10,6 +10,7 @@ namespace pgtorii::core {
 void binding::pin(const char* why, pin_end until, std::uint8_t traces)
 {
     traces_ |= traces;
+    is_by_standbys_ = false;
     is_doubtful_ = true;  // a statement that fails, or ends at once what it does, leaves nothing
     if (until == pin_end::discard) is_lasting_ = true;
     if (pin_) return;

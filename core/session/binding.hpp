@@ -37,6 +37,9 @@ public:
     /// Why the session keeps its links, whatever the pool mode; null: it doesn't.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
+    /// Nothing that has run on the primary is a cause. The next pin() takes that back.
+    bool is_pinned_by_standbys_only() const { return pin_ && is_by_standbys_; }
+    void attribute_to_standbys() { is_by_standbys_ = true; }
     /// No server is asked whether it may end.
     bool is_lasting() const { return is_lasting_; }
     /// The cause of the pin may be gone: a server knows.
@@ -71,6 +74,7 @@ private:
     std::uint8_t traces_ = 0;
     bool is_lasting_ = false;
     bool is_doubtful_ = false;
+    bool is_by_standbys_ = false;
 };
 
 }  // namespace pgtorii::core

@@ -130,6 +130,9 @@ void note_hidden_pin(session_state& session)
 void note_verdict(session_state& session, server_link& link, const verdict& found)
 {
     auto& doubts = session.doubts;
+    auto& binding = session.binding;
+    const bool is_main = link.node() == session.lease.main_node();
+    const bool is_main_free = !binding.is_pinned() || binding.is_pinned_by_standbys_only();
     if (found.state != 0) {
         link.is_for_one |= found.leaves(verdict::connections);
         doubts.has_temporary |= found.leaves(verdict::temporary_tables);
@@ -145,7 +148,8 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
     const bool pins_code =
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
-    if (link.node() != session.lease.main_node() || !needs_verdicts(session)) return;
+    if (!is_main && is_main_free) binding.attribute_to_standbys();
+    if (!is_main || !needs_verdicts(session)) return;
     // RESET undoes what a login trigger has set, which the catalog's own link still has.
     doubts.of_namespace |= found.leaves(verdict::namespace_) ||
                            (link.has_login_trigger && found.leaves(verdict::recorded_settings));

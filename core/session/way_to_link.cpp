@@ -130,69 +130,6 @@ bool give_way(session_state& session, unit_route& way, const opening& outcome)
     return false;
 }
 
-/// The unit at hand goes on with a portal that was opened before it.
-bool needs_portal_of_before(const session_state& session)
-{
-    const auto& items = session.work->items;
-    const auto first = std::ranges::find_if(
-        items, [](const unit_item& item) { return item.names_portal && item.type != 'C'; });
-    return first != items.end() && first->type != 'B';
-}
-
-/// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
-/// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
-task<server_link*> leave_names(session_state& session, server_link& link)
-{
-    auto& lease = session.lease;
-    auto& client = session.client;
-    auto& record = session.record;
-    const int node = link.node();
-    const bool has_run_code =
-        !lease.shares_links() && (link.has_run_code || record.tracker.is_pinned());
-    const bool has_state =
-        session.binding.is_pinned() || session.binding.has_state() || has_run_code;
-    // A reader has nothing of a transaction but the portals that were opened there.
-    const bool is_spare =
-        node != lease.main_node()
-            ? link.status == 'I' || !session.work->portals.has_away(lease.main_node())
-            : link.status == 'I' && session.status() == 'I' && !has_state;
-    if (is_spare) {
-        session.drop(link);
-        co_return nullptr;
-    }
-    // Since BEGIN nothing has run there but what the record of settings holds, and it has left no
-    // portal that goes on: anything else would have come here before.
-    const auto made = record.settings.transaction_statements(0);
-    const bool is_bare = session.status() == 'T' && node == lease.main_node() &&
-                         node == session.home.view->primary && !has_state &&
-                         !session.transaction.touches_data && !needs_portal_of_before(session) &&
-                         !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
-    if (!is_bare) {
-        record.custom_names.add_all(link.custom_names);
-        co_return &link;
-    }
-    session.drop(link);
-    session.transaction.is_fixed = false;
-    const auto outcome = co_await lease.obtain(node, false, is_blind_to_names(session));
-    auto* const other = lease.link_to(node);
-    bool goes_on = outcome.what == opening::outcome::ready && other;
-    goes_on = goes_on && co_await learn_defaults(session, *other);
-    goes_on = goes_on && co_await bring_settings(session, *other);
-    if (goes_on && lacks_name(session, *other))
-        goes_on = co_await run_own(session, *other, name_statement(session));
-    if (goes_on) co_await bring_names(session, *other);
-    goes_on =
-        goes_on && co_await run_own(session, *other, record.tracker.modes().begin_statement(false));
-    for (const auto& each : made) goes_on = goes_on && co_await run_own(session, *other, each);
-    if (goes_on) co_return other;
-    if (!client.is_over()) {
-        client.send_fatal({.sqlstate = "08006",
-                           .message = fmt::format("connection to server {} was lost", node)});
-        client.is_ending = true;
-    }
-    co_return nullptr;
-}
-
 /// What is wanted of a link, and what has come of it so far.
 struct link_search {
     clock::time_point until;

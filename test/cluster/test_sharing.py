@@ -184,6 +184,62 @@ def test_a_transaction_that_begins_with_more_than_its_begin(cluster):
                 assert own.query("COMMIT").tags == ["COMMIT"] and own.query(f"{setting} FROM place").rows == [(None,)]
 
 
+def tell_name(teller: wire.Wire) -> None:
+    """The only link to the primary knows the name own.setting."""
+    teller.query("SET own.setting = 'told'")
+    teller.query(PRIMARY_PID)
+
+
+def test_a_failed_transaction_shows_no_names_of_others(cluster):
+    """BEGIN may take any link. A request that ends the failure and goes on, or that pins, needs another one."""
+    read = "SELECT current_setting('own.setting', true) FROM place FOR SHARE"
+    rollback, prepared_read = parse("ROLLBACK") + bind() + execute(), bind(statement="read") + execute()
+    for weights, failing in (((1, 0), "SET work_mem = 'nonsense'"), ((0, 1), "SELECT 1 / 0")):
+        with Gate(cluster, **ONE_LINK, weights=weights) as gate, gate.wire() as teller:
+            for then in ([query(f"ROLLBACK; {read}")],
+                         [rollback + prepared_read + SYNC],
+                         [query("SELEC"), query("ROLLBACK AND CHAIN"), query(read)],
+                         [query("SELECT pg_advisory_lock(1)"), query("COMMIT AND CHAIN"), query(read)],
+                         [prepared_read + SYNC, query(f"ROLLBACK; {read}")]):
+                with gate.wire() as own, wire.Wire(cluster.primary.port).log_in(user="postgres") as direct:
+                    for client in (own, direct):
+                        client.ask(parse(read, "read") + SYNC)
+                    tell_name(teller)
+                    for request in (query("BEGIN"), query(failing), *then, query("ROLLBACK")):
+                        got, wanted = answer_to(own, request), answer_to(direct, request)
+                        assert got == wanted, (weights, request, then)
+
+
+def test_a_pin_by_a_standby_shows_no_names_of_others(cluster):
+    """The primary's link has come with the standby's and has nothing of the session, so it can be exchanged."""
+    cluster.primary.run("CREATE FUNCTION port() RETURNS int STABLE LANGUAGE plpgsql AS"
+                        " $$ DECLARE p int; BEGIN EXECUTE 'SELECT inet_server_port()' INTO p; RETURN p; END $$")
+    cluster.wait_for_replay()
+    standby = str(cluster.servers[1].port)
+    read = query("SELECT current_setting('own.setting', true) FROM place FOR UPDATE")
+    for between in ([], [query("BEGIN")]):
+        with Gate(cluster, **ONE_LINK, weights=(0, 1)) as gate, gate.wire() as teller, gate.wire() as own:
+            assert own.query("SELECT port()").one == standby
+            tell_name(teller)
+            own.send(b"".join([query("SELECT port()"), *between, read]))  # no pause for an audit
+            first, *_, last = (own.answer() for _ in range(2 + len(between)))
+            assert (first.one, last.rows) == (standby, [(None,)]), between
+    cluster.primary.run("DROP FUNCTION port")
+
+
+def test_an_unknown_portal_shows_no_names_of_others(cluster):
+    """Its Execute pins the session until an audit, for which a pipeline leaves no pause."""
+    read = query("SELECT current_setting('own.setting', true) FROM place")
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:
+        for requests in ([bind(statement="none") + execute() + SYNC],
+                         [query("BEGIN"), execute("none") + SYNC, query("ROLLBACK")]):
+            with gate.wire() as own:
+                tell_name(teller)
+                own.send(b"".join([*requests, read]))
+                *_, last = (own.answer() for _ in range(len(requests) + 1))
+                assert last.rows == [(None,)], requests
+
+
 def test_random_sessions_over_a_link_to_each_server(cluster):
     with Gate(cluster, **ONE_LINK) as gate:
         check(gate, cluster, 1_000_000 + FIRST_SEED, clients=3, count=COUNT // (4 if Gate.sanitizer else 1))
