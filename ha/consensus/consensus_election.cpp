@@ -33,6 +33,10 @@ void consensus::on(const member_message& from, const question& asked)
         vote_asked_at_ = asked.asked_at;
         return stand_later();
     }
+    // Two whose pre-votes cross would both stand, and split the vote. One of them ends its round.
+    const bool is_outranked =
+        from.priority != config_.priority ? from.priority > config_.priority : from.from < self();
+    if (is_granted && role_ == role::asking && is_outranked) role_ = role::follower;
     member_message::answer answer{
         .to = asked.what, .asked_at = asked.asked_at, .is_granted = is_granted};
     // Whoever has an older state could not be elected, even if it was the only one to stand.

@@ -169,6 +169,23 @@ TEST_CASE("Nobody leaves the first word to a leader that is lost")
     CHECK(late_count < 10);  // two that stand at the same time have to stand again
 }
 
+TEST_CASE("Two members whose pre-votes cross on slow lines do not split the vote")
+{
+    int split_count = 0;
+    for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+        cluster three{configs_of(3), seed};
+        three.slow_lines(300 * millisecond);
+        three.run_for(election);
+        const int lost = three.leader();
+        const auto term = three.machine(lost).term();
+        three.crash(lost);
+        three.run_for(4 * election);
+        REQUIRE(three.leader() >= 0);
+        if (three.machine(three.leader()).term() != term + 1) ++split_count;
+    }
+    CHECK(split_count == 0);
+}
+
 TEST_CASE("A leader that sends, and hears nothing, is replaced once")
 {
     cluster three{3};

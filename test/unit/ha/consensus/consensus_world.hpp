@@ -44,6 +44,7 @@ public:
         std::uint64_t term = 0;                 // after its last event
         instant chosen_at = -second;            // by a leader that stops
         std::vector<instant> heard{};           // by member
+        std::vector<instant> delivered{};       // by member: when its last message arrives there
         std::vector<consensus_event> events{};  // all since its start
     };
     /// Probabilities for each message.
@@ -64,6 +65,7 @@ public:
             each.offset = between(1000 * second, 1'000'000 * second);
             each.rate = 1 + each.config.times.drift * (2 * draw() - 1);
             each.heard.resize(nodes_.size());
+            each.delivered.resize(nodes_.size());
         }
     }
     virtual ~member_world() = default;
@@ -73,6 +75,8 @@ public:
     void start(int id);
     /// Of what was being written, the disk has all or nothing.
     void crash(int id);
+    /// Each message takes up to `most` longer, and none overtakes another one, as with TCP.
+    void slow_lines(instant most) { line_delay_ = most; }
     void run_until(instant end)
     {
         while (!events_.empty() && events_.top().at <= end) handle();
@@ -173,6 +177,7 @@ private:
     std::uint64_t event_count_ = 0;
     std::uint64_t trace_ = 0;
     instant now_ = 0;
+    instant line_delay_ = 0;
     const bool traces_ = std::getenv("PGTORII_TRACE") != nullptr;
 };
 
@@ -295,7 +300,7 @@ inline void member_world::obey_events(int id)
 
 inline void member_world::send(int id, const member_message& message)
 {
-    const auto& self = at(id);
+    auto& self = at(id);
     const auto& other = at(message.to);
     check_sent(self.is, message);
     if (is_extension(message) && (self.is_old || other.is_old)) return;
@@ -304,7 +309,12 @@ inline void member_world::send(int id, const member_message& message)
     for (int i = 0; i < copies; ++i) {
         const auto latency = is_true(weather_.delays) ? between(0, 8 * second)
                                                       : between(millisecond / 10, 5 * millisecond);
-        plan(now_ + latency, what::message, message.to, encode(message));
+        auto arrival = now_ + latency;
+        if (line_delay_ > 0) {
+            auto& last = self.delivered[static_cast<std::size_t>(message.to)];
+            arrival = last = std::max(last, arrival + between(0, line_delay_));
+        }
+        plan(arrival, what::message, message.to, encode(message));
     }
 }
 
