@@ -108,9 +108,11 @@ bool is_blind_to_names(const session_state& session)
     if (work.items.empty()) return is_blind(work.facts);
     // What follows in the unit goes to the same link.
     if (!work.way.has_end) return false;
-    return std::ranges::all_of(work.items, [&is_blind](const unit_item& item) {
+    return std::ranges::all_of(work.items, [&](const unit_item& item) {
+        const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
+        if (item.statement && item.statement->facts && only_prepares) return true;
         if (item.statement) return is_blind(item.statement->facts);
-        return item.type != 'F' && item.type != 'E';  // nothing is known of what these run
+        return item.type != 'F' && (item.type != 'E' || !has_begun);  // it may be of a cursor
     });
 }
 

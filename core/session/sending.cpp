@@ -3,6 +3,7 @@
 #include "core/runtime/log_text.hpp"
 #include "core/session/brought_statements.hpp"
 #include "core/session/cache_writes.hpp"
+#include "core/session/link_names.hpp"
 #include "core/session/link_state.hpp"
 #include "core/session/named_statements.hpp"
 #include "core/session/own_messages.hpp"
@@ -151,6 +152,20 @@ void note_bind(session_state& session, server_link& link, const unit_item& item)
                verdict_now(session, content, link.node() == session.lease.main_node()));
 }
 
+/// Of an Execute whose portal no known Bind has opened: a cursor that SQL has opened, a statement
+/// that code has prepared, or nothing.
+routing::verdict verdict_of_unknown_portal(const session_state& session, const server_link& link)
+{
+    routing::verdict found{.doubt = routing::doubt::unresolved_name};
+    const bool has_run_code = link.has_run_code || link.doubt != routing::doubt::none ||
+                              session.record.tracker.is_pinned();
+    const bool can_only_fail = session.status() == 'I' && !has_run_code &&
+                               !session.binding.is_pinned() && !session.binding.has_state() &&
+                               is_blind_to_names(session);
+    if (can_only_fail) found.state = 0;
+    return found;
+}
+
 /// A portal is about to be run.
 void note_execute(session_state& session, server_link& link, const unit_item& item)
 {
@@ -164,10 +179,9 @@ void note_execute(session_state& session, server_link& link, const unit_item& it
         log_node_statement(session, link, prefix_of('E'), item.statement->text);
     } else {
         session.record.tracker.sent_unknown();
-        // Without a statement: a cursor that SQL has opened, or nothing.
-        act_on(
-            session, link,
-            {.doubt = item.statement ? routing::doubt::unparsed : routing::doubt::unresolved_name});
+        act_on(session, link,
+               item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
+                              : verdict_of_unknown_portal(session, link));
         work.now.may_end_refusal = work.now.has_executed = true;
     }
     if (!changes_record(session, item)) return;

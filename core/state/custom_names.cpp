@@ -49,9 +49,13 @@ bool is_blind(const routing::statement_facts& facts, bool has_begun)
     switch (facts.kind) {
     case statement_kind::empty:
     case statement_kind::begin:
-    case statement_kind::commit:
-    case statement_kind::rollback:
     case statement_kind::deallocate: return true;
+    // No BEGIN on another link makes a transaction whose characteristics last as a chained one's.
+    case statement_kind::commit:
+    case statement_kind::rollback: return !facts.chain || !has_begun;
+    case statement_kind::savepoint:
+    case statement_kind::release_savepoint:
+    case statement_kind::rollback_to_savepoint:
     case statement_kind::discard: return !has_begun;
     case statement_kind::set: return facts.change != routing::setting_change::none;
     case statement_kind::show: return !is_custom(facts.name);

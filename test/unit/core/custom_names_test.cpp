@@ -87,8 +87,8 @@ TEST_CASE("A statement that runs nobody's code can't show which names its server
         CHECK(is_blind(sql, true));
     }
     // In a transaction it has a time and perhaps a snapshot, which another BEGIN would not have.
-    for (const char* sql :
-         {"SELECT version()", "SELECT oid, typname FROM pg_type", "DISCARD ALL"}) {
+    for (const char* sql : {"SELECT version()", "SELECT oid, typname FROM pg_type", "DISCARD ALL",
+                            "COMMIT AND CHAIN", "SAVEPOINT a"}) {
         INFO(sql);
         CHECK(is_blind(sql, false));
         CHECK_FALSE(is_blind(sql, true));
@@ -96,7 +96,7 @@ TEST_CASE("A statement that runs nobody's code can't show which names its server
     for (const char* sql :
          {"SELECT current_setting('app.tenant', true)", "SHOW app.tenant", "SELECT * FROM t",
           "SELECT mine()", "INSERT INTO t VALUES (1)", "BEGIN; SELECT * FROM t", "EXECUTE p",
-          "SAVEPOINT a", "LOCK t", "SELECT nextval('s')", "CALL p()", "SELEC"}) {
+          "LOCK t", "SELECT nextval('s')", "CALL p()", "SELEC"}) {
         INFO(sql);
         CHECK_FALSE(is_blind(sql, false));
         CHECK_FALSE(is_blind(sql, true));
