@@ -66,7 +66,7 @@ void server_link::settle_unit(bool has_failed)
 
 void server_link::note_plans_discarded()
 {
-    has_foreign_plans = false;
+    has_foreign_plans = has_private_plans = false;
     for (auto& [name, there] : statements) there.is_unread = true;
 }
 
@@ -79,7 +79,8 @@ void server_link::note_discard_all()
     names_to_close.clear();
     last_holder = {};
     catalog_ = nullptr;
-    has_foreign_numbers = has_taken_numbers = may_hide_settings = has_foreign_plans = false;
+    has_foreign_numbers = has_taken_numbers = may_hide_settings = false;
+    has_foreign_plans = has_private_plans = false;
     const auto reported = std::ranges::find(parameters, "application_name",
                                             &std::pair<std::string, std::string>::first);
     if (reported != parameters.end()) application_name = reported->second;

@@ -110,6 +110,8 @@ public:
     bool folds_settings() const { return catalog_ && catalog_->folds_settings; }
     /// Its cached plans may hold what another session has set, if only for one transaction.
     bool has_foreign_plans = false;
+    /// Its cached plans are not fit for another session than the last holder: doubts::of_literals.
+    bool has_private_plans = false;
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
     /// there, of whatever session.

@@ -177,6 +177,8 @@ bool on_parameter(session_state& session, server_link& link, std::span<const std
     const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     if (session.work->own.is_at_work || is_ours) return false;
     session.client.note_parameter(told->name, told->value);
+    if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
+        note_text_setting_changed(session);
     const bool is_main = &link == session.lease.main_link();
     const bool tells_role =
         told->name == "in_hot_standby" || told->name == "default_transaction_read_only";

@@ -153,7 +153,8 @@ cache_refusal judge_session(session_state& session, const asked_read& read)
     const auto& then = read.statement->text_settings;
     const auto& now = record.settings.text_settings_now();
     const bool are_equal = then == now || (then && now && *then == *now);
-    return are_equal ? cache_refusal::none : cache_refusal::session_state;
+    return are_equal && !read.statement->may_be_misread ? cache_refusal::none
+                                                        : cache_refusal::session_state;
 }
 
 std::uint64_t defaults_at(const session_state& session, int node)

@@ -178,8 +178,10 @@ void share_links(session_state& session)
             return;  // its answer comes, and this is tried again
         }
     }
+    const bool are_plans_private = std::exchange(session.doubts.of_literals, false);
     for (auto& link : lease.links) {
         link->last_holder = session.client.identity();
+        link->has_private_plans |= are_plans_private;
         if (!link->watches_catalog()) [[unlikely]]
             link->watch_catalog(session.catalog());
         link->names_to_close.clear();

@@ -63,7 +63,7 @@ void lease::note_taken_over(server_link& link)
     bool needs_reset = link.notice_catalog_change();
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
         link.has_foreign_numbers = true;
-        link.has_foreign_plans |= link.folds_settings();
+        link.has_foreign_plans |= link.has_private_plans || link.folds_settings();
         needs_reset |= std::exchange(link.may_hide_settings, false);
     }
     if (needs_reset) [[unlikely]]

@@ -95,7 +95,7 @@ prepared_ptr as_read_now(session_state& session, prepared_ptr known)
     auto search_path = session.record.settings.search_path_now();
     if (!known->is_read_anew(search_path)) return known;
     auto made = std::make_shared<prepared_statement>(*known);
-    made->is_unread = false;
+    made->is_unread = made->may_be_misread = false;
     made->text_settings = session.record.settings.text_settings_now();
     made->search_path = std::move(search_path);
     if (known->shared_name.empty()) return made;
@@ -179,6 +179,21 @@ void need_statements_of_sql(session_state& session)
     session.record.prepared.for_each_named([&session](const prepared_ptr& each) {
         if (each->is_sql) session.work->needed_statements.push_back(each);
     });
+}
+
+void note_text_setting_changed(session_state& session)
+{
+    auto& record = session.record;
+    const auto mark = [](const prepared_ptr& each) {
+        if (each) each->may_be_misread = true;
+    };
+    record.prepared.for_each_named(mark);
+    mark(record.prepared.find({}));
+    record.last_unnamed = nullptr;
+    // Nor may a later statement of equal text find such a one.
+    for (const auto& link : session.lease.links) {
+        for (auto& [name, there] : link->statements) there.content = 0;
+    }
 }
 
 void close_everywhere(session_state& session, const std::string& name)

@@ -43,6 +43,8 @@ void need_statement(session_state& session, const routing::statement_facts& fact
 /// Code that the text at hand does not show may run what PREPARE has made. Statements of the
 /// protocol are left out: no program names those in SQL, and a driver may have hundreds.
 void need_statements_of_sql(session_state& session);
+/// A server reports that the client has changed a setting by which literals are read.
+void note_text_setting_changed(session_state& session);
 /// The session has forgotten a name: links that still have a statement under it close that when
 /// they are used next.
 void close_everywhere(session_state& session, const std::string& name);

@@ -2,6 +2,7 @@
 
 #include "core/session/named_statements.hpp"
 #include "core/session/verdicts.hpp"
+#include "core/state/setting_kinds.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -87,6 +88,7 @@ void note_unknown_state(session_state& session, server_link& link, doubt why)
     if (is_trusted(session, why)) return;
     put_in_doubt(session, link, why);
     link.may_hide_settings = true;
+    session.doubts.of_literals |= !routing::is_unlikely(why);
     pin_for_doubt(session, why);
     if (!needs_verdicts(session)) return;
     session.doubts.of_namespace = true;
@@ -103,6 +105,16 @@ void note_custom_names(session_state& session, server_link& link,
     if (is_refused || !link.custom_names.add(facts, session.client.identity())) return;
     if (link.custom_names == session.record.custom_names)
         link.custom_names = session.record.custom_names;
+}
+
+/// The statement names a setting by which servers read literals.
+bool may_change_literals(session_state& session, const routing::statement_facts& facts)
+{
+    using routing::setting_change;
+    if (facts.change == setting_change::reset_all)
+        return session.record.settings.text_settings_now() != nullptr;
+    return (facts.change != setting_change::none && is_of_texts(facts.name)) ||
+           std::ranges::any_of(facts.told_settings, is_of_texts);
 }
 
 }  // namespace
@@ -139,6 +151,7 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
         pin_for_state(session, found);
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
             link.has_run_code = true;
+            doubts.of_literals |= found.leaves(verdict::namespace_);  // set by an unknown name, too
             put_in_doubt(session, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
@@ -164,6 +177,7 @@ void note_names_told(session_state& session, server_link& link,
 {
     look_at_parts(session, facts, [&](const routing::statement_facts& each) {
         note_custom_names(session, link, each);
+        session.doubts.of_literals |= may_change_literals(session, each);
         link.has_written_rows |= routing::writes_rows(each);
         if (session.binding.is_pinned() && may_end_pin(each)) session.binding.note_doubt();
     });

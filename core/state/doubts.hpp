@@ -26,6 +26,9 @@ struct doubts {
     bool of_defaults = false;
     /// The transaction has run DDL, which those who share a memcached must hear of.
     bool has_written_cluster = false;
+    /// TimeZone or the like may have changed since the session got its links, and a server may have
+    /// read a shared statement under a value that no record shows any more.
+    bool of_literals = false;
     /// The session may have temporary objects, which hide permanent ones of the same name.
     bool has_temporary = false;
 

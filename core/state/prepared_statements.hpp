@@ -43,8 +43,10 @@ struct prepared_statement {
     {
         return is_unread || search_path != search_path_now;
     }
+    /// TimeZone or the like has changed since its Parse. A server may have read it under other
+    /// values than `text_settings`, as after ANALYZE: its rows are its session's alone.
+    mutable bool may_be_misread = false;
     /// What its client has been told of its result (shape_of_row; no_result_shape); zero: nothing.
-    /// The one thing that is learned later.
     mutable std::uint64_t shape = 0;
 };
 

@@ -210,6 +210,54 @@ def test_a_failed_transaction_shows_no_names_of_others(cluster):
                         assert got == wanted, (weights, request, then)
 
 
+def test_a_chained_transaction_keeps_its_characteristics_beside_names_of_others(cluster):
+    asked = "SELECT current_setting('transaction_isolation'), current_setting('own.setting', true) FROM place"
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:
+        for texts in (("BEGIN ISOLATION LEVEL REPEATABLE READ", "COMMIT AND CHAIN", "SELECT 1 / 0", "COMMIT AND CHAIN"),
+                      ("BEGIN ISOLATION LEVEL SERIALIZABLE", "SET work_mem = 'nonsense'", "ROLLBACK AND CHAIN"),
+                      ("BEGIN", "SET transaction_isolation = 'serializable'", "COMMIT AND CHAIN"),
+                      ("BEGIN", "SET default_transaction_isolation = 'serializable'", "COMMIT AND CHAIN")):
+            tell_name(teller)
+            with gate.wire() as own, wire.Wire(cluster.primary.port).log_in(user="postgres") as direct:
+                for text in (*texts, asked, "ROLLBACK"):
+                    assert answer_to(own, query(text)) == answer_to(direct, query(text)), (text, texts)
+
+
+def test_a_shared_statement_is_not_read_in_the_time_zone_of_another_session(cluster):
+    """A server reads a literal at Parse, and again at Bind if the table's statistics have changed since."""
+    cluster.primary.run("CREATE TABLE event (at timestamptz, zone text);"
+                        "INSERT INTO event VALUES ('2020-01-02 00:00+00', 'UTC'), ('2020-01-02 00:00+09', 'Tokyo');"
+                        "CREATE FUNCTION travel() RETURNS text STABLE LANGUAGE plpgsql AS"
+                        " $$ BEGIN RETURN set_config('TimeZone', 'Asia/Tokyo', false); END $$")
+    prepare = parse("SELECT zone FROM event WHERE at = '2020-01-02 00:00'", "s") + SYNC
+    run = bind(statement="s") + execute() + SYNC
+    local = parse("SELECT set_config('TimeZone', $1, true)") + bind("Asia/Tokyo") + execute() + SYNC
+    stories = (["SELECT travel()", prepare, run, "RESET TimeZone"],
+               ["DO 'BEGIN SET TIME ZONE 9; END'", prepare, "RESET TimeZone"],
+               [prepare, "BEGIN", local, "ANALYZE", run, "COMMIT"],
+               [prepare, "BEGIN", "SET LOCAL TIME ZONE 'Asia/Tokyo'", "ANALYZE", run, "COMMIT"],
+               [prepare, "BEGIN", "SET TIME ZONE 'Asia/Tokyo'", "ANALYZE", run, "ROLLBACK"],
+               [prepare, "SET TIME ZONE 'Asia/Tokyo'", "ANALYZE", run, "RESET TimeZone"])
+    found = []
+    for settings in (ONE_LINK, *({"pool_mode": mode, "memory_cache_enabled": "on"}
+                                 for mode in ("session", "transaction"))):
+        for requests in stories:
+            # Only sessions of one worker share statements.
+            with (Gate(cluster, **settings, weights=(1, 0), worker_threads=1) as gate,
+                  gate.wire(TimeZone="UTC") as traveller, gate.wire(TimeZone="UTC") as other):
+                assert other.ask(prepare).error is None
+                if settings is ONE_LINK:
+                    assert other.ask(run).one == "UTC"
+                for each in (*requests, run, run):  # the last two would fill a cache
+                    if each == "ANALYZE":
+                        cluster.primary.run("INSERT INTO event DEFAULT VALUES; ANALYZE event")
+                    else:
+                        assert traveller.ask(query(each) if isinstance(each, str) else each).error is None
+                found.append(other.ask(run).one)
+    assert set(found) == {"UTC"}, found
+    cluster.primary.run("DROP TABLE event; DROP FUNCTION travel")
+
+
 def test_a_pin_by_a_standby_shows_no_names_of_others(cluster):
     """The primary's link has come with the standby's and has nothing of the session, so it can be exchanged."""
     cluster.primary.run("CREATE FUNCTION port() RETURNS int STABLE LANGUAGE plpgsql AS"
@@ -228,7 +276,7 @@ def test_a_pin_by_a_standby_shows_no_names_of_others(cluster):
 
 
 def test_an_unknown_portal_shows_no_names_of_others(cluster):
-    """Its Execute pins the session until an audit, for which a pipeline leaves no pause."""
+    """A pin for its Execute would last until an audit, for which a pipeline leaves no pause."""
     read = query("SELECT current_setting('own.setting', true) FROM place")
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:
         for requests in ([bind(statement="none") + execute() + SYNC],
