@@ -1,6 +1,5 @@
 #include "core/session/link_names.hpp"
 
-#include "core/session/link_state.hpp"
 #include "core/session/own_talk.hpp"
 
 #include <algorithm>
@@ -54,47 +53,6 @@ bool needs_portal_of_before(const session_state& session)
     return first != items.end() && first->type != 'B' && first->statement;
 }
 
-/// The primary's link may hold state that the session's record does not.
-bool may_have_state(const session_state& session, const server_link& link)
-{
-    const auto& binding = session.binding;
-    if (binding.has_state() || session.record.tracker.is_pinned()) return true;
-    if (!session.lease.shares_links() && link.has_run_code) return true;
-    return binding.is_pinned() && !binding.is_pinned_by_standbys_only();
-}
-
-/// Since BEGIN nothing has run on the primary's link but what the record of settings holds, and it
-/// has left no portal that goes on: anything else would have been checked for names before.
-bool is_bare_transaction(const session_state& session, const server_link& link)
-{
-    const auto& record = session.record;
-    return session.status() != 'I' && link.node() == session.lease.main_node() &&
-           link.node() == session.home.view->primary && !may_have_state(session, link) &&
-           !session.transaction.touches_data && !needs_portal_of_before(session) &&
-           !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
-}
-
-/// Brings a new link to where the session's bare transaction stands.
-task<bool> repeat_transaction(session_state& session, server_link& link)
-{
-    auto& record = session.record;
-    bool goes_on = co_await learn_defaults(session, link) && co_await bring_settings(session, link);
-    if (goes_on && lacks_name(session, link))
-        goes_on = co_await run_own(session, link, name_statement(session));
-    if (goes_on) co_await bring_names(session, link);
-    goes_on =
-        goes_on && co_await run_own(session, link, record.tracker.modes().begin_statement(false));
-    if (goes_on && session.status() == 'E') {
-        (void)co_await run_own(session, link,
-                               "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
-                               "another connection\"");
-        co_return !link.is_spoiled && link.status == 'E';
-    }
-    const auto settings = record.settings.transaction_statements(0);
-    for (const auto& each : settings) goes_on = goes_on && co_await run_own(session, link, each);
-    co_return goes_on;
-}
-
 }  // namespace
 
 bool is_blind_to_names(const session_state& session)
@@ -116,6 +74,23 @@ bool is_blind_to_names(const session_state& session)
     });
 }
 
+bool may_have_state(const session_state& session, const server_link& link)
+{
+    const auto& binding = session.binding;
+    if (binding.has_state() || session.record.tracker.is_pinned()) return true;
+    if (!session.lease.shares_links() && link.has_run_code) return true;
+    return binding.is_pinned() && !binding.is_pinned_by_standbys_only();
+}
+
+bool is_bare_transaction(const session_state& session, const server_link& link)
+{
+    const auto& record = session.record;
+    return session.status() != 'I' && link.node() == session.lease.main_node() &&
+           link.node() == session.home.view->primary && !may_have_state(session, link) &&
+           !session.transaction.touches_data && !needs_portal_of_before(session) &&
+           !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
+}
+
 bool shows_foreign_names(const session_state& session, const server_link& link)
 {
     if (session.lease.is_exclusive || link.ledger.awaits_sync() ||
@@ -125,38 +100,6 @@ bool shows_foreign_names(const session_state& session, const server_link& link)
     // A request in a failed transaction may end it and go on, or pin the session to its link.
     if (session.status() == 'E' && !is_bare_transaction(session, link)) return false;
     return !is_blind_to_names(session);
-}
-
-task<server_link*> leave_names(session_state& session, server_link& link)
-{
-    auto& lease = session.lease;
-    auto& client = session.client;
-    const int node = link.node();
-    // A reader has nothing of a transaction but the portals that were opened there.
-    const bool is_spare =
-        node != lease.main_node()
-            ? link.status == 'I' || !session.work->portals.has_away(lease.main_node())
-            : link.status == 'I' && session.status() == 'I' && !may_have_state(session, link);
-    if (is_spare) {
-        session.drop(link);
-        co_return nullptr;
-    }
-    if (!is_bare_transaction(session, link)) {
-        session.record.custom_names.add_all(link.custom_names);
-        co_return &link;
-    }
-    session.drop(link);
-    session.transaction.is_fixed = false;
-    const auto outcome = co_await lease.obtain(node, false, false);
-    auto* const other = lease.link_to(node);
-    const bool is_open = outcome.what == opening::outcome::ready && other;
-    if (is_open && co_await repeat_transaction(session, *other)) co_return other;
-    if (!client.is_over()) {
-        client.send_fatal({.sqlstate = "08006",
-                           .message = fmt::format("connection to server {} was lost", node)});
-        client.is_ending = true;
-    }
-    co_return nullptr;
 }
 
 bool suits_names(const session_state& session, const server_link& link)

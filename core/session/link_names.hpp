@@ -12,9 +12,11 @@ namespace pgtorii::core {
 bool is_blind_to_names(const session_state& session);
 /// The unit at hand could show names that others have told to this server.
 bool shows_foreign_names(const session_state& session, const server_link& link);
-/// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
-/// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
-runtime::task<server_link*> leave_names(session_state& session, server_link& link);
+/// The primary's link may hold state that the session's record does not.
+bool may_have_state(const session_state& session, const server_link& link);
+/// Since BEGIN nothing has run on the primary's link but what the record of settings holds, and it
+/// has left no portal that goes on: anything else would have been checked for names before.
+bool is_bare_transaction(const session_state& session, const server_link& link);
 /// Nothing has to be done about names before the unit at hand goes there.
 bool suits_names(const session_state& session, const server_link& link);
 /// A server that is in no transaction hears of the session's names. One that refuses (an extension

@@ -130,6 +130,61 @@ bool give_way(session_state& session, unit_route& way, const opening& outcome)
     return false;
 }
 
+/// Brings a new link to where the session's bare transaction stands.
+task<bool> repeat_transaction(session_state& session, server_link& link)
+{
+    auto& record = session.record;
+    bool goes_on = co_await learn_defaults(session, link) && co_await bring_settings(session, link);
+    if (goes_on && lacks_name(session, link))
+        goes_on = co_await run_own(session, link, name_statement(session));
+    if (goes_on) co_await bring_names(session, link);
+    goes_on =
+        goes_on && co_await run_own(session, link, record.tracker.modes().begin_statement(false));
+    if (goes_on && session.status() == 'E') {
+        (void)co_await run_own(session, link,
+                               "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
+                               "another connection\"");
+        co_return !link.is_spoiled && link.status == 'E';
+    }
+    const auto settings = record.settings.transaction_statements(0);
+    for (const auto& each : settings) goes_on = goes_on && co_await run_own(session, link, each);
+    co_return goes_on;
+}
+
+/// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
+/// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
+task<server_link*> leave_names(session_state& session, server_link& link)
+{
+    auto& lease = session.lease;
+    auto& client = session.client;
+    const int node = link.node();
+    // A reader has nothing of a transaction but the portals that were opened there.
+    const bool is_spare =
+        node != lease.main_node()
+            ? link.status == 'I' || !session.work->portals.has_away(lease.main_node())
+            : link.status == 'I' && session.status() == 'I' && !may_have_state(session, link);
+    if (is_spare) {
+        session.drop(link);
+        co_return nullptr;
+    }
+    if (!is_bare_transaction(session, link)) {
+        session.record.custom_names.add_all(link.custom_names);
+        co_return &link;
+    }
+    session.drop(link);
+    session.transaction.is_fixed = false;
+    const auto outcome = co_await lease.obtain(node, false, false);
+    auto* const other = lease.link_to(node);
+    const bool is_open = outcome.what == opening::outcome::ready && other;
+    if (is_open && co_await repeat_transaction(session, *other)) co_return other;
+    if (!client.is_over()) {
+        client.send_fatal({.sqlstate = "08006",
+                           .message = fmt::format("connection to server {} was lost", node)});
+        client.is_ending = true;
+    }
+    co_return nullptr;
+}
+
 /// What is wanted of a link, and what has come of it so far.
 struct link_search {
     clock::time_point until;
