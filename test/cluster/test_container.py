@@ -4,6 +4,7 @@ The image is built and run only with PGTORII_IMAGE=1, as root: that takes minute
 """
 
 import contextlib
+import hashlib
 import os
 import re
 import shutil
@@ -15,6 +16,7 @@ import psycopg2
 import yaml
 
 import harness
+from certificates import Authority
 from gate import Gate
 from kubernetes_fields import find_unknown
 from relay import Relay
@@ -27,6 +29,9 @@ PACKAGING = Path(__file__).parent.parent.parent / "packaging"
 ENTRY_POINT = PACKAGING / "container/entrypoint"
 CONTENT = "0 errors, 0 warnings, 0 notices"
 ODD = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # with all that a shell or pgpool.conf might take for its own
+USERS = ("ann", "bob", "checker")
+OFFICIAL_USER = {"POSTGRES_USERNAME": "ann", "POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_POOL_PASSWD": "true",
+                 "PGPOOL_PASSWORD_ENCRYPTION_METHOD": "scram-sha-256", "PGPOOL_SKIP_PASSWORD_ENCRYPTION": "false"}
 
 
 class Entry:
@@ -42,6 +47,7 @@ class Entry:
             (self.home / "mounted" / name).write_text(text)
         self.environment = {"PATH": f"{self.home}/bin:{os.environ['PATH']}", "RUNTIME_DIRECTORY": f"{self.home}/run",
                             "STATE_DIRECTORY": f"{self.home}/state", "PGPOOL_CONF_VOLUME": f"{self.home}/mounted",
+                            "PGTORII_ROOT": str(self.home),
                             **{name: str(value) for name, value in variables.items()}}
         self.log = harness.LogFile(self.home / "log")
 
@@ -91,9 +97,10 @@ def test_variables_of_both_images_give_a_configuration_without_a_remark():
     assert code == 0 and CONTENT in told and len(told.splitlines()) == 1, told
     wanted = {"backend_hostname1": "::1", "backend_port1": "5432", "backend_port2": "5433", "backend_weight2": "3",
               "backend_flag2": "DISALLOW_TO_FAILOVER", "port": "5432", "enable_pool_hba": "on", "max_pool": "2",
-              "num_init_children": "20", "sr_check_password": "TEXTa", "load_balance_mode": "yes"}
+              "sr_check_password": "TEXTa", "load_balance_mode": "yes"}
     assert wanted.items() <= entry.settings().items()
-    assert {"ann:TEXTx", "bob:TEXTy"} < set((entry.home / "run/pool_passwd").read_text().splitlines())
+    assert "num_init_children" not in entry.settings()
+    assert {"ann:TEXTx", "bob:TEXTy"} == set((entry.home / "run/pool_passwd").read_text().splitlines())
 
     entry = Entry(PGPOOL_PARAMS_BACKEND_HOSTNAME0="pg", PGPOOL_PARAMS_BACKEND_FLAG0="ALWAYS_PRIMARY",
                   POSTGRES_USERNAME="ann", POSTGRES_PASSWORD="x", PGPOOL_PCP_USER="admin", PGPOOL_PCP_PASSWORD="b")
@@ -166,6 +173,225 @@ def test_variables_count_before_mounted_files():
                     assert own.one("PGPOOL SHOW max_pool") == "3"
                     assert own.one("PGPOOL SHOW child_max_connections") == "77"
             assert entry.call("ready") == (0, "")
+
+
+# Deployments of the images that it replaces ---------------------------------------------------------------------------
+
+@contextlib.contextmanager
+def cluster_with_passwords():
+    """A primary and a standby that ask ann, bob and checker for their passwords, by SCRAM."""
+    with harness.Cluster(1) as cluster:
+        cluster.run(";".join(f"CREATE ROLE {user} LOGIN PASSWORD '{user}-secret'" for user in USERS))
+        for server in cluster.servers:
+            server.write_hba(f"host all {','.join(USERS)} 127.0.0.1/32 scram-sha-256")
+        yield cluster
+
+
+def own_ports() -> dict:
+    return {"PGPOOL_PARAMS_LISTEN_ADDRESSES": "127.0.0.1", "PGPOOL_PARAMS_REST_LISTEN_ADDRESSES": "localhost",
+            **{f"PGPOOL_PARAMS_{name}": harness.hold_port() for name in ("PORT", "PCP_PORT", "REST_PORT")}}
+
+
+def official(cluster: harness.Cluster, **changes) -> dict:
+    """The variables of a deployment of pgpool/pgpool that mounts no pgpool.conf."""
+    servers = {}
+    for number, flag in enumerate(("ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER", "DISALLOW_TO_FAILOVER")):
+        for name, value in (("HOSTNAME", "127.0.0.1"), ("PORT", cluster.servers[number].port), ("WEIGHT", number),
+                            ("FLAG", flag)):
+            servers[f"PGPOOL_PARAMS_BACKEND_{name}{number}"] = value
+    return {**own_ports(), **servers, **OFFICIAL_USER, **changes}
+
+
+def chart(cluster: harness.Cluster, **changes) -> dict:
+    """The variables that Bitnami's chart postgresql-ha sets by default. The standby gets all reads."""
+    nodes = "".join(f"{number}:127.0.0.1:{server.port}:{number}," for number, server in enumerate(cluster.servers))
+    return {**own_ports(), "BITNAMI_DEBUG": "false", "PGPOOL_BACKEND_NODES": nodes, "PGPOOL_SR_CHECK_USER": "checker",
+            "PGPOOL_SR_CHECK_PASSWORD": "checker-secret", "PGPOOL_SR_CHECK_DATABASE": "postgres",
+            "PGPOOL_POSTGRES_USERNAME": "ann", "PGPOOL_POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_LDAP": "no",
+            "PGPOOL_ADMIN_USERNAME": "admin", "PGPOOL_ADMIN_PASSWORD": "a", "PGPOOL_ENABLE_LOAD_BALANCING": "yes",
+            "PGPOOL_AUTHENTICATION_METHOD": "scram-sha-256", "PGPOOL_DISABLE_LOAD_BALANCE_ON_WRITE": "transaction",
+            "PGPOOL_ENABLE_LOG_CONNECTIONS": "no", "PGPOOL_ENABLE_LOG_HOSTNAME": "yes", "PGPOOL_ENABLE_TLS": "no",
+            "PGPOOL_ENABLE_LOG_PER_NODE_STATEMENT": "no", "PGPOOL_RESERVED_CONNECTIONS": "1",
+            "PGPOOL_CHILD_LIFE_TIME": "", "PGPOOL_HEALTH_CHECK_PSQL_TIMEOUT": "6", **changes}
+
+
+def log_in(entry: Entry, user: str, **changes) -> harness.Session:
+    return harness.Session(**{"host": "127.0.0.1", "port": entry.environment["PGPOOL_PARAMS_PORT"], "user": user,
+                              "password": f"{user}-secret", "dbname": "postgres", **changes})
+
+
+def refusal(entry: Entry, user: str, **changes) -> str:
+    try:
+        log_in(entry, user, **changes).close()
+    except psycopg2.OperationalError as error:
+        return str(error)
+    raise AssertionError(f"{user} has logged in with {changes}")
+
+
+def wait_for_balancing(entry: Entry, user: str, **changes) -> None:
+    def reads_on_standby() -> bool:
+        with log_in(entry, user, **changes) as own:
+            return own.one("SELECT inet_server_port()") != int(entry.settings()["backend_port0"])
+    harness.wait_until(reads_on_standby, f"{user} reads on the standby", 15)
+
+
+def test_the_official_variables_make_a_certificate_and_demand_tls():
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**official(cluster, PGPOOL_PARAMS_SSL="on", PGPOOL_PARAMS_ENABLE_POOL_HBA="on",
+                                 OTHER_APP_USERNAME="bob", OTHER_APP_PASSWORD="bob-secret"))
+        (entry.home / "run/pgpool").mkdir()
+        with entry.started():
+            wait_for_balancing(entry, "ann", sslmode="require")
+            assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
+            assert "password" in refusal(entry, "ann", password="x")
+            assert "password" in refusal(entry, "bob")
+            with log_in(entry, "ann", host=f"{entry.home}/run/pgpool") as own:
+                for name, value in (("num_init_children", "32"), ("failover_on_backend_error", "off")):
+                    assert own.one(f"PGPOOL SHOW {name}") == value
+        assert "entrypoint:" not in entry.log.since()
+
+
+def test_the_official_config_map_takes_a_mounted_certificate():
+    authority = Authority()
+    issued = authority.issue("pgpool", "IP:127.0.0.1")
+    sockets = harness.make_directory() / "pgpool"
+    with cluster_with_passwords() as cluster:
+        entry = Entry({"pgpool.conf": f"socket_dir = '{sockets}'\npcp_socket_dir = '{sockets}'\n"
+                                      f"backend_hostname0 = '127.0.0.1'\nbackend_port0 = {cluster.primary.port}\n"
+                                      "backend_flag0 = 'ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER'\nsr_check_period = 0\n"
+                                      "include = 'more.conf'\nssl_prefer_server_ciphers = off\nenable_pool_hba = on",
+                       "more.conf": "ssl = on"},
+                      **own_ports(), **OFFICIAL_USER)
+        (entry.home / "mounted/tls").mkdir()
+        for name, origin in (("tls.crt", issued.certificate), ("tls.key", issued.key)):
+            shutil.copyfile(origin, entry.home / "mounted/tls" / name)
+            (entry.home / "mounted/tls" / name).chmod(0o644)  # as Kubernetes mounts a secret
+        with entry.started():
+            log_in(entry, "ann", sslmode="verify-full", sslrootcert=authority.root).close()
+            log_in(entry, "ann", host=sockets).close()
+            assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
+
+
+def test_without_pool_passwd_the_official_variables_ask_for_the_password_over_tls():
+    with cluster_with_passwords() as cluster:
+        variables = official(cluster, PGPOOL_ENABLE_POOL_PASSWD="false")
+        entry = Entry(**variables)
+        with entry.started():
+            wait_for_balancing(entry, "bob", sslmode="require")
+            assert "password" in refusal(entry, "bob", password="x")
+            assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
+            assert (entry.home / "run/pool_passwd").read_text() == ""
+        code, told = Entry({"pool_hba.conf": "host all all all password\n"}, **variables).call("--check-config")
+        assert code == 1 and "hostssl" in told, told
+
+
+def test_the_defaults_of_the_chart_let_31_clients_in():
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster))
+        with entry.started(), contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(log_in(entry, "ann")) for _ in range(31)]
+            assert [each.one("SELECT 1") for each in clients] == [1] * 31
+            assert "too many clients" in refusal(entry, "ann")
+            wanted = {"max_pool": "15", "health_check_period": "30", "health_check_max_retries": "5",
+                      "failover_on_backend_error": "0"}
+            assert wanted.items() <= {row[:2] for row in clients[0].rows("SHOW POOL_STATUS")}
+        assert "entrypoint:" not in entry.log.since()
+
+
+def test_the_probes_of_the_chart_succeed_where_only_its_volumes_are_writable():
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster), RUNTIME_DIRECTORY="", STATE_DIRECTORY="")
+        sockets, logs = (entry.home / "opt/bitnami/pgpool" / name for name in ("tmp", "logs"))
+        for directory in (sockets, logs, entry.home / "tmp"):
+            directory.mkdir(parents=True)
+        probe = entry.home / "healthcheck.sh"
+        probe.symlink_to(ENTRY_POINT)
+
+        def is_healthy() -> bool:
+            done = subprocess.run([probe], env=entry.environment, capture_output=True, timeout=harness.WAIT_LIMIT)
+            return done.returncode == 0
+
+        with entry.started():
+            assert is_healthy()
+            with log_in(entry, "ann", host=sockets, password="") as own:  # empty where the password is in a file
+                assert own.one("SELECT 1") == 1
+        assert not is_healthy()
+        assert (logs / "pgpool_status").exists()
+
+    made = (PACKAGING / "container/Containerfile").read_text().split()
+    assert {"/opt/bitnami/scripts/pgpool/healthcheck.sh", "/opt/bitnami/pgpool/tmp", "/opt/bitnami/pgpool/logs",
+            "/run/pgpool", "postgresql-client", "openssl"} <= set(made)
+
+
+def test_the_entry_script_runs_as_a_user_without_a_name():
+    """Bitnami's chart names a number that the image's /etc/passwd lacks."""
+    if os.geteuid() != 0:
+        raise Skip("only root can become another user")
+    entry = Entry(PGPOOL_BACKEND_NODES="0:pg", PGPOOL_SR_CHECK_USER="checker", PGPOOL_ADMIN_USERNAME="admin",
+                  PGPOOL_ADMIN_PASSWORD="a")
+    (entry.home / "bin/pgtorii").unlink()
+    for program, name in ((Gate.program, "pgtorii"), (ENTRY_POINT, "entrypoint")):
+        shutil.copy(program, entry.home / "bin" / name)  # the tree may be closed to that user
+    os.chown(entry.home / "run", 41001, 41001)
+    done = subprocess.run([entry.home / "bin/entrypoint", "--check-config"], env=entry.environment, user=41001,
+                          group=41001, cwd="/", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    assert done.returncode == 0 and CONTENT in done.stdout, done.stdout
+    assert (entry.home / "run/pcp.conf").read_text() == f"admin:{hashlib.md5(b'a').hexdigest()}\n"
+
+
+def test_bitnamis_variables_let_in_only_the_users_that_they_do_there():
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster, REPMGR_USERNAME="bob", REPMGR_PASSWORD="bob-secret"))
+        with entry.started():
+            assert "password" in refusal(entry, "checker")
+            assert "password" in refusal(entry, "bob")
+
+
+def test_bitnamis_trust_leaves_out_the_administrator():
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster, PGPOOL_AUTHENTICATION_METHOD="trust"))
+        with entry.started():
+            assert "password" in refusal(entry, "ann", password="x")
+            assert "password" in refusal(entry, "checker", password="x")
+            for user in ("ann", "bob"):
+                log_in(entry, user).close()
+
+
+def test_without_pool_hba_bitnamis_variables_balance_unlisted_users():
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster, PGPOOL_ENABLE_POOL_HBA="no"))
+        with entry.started():
+            wait_for_balancing(entry, "bob")
+            assert "password" in refusal(entry, "bob", password="x")
+
+
+def test_bitnamis_variables_take_an_open_key_and_a_password_file_and_discard_the_status():
+    authority = Authority()
+    issued = authority.issue("pgpool", "IP:127.0.0.1")
+    issued.key.chmod(0o644)
+    passwords = harness.make_directory() / "passwords"
+    passwords.write_text("bob:TEXTbob-secret\n")
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_TLS_CERT_FILE=issued.certificate,
+                              PGPOOL_TLS_KEY_FILE=issued.key, PGPOOL_PASSWD_FILE=passwords))
+        (entry.home / "state/pgpool_status").write_text("up\ndown a\n")
+        with entry.started():
+            wait_for_balancing(entry, "bob", sslmode="verify-full", sslrootcert=authority.root)
+            log_in(entry, "ann", sslmode="disable").close()
+
+
+def test_what_the_images_refuse_or_run_is_not_passed_over():
+    nodes = {"PGPOOL_BACKEND_NODES": "0:pg", "PGPOOL_SR_CHECK_USER": "checker"}
+    server = {"PGPOOL_PARAMS_BACKEND_HOSTNAME0": "pg", **OFFICIAL_USER}
+    for variables, name, value in ((nodes, "PGPOOL_AUTHENTICATION_METHOD", "password"),
+                                   (nodes, "PGPOOL_ENABLE_POOL_PASSWD", "no"),
+                                   (server, "PGPOOL_PASSWORD_ENCRYPTION_METHOD", "trust")):
+        code, told = Entry(**{**variables, name: value}).call("--check-config")
+        assert code == 1 and name in told and len(told.splitlines()) == 1, told
+    entry = Entry(**nodes)
+    (entry.home / "docker-entrypoint-initdb.d").mkdir()
+    (entry.home / "docker-entrypoint-initdb.d/rules.sh").touch()
+    assert "are not run" in entry.call("--check-config")[1]
 
 
 # Kubernetes and Aurora ------------------------------------------------------------------------------------------------
@@ -312,6 +538,7 @@ def test_the_image_serves_by_variables_and_by_mounted_files():
                                    stdout=subprocess.PIPE, env={**os.environ, "PGPASSWORD": ODD}).stdout
             assert len(shown.splitlines()) == 2
             builder.check_health(name)
+            builder.call("run", "--isolation", "chroot", name, "--", "/opt/bitnami/scripts/pgpool/healthcheck.sh")
 
         mounted = harness.make_directory()
         ports = {each: harness.hold_port() for each in ("port", "rest_port", "pcp_port")}
