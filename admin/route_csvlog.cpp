@@ -138,7 +138,9 @@ void read_csvlog(window& input, const limits& bounds, const sink& take, input_co
             }
             continue;
         }
-        if (!is_record(fields)) {
+        if (is_csvlog_title(input.bytes())) {
+            ++counts.other_records;
+        } else if (!is_record(fields)) {
             count_unreadable(counts, input.line());
         } else if (!take_record(record_of(fields, input.line()), bounds, take)) {
             ++counts.other_records;

@@ -1,5 +1,6 @@
 #include "admin/route_input.hpp"
 
+#include "config/text.hpp"
 #include "routing/lexer.hpp"
 
 #include <algorithm>
@@ -24,6 +25,36 @@ bool begins_like(std::string_view text, std::string_view pattern)
     return std::equal(pattern.begin(), pattern.end(), text.begin(), [](char wanted, char found) {
         return wanted == '0' ? routing::is_digit(found) : wanted == found;
     });
+}
+
+constexpr std::string_view jsonlog_start = "{\"timestamp\"";
+
+/// A time stamp, and a comma behind its fraction and time zone.
+bool begins_csvlog_record(std::string_view text)
+{
+    constexpr std::size_t time_bytes_max = 33;
+    if (text.starts_with('"')) text.remove_prefix(1);
+    const auto field = text.substr(0, text.find_first_of(",\n"));
+    return begins_like(text, "0000-00-00 00:00:00") && field.size() <= time_bytes_max &&
+           text.substr(field.size()).starts_with(',');
+}
+
+/// Eight hexadecimal digits and a point: the start of a session id.
+bool has_session_column(std::string_view line)
+{
+    return std::ranges::any_of(config::split_list(line, ','), [](std::string_view field) {
+        if (field.starts_with('"')) field.remove_prefix(1);
+        return field.size() > 9 && field[8] == '.' &&
+               field.find_first_not_of("0123456789abcdef") == 8;
+    });
+}
+
+/// log_destination = stderr, whose lines can't be told apart by session.
+bool is_plain_log(std::string_view head)
+{
+    const auto line = head.substr(0, head.find('\n'));
+    return std::ranges::any_of(std::array{"LOG:  ", "ERROR:  ", "FATAL:  ", "STATEMENT:  "},
+                               [line](const char* word) { return line.find(word) != line.npos; });
 }
 
 }  // namespace
@@ -87,12 +118,21 @@ void count_unreadable(input_counts& counts, std::size_t line)
 
 input_format recognise(std::string_view head)
 {
-    if (begins_like(head, "0000-00-00 00:00:00") &&
-        head.substr(0, head.find('\n')).find(',') != std::string_view::npos) {
-        return input_format::csvlog;
+    if (is_csvlog_title(head) || begins_csvlog_record(head)) return input_format::csvlog;
+    if (head.starts_with(jsonlog_start)) return input_format::jsonlog;
+    // A log that was cut begins inside a record. A script may quote a line of one, but rarely the
+    // session id.
+    for (const auto line : config::split_list(head, '\n')) {
+        const bool has_session = line.find("\"session_id\":") != std::string_view::npos;
+        if (line.starts_with(jsonlog_start) && has_session) return input_format::jsonlog;
+        if (begins_csvlog_record(line) && has_session_column(line)) return input_format::csvlog;
     }
-    if (head.starts_with("{\"timestamp\"")) return input_format::jsonlog;
     return input_format::sql;
+}
+
+bool is_csvlog_title(std::string_view text)
+{
+    return text.starts_with("log_time,") || text.starts_with("\"log_time\",");
 }
 
 input_format read_input(std::istream& input, std::optional<input_format> format,
@@ -103,6 +143,10 @@ input_format read_input(std::istream& input, std::optional<input_format> format,
     constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
     if (held.bytes().starts_with(byte_order_mark)) held.consume(byte_order_mark.size());
     const auto kind = format ? *format : recognise(held.bytes());
+    if (!format && kind == input_format::sql && is_plain_log(held.bytes())) {
+        counts.has_plain_log = true;
+        return kind;
+    }
     switch (kind) {
     case input_format::sql: read_sql(held, bounds, take, counts); break;
     case input_format::csvlog: read_csvlog(held, bounds, take, counts); break;

@@ -56,6 +56,7 @@ struct input_counts {
     std::uint64_t copy_lines = 0;       ///< Rows that follow a COPY ... FROM STDIN in a script.
     bool is_given_up = false;           ///< A quote of a script has no end: its rest was not read.
     bool is_broken_off = false;         ///< Reading failed.
+    bool has_plain_log = false;         ///< An input is a log of stderr, and was not read.
 };
 
 /// The part of an input that is held: its front is looked at and consumed, more is read behind it.
@@ -92,6 +93,9 @@ void count_unreadable(input_counts& counts, std::size_t line);
 
 /// What the head of an input looks like: a csvlog or jsonlog record, else SQL.
 input_format recognise(std::string_view head);
+
+/// Whether the text begins with the column names that COPY ... HEADER writes.
+bool is_csvlog_title(std::string_view text);
 
 /// Reads a whole input. Without a format it is recognised. Gives the format.
 input_format read_input(std::istream& input, std::optional<input_format> format,

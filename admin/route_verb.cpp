@@ -150,6 +150,10 @@ private:
             say(fmt::format("{} lines or records could not be read; the first: {}",
                             input.unreadable, first_unreadable_));
         }
+        if (input.has_plain_log) {
+            say("a log in the format stderr was skipped: set log_destination to csvlog or jsonlog "
+                "on the server");
+        }
         if (input.is_given_up) say("a quote has no end: what follows it was not read");
         if (input.is_broken_off) say("an input could not be read to its end");
         if (input.backslash_lines > 0)

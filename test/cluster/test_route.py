@@ -78,6 +78,24 @@ def test_both_logs_tell_the_same(cluster):
     assert told["SELECT i FROM t FOR UPDATE"] == ("primary", "row_lock")
 
 
+def test_a_log_is_known_as_people_save_it():
+    fields = ["2026-11-27 10:00:00.123 UTC", "joe", "shop", "7", "[local]", "6564a1b0.7", "1", "idle",
+              "2026-11-27 10:00:00 UTC", "3/1", "0", "LOG", "00000", "statement: SELECT 1,\n2", *[""] * 8, "psql"]
+    plain = ",".join(f'"{each}"' if "\n" in each else each for each in fields) + "\n"
+    quoted = ",".join(f'"{each}"' for each in fields) + "\n"
+    title = ",".join(["log_time", *["column"] * 22]) + "\n"
+    directory = harness.make_directory()
+    (directory / "pgpool.conf").write_text("backend_port0 = 5432\n")
+
+    def told(text: str) -> str:
+        return subprocess.run([Gate.program, "route", "--config", directory / "pgpool.conf"], input=text, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
+    for text in (title + plain * 8, quoted * 8, plain[plain.index("\n") + 1:] + plain * 8, plain[30:] + plain * 8):
+        assert "8 statements" in told(text), told(text)
+    assert "WARNING" not in told(title + plain * 8)
+    assert "set log_destination" in told("2026-11-27 10:00:00.123 UTC [7] LOG:  statement: SELECT 1, 2\n")
+
+
 def test_exit_codes_fit_for_ci(cluster):
     log = cluster.logs / "it.csv"
     route("--fail-on=unparsed", log, code=1)
