@@ -206,7 +206,12 @@ void add_checks(metrics_page& page, const core::operations& gate,
     page.begin("pgtorii_failover_blocked", "gauge",
                "Events that wait for a server or an administrator: see SHOW POOL_FAILOVERS.");
     page.add({}, count_of(ha::failover_record::blocked));
-    const auto totals = gate.failover_totals();
+    auto totals = gate.failover_totals();
+    // increase() misses the first event of a series that did not exist before.
+    for (const auto kind : ha::failover_kinds) {
+        for (const bool is_done : {false, true})
+            totals.counts.try_emplace({std::string{kind}, is_done});
+    }
     page.begin("pgtorii_failover_lost_bytes_total", "counter",
                "WAL known to be lost by changes of the primary.");
     page.add({}, totals.lost_bytes);

@@ -9,7 +9,14 @@ namespace pgtorii::admin {
 /// All metrics in Prometheus' text format. Asks no worker: a scrape holds up no session.
 std::string metrics_of(const core::operations& gate);
 
+/// One request for the metrics of pgpool2_exporter.
+struct scrape {
+    std::uint64_t number = 0;  ///< From 1.
+    clock::time_point began{};
+};
+
 /// The same facts under the names that pgpool2_exporter gives them, for dashboards that know those.
-std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody);
+std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
+                               const scrape& this_one);
 
 }  // namespace pgtorii::admin

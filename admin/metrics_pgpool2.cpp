@@ -139,7 +139,8 @@ void add_backends(metrics_page& page, const result_table& of)
 
 }  // namespace
 
-std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody)
+std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
+                               const scrape& this_one)
 {
     const auto counters = gate.counters();
     const auto checks = gate.check_statistics();
@@ -154,11 +155,13 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
     page.add({}, std::uint64_t{1});
     const auto nodes = pool_nodes_table(source);
     add_servers(page, "pgpool2_pool_nodes", nodes, {"select_cnt"}, "counter");
-    page.begin("pgpool2_pool_nodes_replication_delay", "gauge", "Delay in bytes.");
+    page.begin("pgpool2_pool_nodes_replication_delay", "gauge",
+               "Delay in bytes, or in seconds with delay_threshold_by_time.");
     const table_view table{nodes};
     for (const auto& row : table.rows()) {
         // One that is measured as time has a unit behind it.
-        const auto delay = number_in(table.at(row, "replication_delay"));
+        const auto text = table.at(row, "replication_delay");
+        const auto delay = number_in(text.substr(0, text.find(' ')));
         if (!delay) continue;
         page.add({{"hostname", table.at(row, "hostname")},
                   {"port", table.at(row, "port")},
@@ -182,6 +185,12 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
                    "A column of SHOW pool_cache.");
         page.add({}, number_in(cache.rows.front()[i]).value_or(0));
     }
+    page.begin("pgpool2_scrapes_total", "counter", "Requests for this page.");
+    page.add({}, this_one.number);
+    page.begin("pgpool2_last_scrape_error", "gauge", "0: a request that fails gets no page.");
+    page.add({}, std::uint64_t{0});
+    page.begin("pgpool2_last_scrape_duration_seconds", "gauge", "How long this page has taken.");
+    page.add({}, std::chrono::duration<double>{clock::now() - this_one.began}.count());
     return page.take();
 }
 

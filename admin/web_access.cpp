@@ -55,7 +55,10 @@ web_visitor find_visitor(const std::string& authorization, const config::setting
 
 bool is_from_other_site(const web_request& request)
 {
-    // No script can set these fields.
+    // No script can set these fields. A link to the status page changes nothing, the other site
+    // can't read the answer, and the page refuses to be framed.
+    if (request.method == "GET" && request.path == "/" && request.fetch_mode == "navigate")
+        return false;
     if (!request.fetch_site.empty())
         return request.fetch_site != "same-origin" && request.fetch_site != "none";
     if (request.origin.empty()) return false;

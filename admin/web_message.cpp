@@ -1,5 +1,7 @@
 #include "admin/web_message.hpp"
 
+#include "config/text.hpp"
+
 #include <boost/asio/buffer.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
@@ -7,10 +9,12 @@
 #include <boost/beast/http/string_body.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
+#include <ctime>
 
 namespace pgtorii::admin {
 
@@ -74,6 +78,7 @@ std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head)
         "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n",
         answer.status, text_of(http::obsolete_reason(static_cast<http::status>(answer.status))),
         answer.type, answer.body.size(), keeps_alive ? "keep-alive" : "close");
+    bytes += fmt::format("Date: {:%a, %d %b %Y %H:%M:%S} GMT\r\n", fmt::gmtime(std::time(nullptr)));
     for (const auto& [name, value] : answer.fields) bytes += fmt::format("{}: {}\r\n", name, value);
     bytes += "\r\n";
     if (!is_head) bytes += answer.body;
@@ -93,6 +98,17 @@ web_reader::step web_reader::refuse(unsigned status, std::string_view why)
 
 bool web_reader::read_target(std::string_view target)
 {
+    // The absolute form, which proxies send. Its host counts, not the field (RFC 9112, 3.2.2).
+    const auto slashes = target.find("://");
+    const auto scheme = config::lower_case(target.substr(0, slashes));
+    std::string local;
+    if (slashes != std::string_view::npos && (scheme == "http" || scheme == "https")) {
+        target.remove_prefix(slashes + 3);
+        request_.host = target.substr(0, target.find_first_of("/?"));
+        target.remove_prefix(request_.host.size());
+        local = fmt::format("{}{}", target.starts_with('/') ? "" : "/", target);
+        target = local;
+    }
     const auto mark = target.find('?');
     const auto path = decode(target.substr(0, mark), false);
     if (!target.starts_with('/') || !path) return false;

@@ -126,9 +126,10 @@ awaitable<web_answer> get_metrics(web_call& call)
     if (format == call.request.query.end())
         co_return web_answer{.body = metrics_of(gate), .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format can only be pgpool2");
+    const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
     const auto everybody = co_await call.house.gate.take_census();
     if (!everybody) co_return web_error(503, "the sessions could not be counted");
-    co_return web_answer{.body = pgpool2_metrics_of(gate, *everybody), .type = type};
+    co_return web_answer{.body = pgpool2_metrics_of(gate, *everybody, this_one), .type = type};
 }
 
 awaitable<web_answer> get_page(web_call&)

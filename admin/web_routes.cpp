@@ -2,6 +2,7 @@
 
 #include "admin/web_json.hpp"
 #include "config/odd_character.hpp"
+#include "config/secret.hpp"
 #include "config/text.hpp"
 
 #include <boost/json/parse.hpp>
@@ -81,8 +82,12 @@ found_route find_route(const web_request& request)
     for (const auto& each : routes) {
         int node = -1;
         if (!fits(each.path, request.path, node)) continue;
-        if (each.method == method) return {&each, node};
-        allowed = each.method == "GET" ? "GET, HEAD" : each.method;
+        // Load balancers probe by OPTIONS, as HAProxy does by default.
+        const bool is_probe = each.path == "/readyz" || each.path == "/livez";
+        if (each.method == method || (is_probe && method == "OPTIONS")) return {&each, node};
+        allowed = is_probe               ? "GET, HEAD, OPTIONS"
+                  : each.method == "GET" ? "GET, HEAD"
+                                         : each.method;
     }
     if (allowed.empty())
         return {.refusal =
@@ -115,8 +120,9 @@ boost::json::value json_time(std::chrono::system_clock::time_point when)
     return json_text(fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(seconds)));
 }
 
-boost::json::string json_text(std::string_view text)
+boost::json::string json_text(std::string_view given)
 {
+    const auto text = config::without_passwords(given);
     boost::json::string clean;
     if (config::is_utf8(text)) {
         clean.assign(text.data(), text.size());
@@ -138,7 +144,7 @@ web_answer json_answer(const boost::json::value& what)
 
 web_answer answer_of(const ha::outcome& how)
 {
-    if (how) return web_error(409, how->message, how->detail);
+    if (how) return web_error(409, how->message, config::without_passwords(how->detail));
     return json_answer(boost::json::object{{"done", true}});
 }
 

@@ -18,7 +18,8 @@ namespace pgtorii::admin {
 struct web_house {
     core::operations& gate;
     std::string config_file;
-    bool is_draining = false;  ///< /readyz says no, so that new clients go elsewhere.
+    bool is_draining = false;        ///< /readyz says no, so that new clients go elsewhere.
+    std::uint64_t scrape_count = 0;  ///< With format=pgpool2.
 };
 
 /// A request that has found its route.

@@ -17,7 +17,15 @@ std::string without_passwords(std::string_view text)
     // A quote that is not closed goes to the end.
     static const RE2 of_settings{R"((?i)(passw(?:or)?d=)(?:\\?'[^']*'?|\\?"[^"]*"?|[^\s'"&;]+))"};
     static const RE2 of_urls{R"((://[^\s/:@]*:)[^\s/]*@)"};
+    static const RE2 of_variables{
+        R"(((?:SECRET|TOKEN|PASSPHRASE|PASSWORD)[A-Z_]*=)(?:\\?'[^']*'?|\\?"[^"]*"?|[^\s'"&;]+))"};
+    static const RE2 of_options{
+        R"((sshpass -p ?|Bearer |curl [^;|&]*(?:-u|--user)[ =]['"]?[^\s:]*:)(?:'[^']*'?|"[^"]*"?|[^\s'"&;]+))"};
     std::string shown{text};
+    // Most texts are a word or a number.
+    if (text.find_first_of("=@ ") == std::string_view::npos) return shown;
+    RE2::GlobalReplace(&shown, of_variables, R"(\1*****)");
+    RE2::GlobalReplace(&shown, of_options, R"(\1*****)");
     RE2::GlobalReplace(&shown, of_settings, R"(\1*****)");
     RE2::GlobalReplace(&shown, of_urls, R"(\1*****@)");
     return shown;

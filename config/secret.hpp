@@ -32,8 +32,9 @@ private:
 /// Overwrites a text that held a secret, in a way that the compiler keeps, then clears it.
 void wipe(std::string& text);
 
-/// `text` with stars in the place of passwords: those of connection strings, URLs, and variables
-/// that a command sets ("PGPASSWORD=...").
+/// `text` with stars in the place of passwords: those of connection strings, URLs, variables that a
+/// command sets ("PGPASSWORD=..."), and options of sshpass and curl. The log, SHOW, PCP, REST and
+/// the remarks on files all hide secrets by this function.
 std::string without_passwords(std::string_view text);
 
 }  // namespace pgtorii::config

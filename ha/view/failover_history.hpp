@@ -44,6 +44,12 @@ struct failover_record {
     friend bool operator==(const failover_record&, const failover_record&) = default;
 };
 
+/// All that failover_record::kind can be.
+inline constexpr std::string_view failover_kinds[] = {
+    "failover",         "switchover",    "primary lost", "standby lost", "standby detached",
+    "standby diverged", "false primary", "new timeline", "no primary",   "no quorum",
+    "commits wait",     "script",        "follow",       "undo"};
+
 /// The same of all since the start, summed up.
 struct failover_totals {
     /// By kind, and whether it was done.

@@ -103,3 +103,21 @@ def test_counters_tell_what_has_been_done():
         assert value(after, 'pgtorii_server_query_seconds_count{server="0",route="primary"}') >= 2
         own.run("ROLLBACK")
         other.run("SELECT 1")
+
+
+def test_series_exist_before_their_first_event():
+    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS, delay_threshold_by_time=1000) as gate:
+        asked = Web(gate, READER)
+        assert 'pgtorii_failovers_total{kind="failover",result="done"} 0\n' in asked.get("/metrics").text
+        cluster.standbys[0].pause_replay()
+
+        def delay() -> float:
+            cluster.primary.run("CREATE TABLE IF NOT EXISTS lagged (); INSERT INTO lagged DEFAULT VALUES")
+            found = re.search(r'^pgpool2_pool_nodes_replication_delay{.*role="standby"} (.*)$',
+                              asked.get("/metrics?format=pgpool2").text, re.MULTILINE)
+            assert found, "a standby that is behind has no delay"
+            return float(found[1])
+        harness.wait_until(delay, "the standby is behind")
+        text = asked.get("/metrics?format=pgpool2").text
+        assert int(re.search(r"^pgpool2_scrapes_total (.*)$", text, re.MULTILINE)[1]) > 1
+        assert "\npgpool2_last_scrape_error 0\n" in text and "\npgpool2_last_scrape_duration_seconds " in text

@@ -1,6 +1,7 @@
 """REST: what it tells, whom it obeys, and what it refuses."""
 
 import contextlib
+import email.utils
 import http.client
 import socket
 import ssl
@@ -72,6 +73,20 @@ def test_a_page_of_another_site_moves_nothing():
                        {"Sec_Fetch_Site": "same-site"}):
             assert user.post("/api/servers/1/detach", **fields).status == 403
         assert user.post("/api/servers/1/detach", Origin=f"http://127.0.0.1:{user.port}").status == 200
+
+
+def test_links_load_balancers_and_proxies_are_served():
+    with served(0) as (_, gate):
+        def ask(method: str, target: str, **fields: str) -> web.Answer:
+            line = http.client.HTTPConnection("127.0.0.1", gate.rest_port, timeout=harness.WAIT_LIMIT)
+            line.request(method, target, headers={name.replace("_", "-"): value for name, value in fields.items()})
+            return web.Answer(line.getresponse())
+        link = {"Sec_Fetch_Site": "same-site", "Sec_Fetch_Mode": "navigate", "Authorization": USER}
+        assert ask("GET", "/", **link).status == 200
+        assert ask("POST", "/api/reload", **link).status == ask("GET", "/api/sessions", **link).status == 403
+        assert ask("OPTIONS", "/readyz").status == 200
+        assert ask("GET", f"http://127.0.0.1:{gate.rest_port}/livez").text == "ok\n"
+        assert email.utils.parsedate_to_datetime(ask("GET", "/nothing").fields["Date"]).tzname() == "UTC"
 
 
 def test_what_can_not_be_done_is_told():
