@@ -1,5 +1,6 @@
 #include "admin/console.hpp"
 
+#include "config/database_names.hpp"
 #include "config/text.hpp"
 #include "core/runtime/log.hpp"
 #include "protocol/byte_reader.hpp"
@@ -131,6 +132,8 @@ awaitable<std::string> console::act(const core::console_question& asked, std::st
     if (verb == "kill" && database.empty()) co_return "a database is required";
     if (!database.empty() && database == gate_.settings()->console_database)
         co_return fmt::format("cannot {} admin db: {}", verb, database);
+    // An alias stands for its database, with all other names of that.
+    if (!database.empty()) database = config::server_database_of(*gate_.settings(), database);
     if (!database.empty() && !knows(database))
         co_return fmt::format("no such database: {}", database);
     const auto context = fmt::format("console client {}", asked.client);

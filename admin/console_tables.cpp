@@ -1,7 +1,9 @@
 #include "admin/console_tables.hpp"
 
+#include "config/database_names.hpp"
 #include "config/parameter.hpp"
 #include "config/show.hpp"
+#include "config/text.hpp"
 #include "core/command_line.hpp"
 
 #include <fmt/chrono.h>
@@ -188,7 +190,7 @@ result_table clients_table(const console_source& source)
         const auto wait = text_of(each.turn_wait);
         const auto* const state = each.turn_wait.count() > 0 ? "waiting" : "active";
         const auto since = each.links.empty() ? each.began_at : each.links.front().leased_at;
-        table.rows.push_back({"C", each.user, each.database, state, each.client_host,
+        table.rows.push_back({"C", each.login_user, each.login_database, state, each.client_host,
                               to_string(each.client_port), "",
                               to_string(source.gate.settings()->port), time_text(each.began_at),
                               time_text(since), wait.seconds, wait.rest, "0", to_string(each.pid),
@@ -229,12 +231,19 @@ result_table databases_table(const console_source& source)
     auto table = table_of({"name", "host", "+port", "database", "force_user", "+pool_size",
                            "+min_pool_size", "+reserve_pool", "pool_mode", "+max_connections",
                            "+current_connections", "+paused", "+disabled"});
-    for (const auto& [name, count] : counts) {
+    std::set<std::string> names;
+    for (const auto& [name, count] : counts) names.insert(name);
+    for (const std::string_view item : settings.database_alias_list)
+        names.emplace(config::trimmed(item.substr(0, item.find(':'))));
+    for (const auto& name : names) {
+        const auto database = config::server_database_of(settings, name);
+        const auto count = counts[database];
         table.rows.push_back(
-            {name, view.nodes[main].hostname, to_string(view.nodes[main].port), name, "",
+            {name, view.nodes[main].hostname, to_string(view.nodes[main].port), database,
+             config::server_user_of(settings, name).value_or(""),
              to_string(settings.num_init_children), to_string(settings.min_pool_size), "0",
              std::string{name_of_mode(config::pool_mode_of(settings, "", name))}, "0",
-             to_string(count), is_paused(source.gate, name) ? "1" : "0", "0"});
+             to_string(count), is_paused(source.gate, database) ? "1" : "0", "0"});
     }
     return table;
 }

@@ -162,15 +162,6 @@ privileges privileges_of(const std::string& status)
                         std::ranges::any_of(numbers_of(status, "Groups"), may_ping)};
 }
 
-/// Whether the unit for systemd is installed under the same prefix as this program.
-bool has_service()
-{
-    std::error_code failure;
-    const auto prefix = fs::read_symlink("/proc/self/exe", failure).parent_path().parent_path();
-    return fs::exists(prefix / "lib/systemd/system/pgtorii.service", failure) &&
-           fs::exists("/run/systemd/system", failure);
-}
-
 std::string name_of_user(uid_t id)
 {
     const auto* const known = ::getpwuid(id);
@@ -178,6 +169,14 @@ std::string name_of_user(uid_t id)
 }
 
 }  // namespace
+
+bool has_service()
+{
+    std::error_code failure;
+    const auto prefix = fs::read_symlink("/proc/self/exe", failure).parent_path().parent_path();
+    return fs::exists(prefix / "lib/systemd/system/pgtorii.service", failure) &&
+           fs::exists("/run/systemd/system", failure);
+}
 
 std::vector<command> commands_of(const config::settings& values)
 {
@@ -219,6 +218,7 @@ runner find_runner(const fs::path& pid_file)
         return who;
     }
     who.rights = privileges_of(status);
+    who.is_running = true;
     const auto ids = numbers_of(status, "Uid");
     const bool is_other = ids.size() > 1 && ids[1] != own;
     if (!is_other) return who;
@@ -226,7 +226,8 @@ runner find_runner(const fs::path& pid_file)
            .user = ids[1],
            .groups = numbers_of(status, "Groups"),
            .is_self = false,
-           .rights = who.rights};
+           .rights = who.rights,
+           .is_running = true};
     const auto groups = numbers_of(status, "Gid");
     if (groups.size() > 1) who.groups.push_back(groups[1]);
     return who;

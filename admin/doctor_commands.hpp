@@ -59,7 +59,11 @@ struct runner {
     std::vector<gid_t> groups;
     bool is_self = true;  ///< Then the kernel is asked, else the modes of files.
     privileges rights{};
+    bool is_running = false;  ///< The process of the pid file.
 };
+
+/// Whether systemd runs, and its unit is installed under the same prefix as this program.
+bool has_service();
 
 /// That of the process whose id is in `pid_file`, else this one's. If no pgtorii is running and
 /// the service is installed, the capabilities of the service are assumed.

@@ -66,6 +66,7 @@ struct secret_facts {
     ha::observation seen;
     /// Of a SCRAM verifier: the server keeps the very same one. Nothing: not known.
     std::optional<bool> is_same_verifier;
+    bool is_for_servers = false;  ///< Its entry has config::server_user_prefix.
 };
 
 struct cluster_facts {
@@ -75,6 +76,7 @@ struct cluster_facts {
     std::optional<recovery_facts> recovery;
     std::string directory_refusal;  ///< The server's words about auth_query; empty: it has run.
     std::string login_trigger_databases;  ///< Their names, with commas between them.
+    bool wants_passwords = false;  ///< It asks sr_check_user for one, and so probably all users.
     std::vector<secret_facts> secrets;
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;

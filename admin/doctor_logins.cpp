@@ -3,6 +3,7 @@
 #include "admin/doctor_words.hpp"
 #include "config/ip_address.hpp"
 #include "config/text.hpp"
+#include "core/login/user_directory.hpp"
 #include "core/runtime/tls_error.hpp"
 #include "ha/view/error.hpp"
 
@@ -184,7 +185,8 @@ std::optional<diagnostic> judge(const configuration& of, const ha::node_config& 
     const auto say = [&](severity level, std::string_view message, std::string_view hint) {
         return finding(level, of.passwd_file, message, hint);
     };
-    const auto advice = fmt::format("Run {}", passwd_call(of, secret.user));
+    const std::string prefix{secret.is_for_servers ? config::server_user_prefix : ""};
+    const auto advice = fmt::format("Run {}", passwd_call(of, prefix + secret.user));
     if (secret.is_same_verifier == false) {
         return say(severity::error,
                    fmt::format("the SCRAM verifier of user {} is another one than node {} keeps: "
@@ -235,10 +237,40 @@ std::vector<diagnostic> judge_logins(const configuration& of, const cluster_fact
         found.push_back(
             finding(severity::error, place_of(of.node(facts.asked_node)),
                     fmt::format("auth_query is refused: {}", shortened(facts.directory_refusal)),
-                    "Correct auth_query, or give auth_user the right to it: users whom "
-                    "pool_passwd doesn't know can't log in."));
+                    fmt::format("Correct auth_query, or create its function in database {} and "
+                                "give auth_user the right to it: users whom pool_passwd doesn't "
+                                "know can't log in.",
+                                sql_name(core::login_of_directory(of.values).database))));
     }
     return found;
+}
+
+std::vector<diagnostic> judge_unknown_passwords(const configuration& of, const cluster_facts& facts,
+                                                const core::login_rules& rules)
+{
+    const auto& values = of.values;
+    const auto is_client = [&](const auto& entry) {
+        return entry.first != values.sr_check_user && entry.first != values.health_check_user &&
+               entry.first != values.recovery_user;
+    };
+    const auto tells_password = [](const config::hba_record& each) {
+        using enum config::hba_method;
+        return each.method == password || each.method == pam || each.method == ldap;
+    };
+    const bool is_told = values.enable_pool_hba
+                             ? std::ranges::any_of(rules.hba.records(), tells_password)
+                             : values.allow_clear_text_frontend_auth;
+    if (!facts.wants_passwords || is_told || !values.auth_query.empty() ||
+        !values.server_user_list.empty() || std::ranges::any_of(rules.credentials, is_client))
+        return {};
+    return {finding(
+        severity::warning, of.file,
+        fmt::format("the servers ask for passwords, and pgtorii knows none of its clients: their "
+                    "sessions will be neither pooled nor balanced{}",
+                    values.ssl ? ", and SCRAM logins over TLS will fail or fall back to plain text"
+                               : ""),
+        fmt::format("Set auth_query, as pgtorii init does, or run for each user {}",
+                    passwd_call(of, "NAME")))};
 }
 
 std::vector<diagnostic> judge_secrets(const configuration& of, const cluster_facts& facts)

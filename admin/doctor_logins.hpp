@@ -2,6 +2,7 @@
 
 #include "admin/doctor_facts.hpp"
 #include "config/load.hpp"
+#include "core/login/login_rules.hpp"
 
 #include <vector>
 
@@ -12,5 +13,10 @@ std::vector<config::diagnostic> judge_logins(const configuration& of, const clus
 
 /// Users of pool_passwd whose secrets don't log in.
 std::vector<config::diagnostic> judge_secrets(const configuration& of, const cluster_facts& facts);
+
+/// Reports servers that ask for passwords, if pgtorii has no way to learn those of clients.
+std::vector<config::diagnostic> judge_unknown_passwords(const configuration& of,
+                                                        const cluster_facts& facts,
+                                                        const core::login_rules& rules);
 
 }  // namespace pgtorii::admin::doctor

@@ -5,10 +5,14 @@
 #include "admin/doctor_commands.hpp"
 #include "admin/doctor_failover.hpp"
 #include "admin/doctor_logins.hpp"
+#include "admin/doctor_start.hpp"
 #include "admin/doctor_visits.hpp"
 #include "admin/doctor_watchdog.hpp"
 #include "core/login_files_of.hpp"
 #include "core/runtime/pid_file.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -54,18 +58,22 @@ int run_doctor(const core::command_line& call, std::ostream& out)
         const auto facts = doctor::ask_servers(of, read.login, read.tls);
         const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
         const auto who = doctor::find_runner(pid_file);
+        add(doctor::judge_start(of, call, who));
         add(doctor::judge_commands(of, who));
         if (!call.is_witness) add(doctor::judge_watchdog(of, who));
         add(doctor::judge_secrets(of, facts));
         add(doctor::judge_cluster(of, facts));
         add(doctor::judge_cache(of, facts));
         add(doctor::judge_pooling(of, facts));
+        add(doctor::judge_unknown_passwords(of, facts, *read.login));
         add(doctor::judge_failover(of, facts));
         add(doctor::judge_logins(of, facts));
         add(doctor::judge_recovery(of, facts));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
-    const auto report = config::report_of(outcome, call.config_file);
+    auto files = core::rule_files_in_use(call, outcome.values);
+    files.push_back(call.config_file);
+    const auto report = config::report_of(outcome, fmt::format("{}", fmt::join(files, ", ")));
     out << report.text;
     return report.exit_status;
 }

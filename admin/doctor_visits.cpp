@@ -1,5 +1,7 @@
 #include "admin/doctor_visits.hpp"
 
+#include "admin/server_challenge.hpp"
+#include "config/database_names.hpp"
 #include "config/text.hpp"
 #include "core/cache/memcached_words.hpp"
 #include "core/login/user_directory.hpp"
@@ -59,6 +61,19 @@ std::string directory_question(std::string_view query, std::string_view user)
                        text);
 }
 
+bool has_server_user_everywhere(const config::settings& values)
+{
+    const auto has_one = [&](std::string_view name) {
+        return config::server_user_of(values, name).has_value();
+    };
+    const auto left_has_one = [&](std::string_view item) {
+        return has_one(config::trimmed(item.substr(0, item.find(':'))));
+    };
+    if (!values.allowed_database_list.empty() && !values.allowed_database_list.contains("*"))
+        return std::ranges::all_of(values.allowed_database_list, has_one);
+    return has_one("*") && std::ranges::all_of(values.server_user_list, left_has_one);
+}
+
 class round {
 public:
     round(const configuration& of, const core::login_rules_ptr& users, runtime::tls_contexts tls)
@@ -101,6 +116,8 @@ private:
         co_await ask_about_recovery();
         co_await ask_about_login_triggers();
         co_await ask_directory();
+        if (const auto& as = asked_server().look.by.as; !as.password.empty())
+            facts_.wants_passwords = (co_await challenge_of(as)).wants_password;
         co_await try_secrets();
     }
 
@@ -149,6 +166,11 @@ private:
         auto looked = co_await ha::look_at(home_, node, what, names, tls_);
         if (looked.connection) looked.connection->close();
         co_return std::move(looked.seen);
+    }
+
+    awaitable<server_challenge> challenge_of(const ha::check_login& as)
+    {
+        return ask_for_challenge(home_, node_of(facts_.asked_node, as), tls_);
     }
 
     awaitable<void> ask(server_facts& server)
@@ -265,8 +287,11 @@ private:
     awaitable<void> try_secrets()
     {
         if (!users_) co_return;
-        const std::map<std::string, core::credential_ptr> sorted{users_->credentials.begin(),
-                                                                 users_->credentials.end()};
+        std::map<std::string, core::credential_ptr> sorted{users_->credentials.begin(),
+                                                           users_->credentials.end()};
+        // With a server user for every database, no server sees the secrets of clients.
+        if (has_server_user_everywhere(of_.values)) sorted.clear();
+        for (const auto& [user, known] : users_->server_credentials) sorted[user] = known;
         const auto deadline = clock::now() + secrets_limit;
         for (const auto& [user, known] : sorted) {
             const bool goes_on = clock::now() < deadline &&
@@ -275,6 +300,7 @@ private:
                                   facts_.secrets.back().seen.verdict != ha::verdict::absent);
             if (!goes_on) break;
             auto tried = co_await try_secret(user, *known);
+            tried.is_for_servers = users_->server_credentials.contains(user);
             facts_.secrets.push_back(std::move(tried));
         }
         facts_.untried_secret_count = sorted.size() - facts_.secrets.size();
@@ -294,10 +320,18 @@ private:
         if (tried.kind == kind::md5) as.password = known.md5_verifier(user);
         tried.seen = co_await look(facts_.asked_node, as, ha::look_for::life);
         // A verifier alone logs in nowhere: it has to be the server's own.
-        const bool is_wanted = tried.kind == kind::verifier &&
-                               tried.seen.verdict == ha::verdict::refused &&
-                               asked_server().rights && asked_server().rights->is_superuser;
-        if (is_wanted) tried.is_same_verifier = co_await compare_verifier(user, known);
+        const auto own = known.verifier();
+        if (tried.kind != kind::verifier || tried.seen.verdict != ha::verdict::refused || !own)
+            co_return tried;
+        if (asked_server().rights && asked_server().rights->is_superuser) {
+            tried.is_same_verifier = co_await compare_verifier(user, known);
+            co_return tried;
+        }
+        // Anybody is told the salt, and each change of a password draws a new one.
+        const auto asked = co_await challenge_of(as);
+        if (asked.scram &&
+            own->salt != std::string(asked.scram->salt.begin(), asked.scram->salt.end()))
+            tried.is_same_verifier = false;
         co_return tried;
     }
 

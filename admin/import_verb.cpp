@@ -8,12 +8,9 @@
 
 #include <fmt/format.h>
 
-#include <fcntl.h>
 #include <filesystem>
 #include <ostream>
 #include <stdexcept>
-#include <sys/stat.h>
-#include <unistd.h>
 #include <vector>
 
 namespace pgtorii::admin {
@@ -95,20 +92,6 @@ void check(const std::optional<config::problem>& failure)
     if (failure) throw refused{failure->message};
 }
 
-/// Makes a file that is not there yet, for those who may read `model`: PgBouncer's user is mostly
-/// pgtorii's, too.
-void make_like(const std::string& path, const std::string& model)
-{
-    const int file =
-        ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
-    if (file < 0) return;  // it is there, or writing it tells why not
-    constexpr mode_t mode_max = S_IRUSR | S_IWUSR | S_IRGRP;
-    struct stat status{};
-    if (::stat(model.c_str(), &status) == 0 && ::fchown(file, status.st_uid, status.st_gid) == 0)
-        ::fchmod(file, (status.st_mode | S_IRUSR | S_IWUSR) & mode_max);
-    ::close(file);
-}
-
 /// pgpool.conf alone lets nobody in.
 void tell_next_step(const options& asked, std::ostream& terminal)
 {
@@ -133,12 +116,13 @@ int run(const options& asked, std::ostream& out, std::ostream& terminal)
         asked.file, {.databases = asked.databases, .pool_passwd = name_in_conf(asked.pool_passwd)});
     for (const auto& each : made.diagnostics) terminal << to_text(each) << '\n';
     if (made.has_errors()) return 1;
+    // PgBouncer's user is mostly pgtorii's, too.
     if (!asked.pool_passwd.empty()) {
-        make_like(asked.pool_passwd, asked.file);
+        config::create_file_like(asked.pool_passwd, asked.file);
         check(config::update_pool_passwd(asked.pool_passwd, made.passwords));
     }
     if (!asked.hba_file.empty()) {
-        make_like(asked.hba_file, asked.file);
+        config::create_file_like(asked.hba_file, asked.file);
         check(config::replace_file(asked.hba_file, made.hba));
     }
     out << made.conf << std::flush;

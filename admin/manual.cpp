@@ -1,5 +1,6 @@
 #include "admin/manual.hpp"
 
+#include "admin/init_verb.hpp"
 #include "admin/passwd_options.hpp"
 #include "admin/route_options.hpp"
 #include "config/parameter.hpp"
@@ -81,12 +82,14 @@ std::string program_page()
         text += fmt::format(".TP\n\\fB{}\\fR\n{}\n", roff(each.verb), roff(each.meaning));
     }
     text += options_part();
+    text += help_section("INIT", init_help);
     text += help_section("ROUTE", route::options_help);
     text += help_section("PASSWD", passwd::verb_dialect.help);
     text += ".SH FILES\n.TP\n/etc/pgtorii/pgpool.conf\nthe configuration; without this file, "
             "/etc/pgpool2/pgpool.conf\n.TP\n/usr/share/doc/pgtorii\nthe manual\n"
             ".SH SIGNALS\nSIGHUP reads the configuration again. SIGTERM stops when the last client "
-            "has left, SIGINT ends the sessions first, SIGQUIT stops at once.\n"
+            "has left, SIGINT waits for open transactions up to shutdown_timeout, SIGQUIT stops at "
+            "once.\n"
             ".SH SEE ALSO\n.BR pgtorii\\-config (5)\n";
     return text;
 }

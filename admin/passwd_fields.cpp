@@ -1,10 +1,14 @@
 #include "admin/passwd_fields.hpp"
 
+#include "admin/blocking.hpp"
+#include "admin/server_challenge.hpp"
 #include "config/file_text.hpp"
 #include "config/load.hpp"
 #include "config/password_cipher.hpp"
 #include "config/secret_file.hpp"
 #include "config/text.hpp"
+#include "core/login/login_rules.hpp"
+#include "core/runtime/tls_loading.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/pcp_packet.hpp"
 #include "protocol/scram_keys.hpp"
@@ -36,25 +40,59 @@ secret key_of(const options& asked, const secret_prompt& ask, std::ostream& term
     auto read = config::read_pool_key(asked.key_file);
     for (const auto& each : read.diagnostics) terminal << config::to_text(each) << '\n';
     if (!read.key)
-        throw refused{fmt::format("encryption key not provided: there is none in {}",
+        throw refused{fmt::format("encryption key not provided: there is none in {}; write a line "
+                                  "of random text there, or name the key file with -k",
                                   config::in_quotes(asked.key_file))};
     return std::move(*read.key);
 }
 
-std::string pool_passwd_path(const std::string& config_file)
+config::settings settings_in(const std::string& config_file)
 {
     std::error_code unknown;  // then reading it tells why
     if (!std::filesystem::exists(config_file, unknown) && !unknown)
         throw refused{fmt::format("there is no file {}; name pgpool.conf with -f",
                                   config::in_quotes(config_file))};
-    const auto outcome = config::load_file(config_file);
+    auto outcome = config::load_file(config_file);
     for (const auto& each : outcome.diagnostics) {
         if (each.level == config::severity::error) throw refused{config::to_text(each)};
     }
     if (outcome.values.pool_passwd.empty())
         throw refused{
             fmt::format("pool_passwd is switched off in {}", config::in_quotes(config_file))};
-    return std::filesystem::path{config_file}.parent_path() / outcome.values.pool_passwd;
+    return std::move(outcome.values);
+}
+
+std::string pool_passwd_path(const std::string& config_file)
+{
+    return std::filesystem::path{config_file}.parent_path() / settings_in(config_file).pool_passwd;
+}
+
+void refuse_if_failed(const std::optional<config::problem>& failure)
+{
+    if (!failure) return;
+    const bool is_denied = failure->message.ends_with(std::strerror(EACCES));
+    throw refused{failure->message +
+                  (is_denied ? "; run this as root, or as the owner of the directory" : "")};
+}
+
+/// Salt and rounds of the user's verifier on the first server that asks for SCRAM.
+std::optional<protocol::scram_client::derivation> salt_on_servers(const config::settings& values,
+                                                                  std::string_view user)
+{
+    runtime::tls_context_ptr tls;
+    try {
+        tls = runtime::load_tls_now(std::make_shared<const config::settings>(values)).servers;
+    } catch (const runtime::tls_failure& wrong) {
+        throw refused{wrong.what()};
+    }
+    for (auto node : ha::cluster_config_of(values).nodes) {
+        if (!node.is_configured) continue;
+        node.login.user = user;
+        auto asked = run_blocking<server_challenge>(
+            [&](runtime::executor home) { return ask_for_challenge(home, node, tls); });
+        if (asked.scram) return std::move(asked.scram);
+    }
+    return std::nullopt;
 }
 
 pair_line read_pair(std::string_view line)
@@ -77,8 +115,31 @@ pair_line read_pair(std::string_view line)
 
 field_maker::field_maker(const options& asked, const secret_prompt& ask, std::ostream& terminal)
     : what_(asked.what),
-      key_(asked.what == form::aes ? key_of(asked, ask, terminal) : secret{})
+      key_(asked.what == form::aes ? key_of(asked, ask, terminal) : secret{}),
+      config_file_(asked.updates ? asked.config_file : ""),
+      terminal_(terminal)
 {
+}
+
+/// A verifier logs in only at servers that keep the very same one, so it needs their salt.
+secret field_maker::make_verifier(std::string_view user, const secret& password) const
+{
+    const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);
+    if (const auto wanted = salt_on_servers(values, user)) {
+        const auto keys =
+            protocol::derive_scram_keys(password.view(), wanted->salt, wanted->iteration_count);
+        if (!keys) return {};
+        const std::string salt(wanted->salt.begin(), wanted->salt.end());
+        const auto made = protocol::scram_verifier::from_keys(*keys, salt, wanted->iteration_count);
+        return made ? secret{made->to_text()} : secret{};
+    }
+    if (!values.backends.empty()) {
+        terminal_ << fmt::format("WARNING: no server has asked {} for SCRAM: the verifier gets a "
+                                 "new salt, and can't log in at a server that does\n",
+                                 config::in_quotes(user));
+    }
+    const auto made = protocol::scram_verifier::from_password(password.view());
+    return made ? secret{made->to_text()} : secret{};
 }
 
 secret field_maker::make(std::string_view user, const secret& password) const
@@ -94,8 +155,7 @@ secret field_maker::make(std::string_view user, const secret& password) const
         if (const auto hash = protocol::md5_verifier(user, password.view())) return secret{*hash};
         break;
     case form::scram:
-        if (const auto made = protocol::scram_verifier::from_password(password.view()))
-            return secret{made->to_text()};
+        if (auto made = make_verifier(user, password); !made.empty()) return made;
         break;
     case form::pcp:
         if (const auto hash = protocol::pcp_stored_hash(password.view()); !hash.empty())
@@ -139,8 +199,29 @@ void check_user(std::string_view user)
 
 void write_fields(const std::string& config_file, std::span<const config::password_change> made)
 {
-    const auto failure = config::update_pool_passwd(pool_passwd_path(config_file), made);
-    if (failure) throw refused{failure->message};
+    refuse_if_failed(config::update_pool_passwd(pool_passwd_path(config_file), made));
+}
+
+void provide_key(options& asked, std::ostream& terminal)
+{
+    std::error_code ignored;
+    if (asked.key || asked.asks_for_key || asked.has_named_key_file ||
+        std::filesystem::exists(asked.key_file, ignored))
+        return;
+    const auto passwords = pool_passwd_path(asked.config_file);
+    // A new key would take the place of the one that these were encrypted with.
+    if (core::needs_key(settings_in(asked.config_file),
+                        config::load_pool_passwd(passwords).entries))
+        return;
+    const auto key = config::random_secret();
+    if (!key) throw refused{"the cryptographic library refuses"};
+    const auto path = std::filesystem::path{asked.config_file}.parent_path() / core::key_file_name;
+    const bool has_passwords = std::filesystem::exists(passwords, ignored);
+    config::create_file_like(path, has_passwords ? passwords : asked.config_file);
+    refuse_if_failed(config::replace_file(path, std::string{key->view()} + '\n'));
+    config::create_file_like(passwords, path);
+    asked.key_file = path;
+    terminal << fmt::format("a new key is in {}\n", config::in_quotes(asked.key_file));
 }
 
 }  // namespace pgtorii::admin::passwd

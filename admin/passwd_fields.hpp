@@ -26,8 +26,12 @@ public:
     config::secret make(std::string_view user, const config::secret& password) const;
 
 private:
+    config::secret make_verifier(std::string_view user, const config::secret& password) const;
+
     form what_;
     config::secret key_;
+    std::string config_file_;  // whose servers are asked for their salts; empty: none are
+    std::ostream& terminal_;
 };
 
 /// A line of an input file.
@@ -48,6 +52,9 @@ config::secret password_of(const options& asked, const secret_prompt& ask,
                            std::string_view question);
 
 void check_user(std::string_view user);
+
+/// Creates pool_key beside pgpool.conf, if there is no key yet and nothing is encrypted.
+void provide_key(options& asked, std::ostream& terminal);
 
 /// Puts fields into the pool_passwd that pgpool.conf names.
 void write_fields(const std::string& config_file, std::span<const config::password_change> made);

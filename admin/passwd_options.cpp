@@ -70,7 +70,7 @@ void check(const options& asked)
         throw refused{"-m writes pool_passwd, and --pcp is for pcp.conf"};
     if (asked.password && !asked.input_file.empty())
         throw refused{"a password and -i don't go together"};
-    if (asked.user.empty()) throw refused{"name the user with -u"};
+    if (asked.user.empty() && asked.what != form::pcp) throw refused{"name the user with -u"};
 }
 
 }  // namespace
@@ -88,7 +88,7 @@ of a program.
 What it becomes:
       --aes                 encrypted by a key (the default): works with all methods of the servers
       --md5                 an MD5 hash with the user's name: for servers that ask for md5
-      --scram               a SCRAM-SHA-256 verifier: for clients that prove themselves by it
+      --scram               a SCRAM-SHA-256 verifier; with -m the one that the servers keep
       --pcp                 an MD5 hash for pcp.conf
 
 Options:
@@ -97,7 +97,8 @@ Options:
   -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
   -i, --input-file=FILE     lines of user:password, all of them
   -p, --prompt              ask for the password
-  -k, --key-file=FILE       the key of --aes is its first line ($PGPOOLKEYFILE, else ~/.pgpoolkey)
+  -k, --key-file=FILE       the key of --aes is its first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or
+                            ~/.pgpoolkey); if there is none, -m creates pool_key
   -K, --enc-key=KEY         the key itself
   -P, --prompt-for-key      ask for the key
   -h, --help                this text
@@ -117,7 +118,7 @@ Options:
   -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
   -i, --input-file=FILE     lines of user:password, all of them
   -p, --prompt              ask for the password
-  -k, --key-file=FILE       the key is its first line ($PGPOOLKEYFILE, else ~/.pgpoolkey)
+  -k, --key-file=FILE       the key is its first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or ~/.pgpoolkey)
   -K, --enc-key=KEY         the key itself
   -P, --prompt-for-key      ask for the key
   -h, --help                this text
@@ -149,7 +150,6 @@ options parse_options(std::span<const std::string> arguments, const core::surrou
     const char* const no_arguments[] = {"pgtorii"};
     const auto usual = core::parse_command_line(no_arguments, around);
     asked.config_file = usual.config_file;
-    asked.key_file = usual.key_file;
     asked.user = own_account().name;
     auto rest = read_options(
         arguments, spoken.short_options, spoken.long_options,
@@ -160,6 +160,8 @@ options parse_options(std::span<const std::string> arguments, const core::surrou
                                       : "unknown or misused option: see --help"};
         });
     if (asked.wants_help) return asked;
+    asked.has_named_key_file = !asked.key_file.empty() || !around.key_file.empty();
+    if (asked.key_file.empty()) asked.key_file = core::default_key_file(asked.config_file, around);
     if (rest.size() > 1) throw refused{"too many arguments"};
     for (auto& each : rest) {
         asked.password.emplace(each);

@@ -34,6 +34,7 @@ struct options {
     bool asks_for_key = false;               ///< -P
     std::optional<config::secret> key;       ///< -K
     std::string key_file;                    ///< -k, or from the surroundings; may be empty.
+    bool has_named_key_file = false;         ///< By -k or $PGPOOLKEYFILE.
     std::string config_file;                 ///< -f
     std::string user;                        ///< -u
     std::string input_file;                  ///< -i

@@ -35,7 +35,7 @@ void run(const options& asked, const secret_prompt& ask, std::ostream& out, std:
     if (!asked.input_file.empty()) {
         made = fields_of_file(asked, maker, terminal);
     } else {
-        check_user(asked.user);
+        if (asked.what != form::pcp) check_user(asked.user);
         made.push_back({asked.user, maker.make(asked.user, password_of(asked, ask, "password: "))});
     }
     if (asked.updates) {
@@ -53,7 +53,9 @@ int run_passwd(std::span<const std::string> arguments, const core::surroundings&
                const secret_prompt& ask, std::ostream& out, std::ostream& terminal)
 {
     try {
-        const auto asked = parse_options(arguments, around);
+        auto asked = parse_options(arguments, around);
+        if (!asked.wants_help && asked.updates && asked.what == form::aes)
+            provide_key(asked, terminal);
         if (asked.wants_help)
             out << verb_dialect.help;
         else

@@ -43,14 +43,16 @@ bool fits(std::string_view& line, std::string_view wanted)
 }  // namespace
 
 std::optional<config::secret> find_password(std::string_view file, std::string_view host, int port,
-                                            std::string_view user)
+                                            std::string_view user, std::string_view database)
 {
     const auto port_text = std::to_string(port);
     while (!file.empty()) {
         auto line = file.substr(0, file.find('\n'));
         file.remove_prefix(std::min(line.size() + 1, file.size()));
         if (line.ends_with('\r')) line.remove_suffix(1);  // of a file from Windows
-        if (fits(line, host) && fits(line, port_text) && fits(line, user)) return take_field(line);
+        if (fits(line, host) && fits(line, port_text) &&
+            (database.empty() || fits(line, database)) && fits(line, user))
+            return take_field(line);
     }
     return std::nullopt;
 }
@@ -64,7 +66,8 @@ std::string password_file_path()
 }
 
 std::optional<config::secret> read_password(const std::string& path, std::string_view host,
-                                            int port, std::string_view user, std::ostream& terminal)
+                                            int port, std::string_view user, std::ostream& terminal,
+                                            std::string_view database)
 {
     if (path.empty()) return std::nullopt;
     std::error_code ignored;
@@ -79,7 +82,7 @@ std::optional<config::secret> read_password(const std::string& path, std::string
     if (file.failure != 0) return ignore("can't be read");
     if (file.is_open_to_group || file.is_open_to_others)
         return ignore("has group or world access; permissions should be u=rw (0600) or less");
-    return find_password(file.bytes.view(), host, port, user);
+    return find_password(file.bytes.view(), host, port, user, database);
 }
 
 }  // namespace pgtorii::admin::pcp_client

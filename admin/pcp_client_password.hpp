@@ -12,9 +12,9 @@
 namespace pgtorii::admin::pcp_client {
 
 /// Returns the password of the first line that fits. A field `*` fits everything; a backslash takes
-/// the meaning from what follows it.
+/// the meaning from what follows it. With a `database` the lines are those of libpq's .pgpass.
 std::optional<config::secret> find_password(std::string_view file, std::string_view host, int port,
-                                            std::string_view user);
+                                            std::string_view user, std::string_view database = {});
 
 /// Returns $PCPPASSFILE, or .pcppass in the home directory; empty if there is none.
 std::string password_file_path();
@@ -22,7 +22,7 @@ std::string password_file_path();
 /// Looks into a file. A missing one has no passwords; nor has one that others may read, or that is
 /// no plain file, which `terminal` is told of.
 std::optional<config::secret> read_password(const std::string& path, std::string_view host,
-                                            int port, std::string_view user,
-                                            std::ostream& terminal);
+                                            int port, std::string_view user, std::ostream& terminal,
+                                            std::string_view database = {});
 
 }  // namespace pgtorii::admin::pcp_client

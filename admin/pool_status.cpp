@@ -3,6 +3,7 @@
 #include "admin/local_time.hpp"
 #include "admin/node_words.hpp"
 #include "config/parameter.hpp"
+#include "config/secret.hpp"
 #include "core/base/always_assert.hpp"
 #include "ha/view/cluster_config.hpp"
 
@@ -222,7 +223,7 @@ std::string value_text(const config::parameter& row, const config::value& value)
         if (row.is_password && !text->empty()) return "*****";
         const bool is_null =
             text->empty() && std::ranges::count(lists_null_when_empty, row.name) > 0;
-        return is_null ? "(null)" : *text;
+        return is_null ? "(null)" : config::without_passwords(*text);
     }
     const auto number = std::get<std::int64_t>(value);
     if (!row.words.empty()) return number_of(row, number);

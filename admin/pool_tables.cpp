@@ -2,6 +2,7 @@
 
 #include "admin/local_time.hpp"
 #include "admin/node_words.hpp"
+#include "config/secret.hpp"
 #include "core/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
@@ -209,7 +210,8 @@ result_table pool_recovery_table(const admin_source& source)
     const auto& last = source.recovery;
     if (last.step == ha::recovery_step::none) return table;
     table.rows.push_back({std::to_string(last.node), std::string{name_of(last.step)},
-                          local_time(last.started), local_time(last.step_started), last.failure});
+                          local_time(last.started), local_time(last.step_started),
+                          config::without_passwords(last.failure)});
     return table;
 }
 
@@ -233,6 +235,8 @@ result_table pool_failovers_table(const admin_source& source)
                               std::to_string(each.new_primary), local_time(each.started),
                               std::to_string(length.count()), phases, each.outcome, each.cause,
                               std::to_string(each.lost_bytes), each.detail, each.hint});
+        // The words of a script, or of a server, may be among them.
+        for (auto& cell : table.rows.back()) cell = config::without_passwords(cell);
     }
     return table;
 }

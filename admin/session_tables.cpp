@@ -2,6 +2,7 @@
 
 #include "admin/local_time.hpp"
 #include "admin/pool_tables.hpp"
+#include "config/secret.hpp"
 
 #include <fmt/format.h>
 
@@ -58,12 +59,29 @@ const link_facts* main_link(const session_facts& session)
     return session.links.empty() ? nullptr : &session.links.front();
 }
 
+/// The clients that a connection has served to their end.
+std::string served_count(const link_facts* link, bool is_connected)
+{
+    const std::uint64_t count = link ? link->session_count : 0;
+    return std::to_string(is_connected && count > 0 ? count - 1 : count);
+}
+
+/// What runs on the link, or ran there last. As in pg_stat_activity, not for other users.
+std::string statement_text(const session_facts& session, const link_facts& link,
+                           const admin_source& source)
+{
+    if (source.viewer && *source.viewer != session.user) return "<insufficient privilege>";
+    const auto& text =
+        link.node == session.statement_node ? session.statement : link.last_statement;
+    return cut(config::without_passwords(text), statement_bytes_max);
+}
+
 std::vector<std::string> process_row(const session_facts& session)
 {
     const auto* const link = main_link(session);
     return {std::to_string(session.pid),
             local_time(session.began_at),
-            "0",
+            served_count(link, true),
             session.database,
             session.user,
             link ? time_or_empty(link->connected_at) : "",
@@ -97,14 +115,14 @@ std::vector<std::string> pool_row(const pool_cells& cells, int node, const link_
 {
     return {cells.pid,
             cells.began_at,
-            "0",
+            served_count(link, cells.is_connected),
             std::to_string(cells.pool_id),
             std::to_string(node),
             cells.database,
             cells.user,
             link ? time_or_empty(link->connected_at) : "",
             link ? time_or_empty(link->leased_at) : "",
-            link ? time_or_empty(link->returned_at) : "",
+            link && !cells.is_connected ? time_or_empty(link->returned_at) : "",
             cells.idle,
             link ? "3" : "0",
             "0",
@@ -206,10 +224,7 @@ result_table pool_pools_table(const admin_source& source)
         auto cells = cells_of(session);
         for (const auto& link : links) {
             cells.is_balanced = link.node == session.balanced_node;
-            // The last one is not kept: an idle session has no room for it.
-            cells.statement = link.node == session.statement_node
-                                  ? cut(session.statement, statement_bytes_max)
-                                  : std::string{};
+            cells.statement = statement_text(session, link, source);
             table.rows.push_back(pool_row(cells, link.node, &link));
             const auto index = static_cast<std::size_t>(link.node);
             if (index < used_counts.size()) ++used_counts[index];

@@ -158,6 +158,8 @@ std::optional<protocol::pg_error> show_commands::answer(const question& asked,
     const auto pins = pins_.all();
     const auto checks = checks_.all();
     const auto failovers = failovers_.all();
+    const bool is_administrator =
+        asked.is_superuser || asked.settings.admin_users.contains(std::string{asked.user});
     const admin_source source{.view = asked.view,
                               .settings = asked.settings,
                               .counters = counts,
@@ -168,7 +170,9 @@ std::optional<protocol::pg_error> show_commands::answer(const question& asked,
                               .failovers = failovers,
                               .everybody = asked.everybody,
                               .watchdog = watchdogs_.get(),
-                              .cache = core::report_of(asked.cache)};
+                              .cache = core::report_of(asked.cache),
+                              .viewer =
+                                  is_administrator ? std::nullopt : std::optional{asked.user}};
     // The only one that tells something besides.
     if (asked.statement.kind == routing::statement_kind::pgpool_cache_delete)
         out.notice_response(forget_result(asked));

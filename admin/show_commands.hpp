@@ -33,6 +33,8 @@ struct admin_source {
     const core::census* everybody = nullptr;           ///< For those commands that need it.
     ha::watchdog_report watchdog{};
     core::cache_report cache{};
+    /// The one user whose statements may be shown. Nullopt: an administrator asks.
+    std::optional<std::string_view> viewer{};
 };
 
 using show_answer = std::variant<result_table, protocol::pg_error>;

@@ -28,6 +28,7 @@ int signal_of(core::stop_mode mode)
 {
     switch (mode) {
     case core::stop_mode::smart: return SIGTERM;
+    case core::stop_mode::draining:
     case core::stop_mode::fast: return SIGINT;
     case core::stop_mode::immediate: return SIGQUIT;
     }
@@ -77,6 +78,10 @@ int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
                     *pid)
              << std::flush;
 
+    // The first SIGINT waits for open transactions. Two at the same moment would count as one.
+    constexpr std::chrono::milliseconds repeat_pause{100};
+    if (mode == core::stop_mode::fast && !ends_within(process.get(), repeat_pause))
+        ::pidfd_send_signal(process.get(), signal_of(mode), nullptr, 0);
     for (int dots = 1; !ends_within(process.get(), dot_interval); ++dots) {
         terminal << '.' << std::flush;
         if (dots % dots_between_signals == 0) {

@@ -1,5 +1,8 @@
 #include "config/cross_checks.hpp"
 
+#include "config/database_names.hpp"
+#include "config/text.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -91,6 +94,18 @@ void check_logins(const settings& values, findings& found)
                       "themselves."}});
 }
 
+void check_database_names(const settings& values, findings& found)
+{
+    for (const std::string_view item : values.database_alias_list) {
+        const auto name = trimmed(item.substr(0, item.find(':')));
+        if (name == "*" || is_database_allowed(values, name)) continue;
+        found.push_back({severity::warning,
+                         "database_alias_list",
+                         {fmt::format("clients may not ask for the alias {}", in_quotes(name)),
+                          "See allowed_database_list and denied_database_list."}});
+    }
+}
+
 void check_watchdog(const settings& values, findings& found)
 {
     const auto is_configured = [](const watchdog_node& node) { return node.configured; };
@@ -154,24 +169,6 @@ void check_sizes(const settings& values, findings& found)
                           "ascend",
                           "With process_management_mode = dynamic, min_spare_children is below "
                           "max_spare_children, which is at most num_init_children."}});
-    const bool uses_memory = values.memqcache_method == cache_store::shmem &&
-                             (values.memory_cache_enabled || values.enable_shared_relcache);
-    if (!uses_memory) return;
-    if (values.memqcache_maxcache > values.memqcache_cache_block_size)
-        found.push_back({severity::error,
-                         "memqcache_maxcache",
-                         {fmt::format("memqcache_maxcache ({} bytes) is above "
-                                      "memqcache_cache_block_size ({} bytes)",
-                                      values.memqcache_maxcache, values.memqcache_cache_block_size),
-                          "A result must fit in one block."}});
-    if (values.memqcache_cache_block_size > values.memqcache_total_size)
-        found.push_back(
-            {severity::error,
-             "memqcache_cache_block_size",
-             {fmt::format("memqcache_cache_block_size ({} bytes) is above "
-                          "memqcache_total_size ({} bytes)",
-                          values.memqcache_cache_block_size, values.memqcache_total_size),
-              "The cache must hold at least one block."}});
 }
 
 }  // namespace
@@ -184,6 +181,7 @@ std::vector<finding> cross_check(const settings& values)
     check_node_limits(values, found);
     check_reserve(values, found);
     check_logins(values, found);
+    check_database_names(values, found);
     check_watchdog(values, found);
     check_watchdog_cache(values, found);
     check_sizes(values, found);

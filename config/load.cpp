@@ -5,6 +5,7 @@
 #include "config/former_settings.hpp"
 #include "config/names.hpp"
 #include "config/odd_character.hpp"
+#include "config/secret.hpp"
 #include "config/text.hpp"
 #include "config/written_value.hpp"
 
@@ -69,7 +70,7 @@ public:
         finish(outcome_.values.watchdog_nodes, &watchdog_node::wd_port);
         finish(outcome_.values.heartbeats, &heartbeat::heartbeat_port);
         warn_of_repeated();
-        note_ineffective();
+        warn_of_ineffective();
         for (const auto& found : cross_check(outcome_.values)) {
             const auto blamed = places_.find(found.parameter);
             const file_entry whole_file{{}, {}, file, 0};
@@ -223,17 +224,21 @@ private:
         while (!slots.empty() && !slots.back().configured) slots.pop_back();
     }
 
-    /// Says once, for each parameter that has no effect here, what takes its place; not where its
-    /// value is the default.
-    void note_ineffective()
+    /// Warns of each parameter that has no effect here, unless its value is the default.
+    void warn_of_ineffective()
     {
         for_each_parameter([this](const section&, const parameter& row) {
-            const auto place = places_.find(std::string(row.name));
-            if (row.instead.empty() || place == places_.end() ||
-                to_text(row, row.get(outcome_.values, 0)) == row.default_text)
-                return;
-            report(severity::notice, *place->second,
-                   {fmt::format("\"{}\" has no effect: {}", row.name, row.instead), {}});
+            if (row.instead.empty()) return;
+            for (std::size_t i = 0; i < slot_count(outcome_.values, row); ++i) {
+                const auto name = indexed_name(row, i);
+                const auto place = places_.find(name);
+                if (place == places_.end() ||
+                    to_text(row, row.get(outcome_.values, i)) == row.default_text)
+                    continue;
+                report(severity::warning, *place->second,
+                       {fmt::format("\"{}\" has no effect: {}", name, row.instead), {}});
+                outcome_.diagnostics.back().ineffective = name;
+            }
         });
     }
 
@@ -277,7 +282,7 @@ std::string to_text(const diagnostic& remark)
     const auto hint =
         remark.hint.empty() && remark.instead ? advice_to_write(*remark.instead) : remark.hint;
     if (!hint.empty()) text += fmt::format("; hint: {}", hint);
-    return text;
+    return without_passwords(text);
 }
 
 void sort_by_place(std::vector<diagnostic>& remarks, const std::string& main_file)

@@ -12,7 +12,7 @@
 namespace pgtorii::config {
 
 enum class severity : std::uint8_t {
-    notice,   // read as meant, but without effect here
+    notice,   // read as meant, and worth knowing
     warning,  // read, though perhaps not as meant
     error,    // the file must not be used
 };
@@ -27,6 +27,7 @@ struct diagnostic {
     /// The lines that would be right in the place of this one, where that is known; none: the line
     /// can go. They may hold passwords, and are for the file alone.
     std::optional<std::vector<std::string>> instead{};
+    std::string ineffective{};  ///< The parameter, if the remark is that it has no effect.
 };
 
 /// The most remarks on one file that are kept.

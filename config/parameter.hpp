@@ -75,6 +75,7 @@ struct parameter {
     std::string_view since = "4.3";  ///< First version of Pgpool-II that has it.
     std::string_view alias_of;       ///< An old name: its value goes to that parameter.
     std::string_view instead;        ///< It has no effect here: what takes its place.
+    std::string_view change_text;    ///< When a change takes effect, if `context` says too little.
 };
 
 /// The parameters of one section of the file, in the order in which they are shown.

@@ -42,7 +42,8 @@ std::string limits_of(const parameter& row)
 
 std::string explained(const parameter& row)
 {
-    return fmt::format("{}{} {}", row.meaning, limits_of(row), text_of(row.context));
+    const auto when = row.change_text.empty() ? text_of(row.context) : row.change_text;
+    return fmt::format("{}{} {}", row.meaning, limits_of(row), when);
 }
 
 std::string written_default(const parameter& row)

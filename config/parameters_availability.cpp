@@ -121,12 +121,10 @@ constexpr parameter failover_rows[] = {
 constexpr parameter online_recovery_rows[] = {
     row<&settings::client_idle_limit_in_recovery>(
         "client_idle_limit_in_recovery", "0",
-        "Idle limit for clients during the second recovery stage; -1 disconnects them at once and "
-        "0 disables it.")
+        "Disconnects a client that has been idle this long while a switchover or a graceful "
+        "detach waits for it; -1 disconnects it at once and 0 disables it.")
         .in_session()
-        .range(-1, int_max)
-        .without_effect(
-            "only native replication has a second recovery stage: use streaming_replication"),
+        .range(-1, int_max),
     row<&settings::recovery_1st_stage_command>(
         "recovery_1st_stage_command", "",
         "Script file name, inside the data directory of the main or primary node, run for the "

@@ -65,15 +65,14 @@ constexpr parameter query_cache_rows[] = {
         "memqcache_cache_block_size", "1MB",
         "Block size of the shared-memory cache; one result must fit in one block.")
         .in(unit::bytes)
-        .range(512, int_max),
+        .range(512, int_max)
+        .without_effect("results are not stored in blocks: memqcache_maxcache limits their size"),
     row<&settings::memqcache_expire>("memqcache_expire", "0",
                                      "Lifetime of cached results; 0 keeps them until invalidated."),
-    row<&settings::memqcache_max_num_cache>(
-        "memqcache_max_num_cache", "1000000",
-        "Number of entries in the shared-memory cache hash table (rounded up to a power of two)."),
+    row<&settings::memqcache_max_num_cache>("memqcache_max_num_cache", "1000000",
+                                            "The most results that the cache keeps in memory."),
     row<&settings::memqcache_maxcache>("memqcache_maxcache", "400kB",
-                                       "Largest result that is cached; must not exceed "
-                                       "memqcache_cache_block_size (checked at startup, fatal).")
+                                       "Largest result that is cached.")
         .in(unit::bytes),
     row<&settings::memqcache_memcached_host>("memqcache_memcached_host", "localhost",
                                              "Host of the memcached server."),
@@ -83,10 +82,10 @@ constexpr parameter query_cache_rows[] = {
                                      "Where cached results are stored."),
     row<&settings::memqcache_oiddir>(
         "memqcache_oiddir", "/var/log/pgpool/oiddir",
-        "Directory in which table-to-cache-entry maps are kept for invalidation."),
-    row<&settings::memqcache_total_size>(
-        "memqcache_total_size", "64MB",
-        "Size of the shared-memory cache; must hold at least one cache block.")
+        "Directory in which table-to-cache-entry maps are kept for invalidation.")
+        .without_effect("invalidation needs no files"),
+    row<&settings::memqcache_total_size>("memqcache_total_size", "64MB",
+                                         "Size of the cache in memory.")
         .in(unit::bytes)
         .range(0, int64_max),
 };
@@ -103,7 +102,8 @@ constexpr parameter relation_cache_and_misc_rows[] = {
     row<&settings::enable_shared_relcache>(
         "enable_shared_relcache", "on",
         "Shares cached system-catalog lookups among sessions through the query-cache storage, even "
-        "when the query cache itself is off."),
+        "when the query cache itself is off.")
+        .without_effect("sessions always share what the catalog has answered"),
     row<&settings::work_dir>("logdir", "",
                              "Old spelling of work_dir; from 4.7 an alias that logs a warning and "
                              "is ignored when empty.")
@@ -356,7 +356,7 @@ constexpr parameter pgtorii_rows[] = {
     row<&settings::min_pool_size>(
         "min_pool_size", "0",
         "So many connections to each server, of each user and database that is in use (or was in "
-        "the last five minutes), are opened in advance and outlive connection_life_time.")
+        "the last five minutes), are opened in advance and stay open while they are idle.")
         .range(0, 10'000)
         .at_reload()
         .ours(),
@@ -403,6 +403,70 @@ constexpr parameter pgtorii_rows[] = {
         .in(unit::bytes)
         .range(1048576, 1099511627776)
         .at_reload()
+        .ours(),
+    row<&settings::server_lifetime>(
+        "server_lifetime", "0",
+        "Closes a server connection of this age as soon as no session uses it. Each connection "
+        "gets up to a tenth less, so that they don't all close at once. 0 disables it.")
+        .at_reload()
+        .ours(),
+    row<&settings::shutdown_timeout>(
+        "shutdown_timeout", "5s",
+        "How long open transactions may go on after SIGINT, the signal of the service and the "
+        "container. 0 ends them at once.")
+        .range(0, 3600)
+        .at_reload()
+        .ours(),
+    row<&settings::allowed_database_list>(
+        "allowed_database_list", "",
+        "The database names that clients may ask for, aliases included, comma separated. Empty: "
+        "all.")
+        .at_reload()
+        .ours(),
+    row<&settings::denied_database_list>(
+        "denied_database_list", "",
+        "Database names that clients may not ask for, whatever allowed_database_list says.")
+        .at_reload()
+        .ours(),
+    row<&settings::database_alias_list>(
+        "database_alias_list", "",
+        "Other names for databases, as name:database. * on the left stands for every other name, "
+        "and on the right for the name itself.")
+        .pairs()
+        .at_reload()
+        .ours(),
+    row<&settings::server_user_list>(
+        "server_user_list", "",
+        "The user that all clients of a database name are on the servers, as name:user. * on the "
+        "left stands for every other name, and on the right for the client's own user.")
+        .pairs()
+        .at_reload()
+        .ours(),
+    row<&settings::application_name_add_host>(
+        "application_name_add_host", "off",
+        "Appends the client's address and port to the application_name of its login.")
+        .at_reload()
+        .ours(),
+    row<&settings::tcp_keepalives_idle>(
+        "tcp_keepalives_idle", "0",
+        "Idle time of a client or server connection before a TCP keepalive is sent; 0 is the "
+        "system's default.")
+        .range(0, 32767)
+        .ours(),
+    row<&settings::tcp_keepalives_interval>(
+        "tcp_keepalives_interval", "0",
+        "Time between unanswered TCP keepalives; 0 is the system's default.")
+        .range(0, 32767)
+        .ours(),
+    row<&settings::tcp_keepalives_count>(
+        "tcp_keepalives_count", "0",
+        "Unanswered TCP keepalives after which a connection is lost; 0 is the system's default.")
+        .range(0, 127)
+        .ours(),
+    row<&settings::tcp_user_timeout>(
+        "tcp_user_timeout", "0",
+        "How long sent data may stay unacknowledged before a client or server connection is lost; "
+        "0 is the system's default.")
         .ours(),
     row<&settings::auth_query>(
         "auth_query", "",
@@ -485,7 +549,8 @@ constexpr parameter pgtorii_rows[] = {
         .at_reload()
         .ours(),
     row<&settings::admin_users>("admin_users", "",
-                                "Users who may do everything in the console, comma separated.")
+                                "Users who may do everything in the console, and who see the "
+                                "statements of others, comma separated.")
         .at_reload()
         .ours(),
     row<&settings::stats_users>("stats_users", "", "Users who may read there, comma separated.")

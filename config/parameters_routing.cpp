@@ -69,7 +69,8 @@ constexpr parameter load_balancing_rows[] = {
         "track_table_mutation_table_buckets", "1024",
         "Hash buckets of the shared table-mutation map.")
         .range(64, 65536)
-        .from("master"),
+        .from("master")
+        .without_effect("track_table_mutation_table_size alone sizes the map"),
     row<&settings::track_table_mutation_table_size>(
         "track_table_mutation_table_size", "2048",
         "Entries of the shared table-mutation map; the oldest are evicted when full.")

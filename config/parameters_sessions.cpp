@@ -7,8 +7,8 @@ namespace {
 constexpr parameter connections_rows[] = {
     row<&settings::listen_addresses>("listen_addresses", "localhost",
                                      "Addresses to listen on for clients; * is all interfaces and "
-                                     "an empty value disables TCP. One that can't be had is left "
-                                     "out, with a warning."),
+                                     "an empty value disables TCP. One that can't be bound is left "
+                                     "out with a warning; if none can, the start fails."),
     row<&settings::listen_backlog_multiplier>("listen_backlog_multiplier", "2",
                                               "The listen backlog is this times num_init_children, "
                                               "and at least 4096.")
@@ -68,22 +68,24 @@ constexpr parameter authentication_rows[] = {
 constexpr parameter clustering_mode_rows[] = {
     row<&settings::backend_clustering_mode>(
         "backend_clustering_mode", "streaming_replication",
-        "How backends are kept in sync, and so how queries are routed."),
+        "How backends are kept in sync, and so how queries are routed. native_replication and "
+        "snapshot_isolation are refused at the start."),
     row<&settings::replication_mode>(
         "replication_mode", "off",
-        "Leftover of the pre-4.2 mode switch; it routes nothing and, while "
-        "failover_when_quorum_exists is on (the default), setting it on makes startup fail."),
+        "The switch for native replication before 4.2; on is refused at the start."),
 };
 
 constexpr parameter backends_rows[] = {
     slot<&settings::backends, &backend::backend_hostname>(
         "backend_hostname", "",
         "Host name or address of the backend, or a socket directory when it starts with a slash; "
-        "empty means the compiled-in socket directory."),
+        "empty means the compiled-in socket directory.")
+        .of_new_nodes(),
     slot<&settings::backends, &backend::backend_port>(
         "backend_port", "0",
         "TCP port of the backend with this node id; a non-zero port is what makes the node exist.")
-        .range(1024, 65535),
+        .range(1024, 65535)
+        .of_new_nodes(),
     slot<&settings::backends, &backend::backend_weight>(
         "backend_weight", "0",
         "Relative share of reads for this node; shares are normalised over all configured nodes.")
@@ -91,7 +93,8 @@ constexpr parameter backends_rows[] = {
     slot<&settings::backends, &backend::backend_data_directory>(
         "backend_data_directory", "",
         "Data directory of the backend, used for recovery and in command placeholders; required on "
-        "every node once a recovery stage command is set."),
+        "every node once a recovery stage command is set.")
+        .of_new_nodes(),
     slot<&settings::backends, &backend::backend_application_name>(
         "backend_application_name", "",
         "application_name of the walreceiver of this standby, used to find its row in "
@@ -103,8 +106,8 @@ constexpr parameter backends_rows[] = {
 constexpr parameter pools_rows[] = {
     row<&settings::child_life_time>(
         "child_life_time", "5min",
-        "Idle time after which a worker process is recycled; 0 disables it.")
-        .without_effect("one process serves all clients, and needs no recycling"),
+        "Closes a server connection that has been unused this long, as connection_life_time "
+        "does; the shorter of the two applies. 0 disables it."),
     row<&settings::child_max_connections>(
         "child_max_connections", "0",
         "Closes a connection to a server when this many client sessions have used it, so that no "
@@ -119,7 +122,8 @@ constexpr parameter pools_rows[] = {
         "and database can reuse them."),
     row<&settings::connection_life_time>(
         "connection_life_time", "0",
-        "Closes a cached backend connection this long after its last use; 0 keeps it."),
+        "Closes a cached backend connection this long after its last use; 0 leaves that to "
+        "child_life_time."),
     row<&settings::max_pool>(
         "max_pool", "4",
         "Times num_init_children, this is the most connections to servers that are open at once."),

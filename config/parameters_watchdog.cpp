@@ -4,29 +4,44 @@
 namespace pgtorii::config {
 namespace {
 
+constexpr std::string_view by_wd_port =
+    "heartbeats use the TCP connections of wd_port, several times within wd_heartbeat_deadtime";
+constexpr std::string_view fixed_quorum =
+    "the quorum always counts all configured nodes; remove a node from the file and restart";
+
 constexpr parameter watchdog_rows[] = {
     slot<&settings::watchdog_nodes, &watchdog_node::hostname>(
         "hostname", "localhost",
-        "Host name of this Pgpool node, also its identity in the watchdog cluster."),
+        "Host name of this Pgpool node, also its identity in the watchdog cluster.")
+        .at_restart(),
     slot<&settings::watchdog_nodes, &watchdog_node::pgpool_port>("pgpool_port", "0",
                                                                  "Client port of this Pgpool node.")
-        .range(1024, 65535),
+        .range(1024, 65535)
+        .at_restart(),
     slot<&settings::watchdog_nodes, &watchdog_node::wd_port>(
         "wd_port", "0",
         "Watchdog TCP port of this Pgpool node; the highest index set gives the cluster size.")
-        .range(1024, 65535),
+        .range(1024, 65535)
+        .at_restart(),
     slot<&settings::heartbeats, &heartbeat::heartbeat_device>(
         "heartbeat_device", "",
         "Semicolon-separated network devices matched by position with the heartbeat addresses; "
         "needs root.")
-        .separated_by(';'),
+        .separated_by(';')
+        .at_restart()
+        .without_effect("the routing table chooses the device for each heartbeat_hostname"),
     slot<&settings::heartbeats, &heartbeat::heartbeat_hostname>(
         "heartbeat_hostname", "",
-        "Semicolon-separated addresses for heartbeat signals of this Pgpool node.")
-        .separated_by(';'),
+        "Semicolon-separated addresses at which the wd_port of this node is reached, besides its "
+        "hostname.")
+        .separated_by(';')
+        .at_restart(),
     slot<&settings::heartbeats, &heartbeat::heartbeat_port>(
-        "heartbeat_port", "0", "UDP port for heartbeat signals of this Pgpool node.")
-        .range(1024, 65535),
+        "heartbeat_port", "0",
+        "Any port turns on the heartbeat_hostname of this node. The port itself is not opened: "
+        "heartbeats use wd_port.")
+        .range(1024, 65535)
+        .at_restart(),
     row<&settings::allow_multiple_failover_requests_from_node>(
         "allow_multiple_failover_requests_from_node", "off",
         "Lets repeated failure reports from one watchdog node count as separate votes toward "
@@ -84,14 +99,11 @@ constexpr parameter watchdog_rows[] = {
                                  "Turns on the watchdog (coordination among several Pgpool nodes); "
                                  "requires a pgpool_node_id file beside pgpool.conf."),
     row<&settings::wd_authkey>(
-        "wd_authkey", "",
-        "Shared secret for watchdog messages, heartbeat signals and watchdog IPC clients; empty "
-        "disables authentication.")
-        .password()
-        .at_reload(),
+        "wd_authkey", "", "Shared secret for watchdog messages; empty disables authentication.")
+        .password(),
     row<&settings::wd_de_escalation_command>(
         "wd_de_escalation_command", "",
-        "Shell command (no placeholders) run when this node gives up leadership, before the "
+        "Shell command (no placeholders) run when this node gives up leadership, after the "
         "virtual IP is released.")
         .at_reload(),
     row<&settings::wd_escalation_command>(
@@ -101,21 +113,25 @@ constexpr parameter watchdog_rows[] = {
         .at_reload(),
     row<&settings::wd_heartbeat_deadtime>(
         "wd_heartbeat_deadtime", "30s",
-        "Silence after which a Pgpool node is declared dead in heartbeat mode.")
+        "Time without a heartbeat of the leader before an election. The value 30 means 5 seconds; "
+        "any other is used as written.")
         .range(1, int_max),
     row<&settings::wd_heartbeat_keepalive>("wd_heartbeat_keepalive", "2s",
                                            "Interval between heartbeat signals sent.")
-        .range(1, int_max),
+        .range(1, int_max)
+        .without_effect(by_wd_port),
     row<&settings::wd_heartbeat_listen_addresses>(
         "wd_heartbeat_listen_addresses", "",
         "Semicolon-separated addresses that override the local heartbeat_hostname entry for "
         "receiving heartbeats; * means all.")
         .separated_by(';')
-        .from("4.7.1"),
+        .from("4.7.1")
+        .without_effect("heartbeats arrive at wd_listen_address"),
     row<&settings::wd_heartbeat_listen_port>("wd_heartbeat_listen_port", "0",
                                              "Overrides the local heartbeat_port entry for "
                                              "receiving heartbeats; 0 keeps heartbeat_port.")
-        .from("4.7.1"),
+        .from("4.7.1")
+        .without_effect("heartbeats arrive at wd_listen_port"),
     row<&settings::wd_no_show_node_removal_timeout>(
         "wd_initial_node_showup_time", "0",
         "Name of wd_no_show_node_removal_timeout in 4.3.0 only.")
@@ -124,7 +140,8 @@ constexpr parameter watchdog_rows[] = {
     row<&settings::wd_interval>("wd_interval", "10s", "Interval between life checks."),
     row<&settings::wd_ipc_socket_dir>(
         "wd_ipc_socket_dir", socket_directory,
-        "Directory of the Unix socket through which local tools talk to the watchdog."),
+        "Directory of the Unix socket through which local tools talk to the watchdog.")
+        .without_effect("the watchdog has no socket for local tools: use PCP or REST"),
     row<&settings::wd_life_point>(
         "wd_life_point", "3",
         "Failed query-mode life checks before a Pgpool node is declared dead."),
@@ -158,7 +175,8 @@ constexpr parameter watchdog_rows[] = {
         "wd_lost_node_removal_timeout", "0",
         "Time after which a lost watchdog node stops counting as a cluster member; 0 disables "
         "removal.")
-        .at_reload(),
+        .at_reload()
+        .without_effect(fixed_quorum),
     row<&settings::wd_monitoring_interfaces_list>(
         "wd_monitoring_interfaces_list", "",
         "Network interfaces whose link state is monitored; any means all but loopback and an empty "
@@ -168,14 +186,16 @@ constexpr parameter watchdog_rows[] = {
         "Time after which a configured watchdog node that never appeared stops counting as a "
         "cluster member; 0 disables removal.")
         .at_reload()
-        .from("4.3.1"),
+        .from("4.3.1")
+        .without_effect(fixed_quorum),
     row<&settings::wd_priority>("wd_priority", "1",
                                 "Weight of this node in watchdog leader elections; higher wins."),
     row<&settings::wd_remove_shutdown_nodes>(
         "wd_remove_shutdown_nodes", "off",
         "Drops a watchdog node that shut down cleanly from cluster membership at once, shrinking "
         "the vote count.")
-        .at_reload(),
+        .at_reload()
+        .without_effect(fixed_quorum),
 };
 
 constexpr section watchdog_sections[] = {

@@ -5,8 +5,10 @@
 #include "config/text.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
+#include <openssl/rand.h>
 
 #include <algorithm>
 #include <array>
@@ -105,6 +107,13 @@ std::optional<secret> decrypt_password(std::string_view base64, std::string_view
     std::optional<secret> made{secret{password}};
     wipe(password);
     return made;
+}
+
+std::optional<secret> random_secret()
+{
+    std::array<unsigned char, 16> bytes{};
+    if (::RAND_priv_bytes(bytes.data(), bytes.size()) != 1) return std::nullopt;
+    return secret{fmt::format("{:02x}", fmt::join(bytes, ""))};
 }
 
 bool pool_key_outcome::has_errors() const

@@ -23,6 +23,9 @@ std::optional<std::string> encrypt_password(std::string_view password, std::stri
 /// Nothing when `base64` was not made with this key.
 std::optional<secret> decrypt_password(std::string_view base64, std::string_view key);
 
+/// 32 random hexadecimal digits, for a new key or password. Nothing when the library refuses.
+std::optional<secret> random_secret();
+
 struct pool_key_outcome {
     std::optional<secret> key;  ///< Nothing: there is no such file, or it is of no use.
     std::vector<diagnostic> diagnostics;

@@ -24,6 +24,9 @@ enum class password_kind : std::uint8_t {
     scram,  ///< "SCRAM-SHA-256$..." as PostgreSQL stores it. Pgpool-II refuses these.
 };
 
+/// Before a user's name in pool_passwd: the password is for servers only, and lets no client in.
+inline constexpr std::string_view server_user_prefix = "server_user/";
+
 struct password_entry {
     password_kind kind = password_kind::text;
     secret value;

@@ -54,6 +54,9 @@ reload_outcome reload(const settings& running, settings fresh, const std::vector
             always_assert(!failure);
         }
     });
+    // With the marks of which slots exist.
+    outcome.values.watchdog_nodes = running.watchdog_nodes;
+    outcome.values.heartbeats = running.heartbeats;
     return outcome;
 }
 

@@ -94,6 +94,12 @@ std::optional<problem> store_any(T& member, const parameter& row, const value& g
 struct row_builder : parameter {
     using self = row_builder;
     constexpr self& at_reload() { return (context = config::context::reload, *this); }
+    constexpr self& at_restart() { return (context = config::context::restart, *this); }
+    constexpr self& of_new_nodes()
+    {
+        change_text = "A reload adds nodes; a change to an existing node needs a restart.";
+        return *this;
+    }
     constexpr self& in_session() { return (context = config::context::session, *this); }
     constexpr self& password() { return (is_password = true, *this); }
     constexpr self& octal() { return (is_octal = true, *this); }

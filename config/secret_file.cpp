@@ -134,6 +134,19 @@ std::optional<problem> replace_file(const std::string& path, std::string_view co
     return replace(target, content, [&target](int made) { return dress_like(made, target); });
 }
 
+void create_file_like(const std::string& path, const std::string& model)
+{
+    const open_file file{
+        ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, private_mode)};
+    if (file.get() < 0) return;  // it is there, or writing it tells why not
+    struct stat status{};
+    if (::stat(model.c_str(), &status) != 0 ||
+        ::fchown(file.get(), status.st_uid, status.st_gid) != 0)
+        return;
+    // Only a file of root may be open to its group: see secret_file.
+    if (status.st_uid == 0) ::fchmod(file.get(), private_mode | (status.st_mode & S_IRGRP));
+}
+
 std::optional<problem> replace_own_file(const std::string& path, std::string_view content)
 {
     return replace(path, content, [](int made) { return ::fchmod(made, public_mode) == 0; });

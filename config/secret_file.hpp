@@ -28,8 +28,11 @@ secret_file read_secret_file(const std::string& path, std::size_t bytes_max);
 /// its target is replaced. Gives what went wrong; then nothing has changed.
 std::optional<problem> replace_file(const std::string& path, std::string_view content);
 
-/// The same for a file that only this program writes: all may read it, and a symbolic link is
-/// replaced itself, since in a directory that is open to all anybody may have made it.
+/// Creates an empty file unless there is one, for those who may read `model` but not for others.
+void create_file_like(const std::string& path, const std::string& model);
+
+/// As replace_file, for a file that only this program writes: all may read it, and a symbolic link
+/// is replaced itself, since in a directory that is open to all anybody may have made it.
 std::optional<problem> replace_own_file(const std::string& path, std::string_view content);
 
 }  // namespace pgtorii::config

@@ -429,6 +429,18 @@ struct settings {
     std::chrono::seconds idle_in_transaction_timeout{};  ///< Zero: no limit.
     std::int64_t prepared_statement_size_max{};          ///< Bytes of all clients' statements.
     std::int64_t message_size_max{};                     ///< Bytes of a client's message.
+    std::chrono::seconds server_lifetime{};
+    std::chrono::seconds shutdown_timeout{};  ///< Zero: no wait.
+    string_list allowed_database_list;        ///< Empty: all.
+    string_list denied_database_list;
+    string_list database_alias_list;  ///< "name:database"
+    string_list server_user_list;     ///< "name:user"
+    bool application_name_add_host{};
+    // Zero: the system's default.
+    std::chrono::seconds tcp_keepalives_idle{};
+    std::chrono::seconds tcp_keepalives_interval{};
+    int tcp_keepalives_count{};
+    std::chrono::milliseconds tcp_user_timeout{};
     std::string auth_query;
     std::string auth_user;
     std::string auth_password;

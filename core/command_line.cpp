@@ -49,6 +49,7 @@ stop_mode stop_mode_of(const std::string& text)
 /// Verbs that have options of their own, and must be the first word.
 std::optional<verb> verb_with_arguments(std::string_view word)
 {
+    if (word == "init") return verb::init;
     if (word == "route") return verb::route;
     if (word == "passwd") return verb::passwd;
     if (word == "upgrade-config") return verb::upgrade_config;
@@ -119,7 +120,36 @@ std::string variable(const char* name)
     return value ? value : "";
 }
 
+/// A file that can't be looked at counts as there: reading it tells why, and other rules must not
+/// take its place.
+std::filesystem::path beside_or(const std::filesystem::path& config_file, const char* name,
+                                std::filesystem::path otherwise)
+{
+    auto beside = config_file.parent_path() / name;
+    std::error_code failure;
+    const auto type = std::filesystem::symlink_status(beside, failure).type();
+    return type == std::filesystem::file_type::not_found ? std::move(otherwise) : std::move(beside);
+}
+
+void fill_in_files(command_line& asked, const surroundings& around)
+{
+    const auto fill = [&](std::filesystem::path& file, const char* name) {
+        if (file.empty()) file = beside_or(asked.config_file, name, around.configuration / name);
+    };
+    fill(asked.hba_file, hba_file_name);
+    fill(asked.pcp_file, pcp_file_name);
+    if (asked.key_file.empty()) asked.key_file = default_key_file(asked.config_file, around);
+}
+
 }  // namespace
+
+std::filesystem::path default_key_file(const std::filesystem::path& config_file,
+                                       const surroundings& around)
+{
+    if (!around.key_file.empty()) return around.current_directory / around.key_file;
+    const std::filesystem::path home = around.home;
+    return beside_or(config_file, key_file_name, home.empty() ? home : home / ".pgpoolkey");
+}
 
 surroundings read_surroundings()
 {
@@ -142,17 +172,8 @@ command_line parse_command_line(std::span<const char* const> arguments, const su
     const auto count = static_cast<int>(words.size());
     words.push_back(nullptr);
 
-    const auto& configuration = around.configuration;
     command_line asked;
-    asked.config_file = configuration / "pgpool.conf";
-    asked.hba_file = configuration / "pool_hba.conf";
-    asked.pcp_file = configuration / "pcp.conf";
-    if (!around.key_file.empty()) {
-        asked.key_file = around.current_directory / around.key_file;
-    } else if (!around.home.empty()) {
-        asked.key_file = std::filesystem::path{around.home} / ".pgpoolkey";
-    }
-
+    asked.config_file = around.configuration / "pgpool.conf";
     if (const auto first = verb_with_arguments(arguments.size() > 1 ? arguments[1] : "")) {
         asked.what = *first;
         asked.verb_arguments.assign(arguments.begin() + 2, arguments.end());
@@ -169,6 +190,7 @@ command_line parse_command_line(std::span<const char* const> arguments, const su
         if (found == '?' || found == ':') refuse_option(found, words, known.letters);
         if (!apply(found, asked, around.current_directory)) return asked;
     }
+    fill_in_files(asked, around);
     const auto first_word = static_cast<std::size_t>(optind);
     const auto rest = std::span<char* const>{words}.first(words.size() - 1).subspan(first_word);
     const auto named = verb_of(rest);

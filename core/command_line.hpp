@@ -20,14 +20,20 @@ enum class verb : std::uint8_t {
     check,                // the same, and asks the servers
     print_sample_config,  // on standard output
     print_manual,         // a page of it, on standard output
+    init,                 // writes the files for a running cluster
     route,                // off line: where statements would go
     passwd,               // makes password fields
     upgrade_config,       // writes an old pgpool.conf anew
     import_pgbouncer,     // makes a pgpool.conf of a pgbouncer.ini
 };
 
-/// How the running process ends: smart waits for all sessions, fast and immediate do not.
-enum class stop_mode : std::uint8_t { smart, fast, immediate };
+/// How the running process ends, from the gentlest to the hardest.
+enum class stop_mode : std::uint8_t {
+    smart,      ///< Waits for all sessions.
+    draining,   ///< Waits for open transactions, up to shutdown_timeout.
+    fast,       ///< Cancels what runs, and tells the clients.
+    immediate,  ///< Tells nobody.
+};
 
 /// A command line as Pgpool-II's program takes it. File names are absolute.
 struct command_line {
@@ -57,12 +63,17 @@ inline constexpr const char* configuration_directory = "/etc/pgpool2";
 /// Where our own files are, if there is a pgpool.conf.
 inline constexpr const char* own_directory = "/etc/pgtorii";
 
+/// Files that count when they stand beside pgpool.conf, and no option names another.
+inline constexpr const char* hba_file_name = "pool_hba.conf";
+inline constexpr const char* pcp_file_name = "pcp.conf";
+inline constexpr const char* key_file_name = "pool_key";
+
 /// What a command line means depends on these.
 struct surroundings {
     std::filesystem::path current_directory;
     std::string home;
     std::string key_file;  ///< $PGPOOLKEYFILE
-    /// Where the files are that no option names.
+    /// Where the files are that no option names, and that are not beside pgpool.conf.
     std::filesystem::path configuration = configuration_directory;
 };
 
@@ -71,9 +82,13 @@ surroundings read_surroundings();
 
 /// Reads the arguments, the program's name first. Options may stand before or behind the verb, be
 /// abbreviated and be joined, as getopt_long does it for Pgpool-II. Throws bad_usage. Not for
-/// several threads at once. Only as the first word "route", "passwd", "upgrade-config" and
+/// several threads at once. Only as the first word "init", "route", "passwd", "upgrade-config" and
 /// "import-pgbouncer" are verbs, with options of their own.
 command_line parse_command_line(std::span<const char* const> arguments, const surroundings& around);
+
+/// The key file without -k: $PGPOOLKEYFILE, pool_key beside pgpool.conf, or ~/.pgpoolkey.
+std::filesystem::path default_key_file(const std::filesystem::path& config_file,
+                                       const surroundings& around);
 
 /// The line of --version. It begins with the words that scripts look for.
 std::string version_text();

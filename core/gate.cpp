@@ -4,6 +4,7 @@
 #include "core/catalog/catalog_service.hpp"
 #include "core/gate_limits.hpp"
 #include "core/links/connection_budget.hpp"
+#include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
 #include "core/service_manager.hpp"
@@ -55,6 +56,14 @@ int backlog_of(const config::settings& settings)
     const auto wanted =
         std::int64_t{settings.num_init_children} * settings.listen_backlog_multiplier;
     return static_cast<int>(std::clamp<std::int64_t>(wanted, 4'096, 10'000));
+}
+
+/// How long a parked link is kept. Zero: without limit.
+std::chrono::seconds idle_life_of(const config::settings& settings)
+{
+    const auto [shorter, longer] =
+        std::minmax(settings.child_life_time, settings.connection_life_time);
+    return shorter.count() > 0 ? shorter : longer;
 }
 
 int worker_count_of(const config::settings& settings)
@@ -215,16 +224,19 @@ void gate::open_listeners()
     auto by_tcp = has_tcp ? listening_socket::tcp_sockets{}
                           : listening_socket::open_tcp(settings_->listen_addresses.items,
                                                        settings_->port, backlog);
+    if (by_tcp.opened.empty() && !by_tcp.failures.empty())
+        throw listen_failure{by_tcp.failures.front()};
     std::ranges::move(by_tcp.opened, std::back_inserter(listeners_));
     if (listeners_.empty()) {
-        if (!by_tcp.failures.empty()) throw listen_failure{by_tcp.failures.front()};
         throw listen_failure{"no socket created for listening",
                              "Set listen_addresses or unix_socket_directories."};
     }
     for (const auto& each : by_tcp.failures)
         log(config::message_level::warning, each.what(), {}, each.hint);
-    for (const auto& each : listeners_)
+    for (const auto& each : listeners_) {
+        runtime::set_keepalive_times(each.fd(), *settings_);
         log(config::message_level::log, fmt::format("listening on {}", each.name()));
+    }
 }
 
 std::size_t gate::session_count() const
@@ -343,8 +355,9 @@ void gate::on_signal(signal_request request, int signal_number)
     case signal_request::stop_fast:
     case signal_request::stop_immediate: break;
     }
+    const auto by_sigint = stopping_ == stop_mode::draining ? stop_mode::fast : stop_mode::draining;
     const auto mode = request == signal_request::stop_smart  ? stop_mode::smart
-                      : request == signal_request::stop_fast ? stop_mode::fast
+                      : request == signal_request::stop_fast ? by_sigint
                                                              : stop_mode::immediate;
     log(config::message_level::log, fmt::format("shutting down by signal {}", signal_number));
     if (watchdog_) watchdog_->stop_alone();
@@ -381,6 +394,27 @@ awaitable<> gate::synchronize_workers()
     while (*left > 0) (void)co_await done->async_wait(tuple_token);
 }
 
+/// Closes each client between two transactions. Returns when none is left, at shutdown_timeout, or
+/// when a harder stop has been asked for.
+awaitable<> gate::finish_sessions()
+{
+    if (settings_->shutdown_timeout.count() == 0) co_return;
+    // A worker may have handed a client to another one just before its door closed.
+    co_await synchronize_workers();
+    on_each_home([](session_home& home) { home.finish_sessions(); });
+    const auto limit = clock::now() + settings_->shutdown_timeout;
+    runtime::timer pause{control_.get_executor()};
+    while (session_count() > 0 && *stopping_ == stop_mode::draining) {
+        if (clock::now() >= limit) {
+            log(config::message_level::log,
+                fmt::format("terminating {} sessions after shutdown_timeout", session_count()));
+            co_return;
+        }
+        pause.expires_after(smart_look_period / 5);
+        (void)co_await pause.async_wait(tuple_token);
+    }
+}
+
 /// Ends everything, in order: no new clients, the clients there are, the control plane.
 awaitable<> gate::shut_down()
 {
@@ -391,6 +425,7 @@ awaitable<> gate::shut_down()
         pause.expires_after(smart_look_period);
         (void)co_await pause.async_wait(tuple_token);
     }
+    if (*stopping_ == stop_mode::draining) co_await finish_sessions();
     if (*stopping_ != stop_mode::immediate) {
         on_each_home([](session_home& home) { home.end_sessions(); });
         const auto limit = clock::now() + goodbye_limit;
@@ -440,7 +475,7 @@ void gate::open_missing_links()
     }
 }
 
-/// Once a second: parked links that have ended or are past connection_life_time, pools that nobody
+/// Once a second: parked links that have ended or are past their time, pools that nobody
 /// uses, what workers keep for sessions that don't come, and log entries that were held back.
 awaitable<> gate::sweep()
 {
@@ -453,8 +488,9 @@ awaitable<> gate::sweep()
         runtime::log::tell_repeats(now);
         if (pool_.has_strangers()) services_.recall_idle();
         pool_.drop_ended();
-        pool_.expire(now, settings_->connection_life_time,
-                     static_cast<std::size_t>(settings_->min_pool_size));
+        pool_.expire(now, idle_life_of(*settings_),
+                     static_cast<std::size_t>(settings_->min_pool_size),
+                     settings_->server_lifetime);
         open_missing_links();
         for (const auto& each : lanes_) {
             if (each->home->idle.count() == 0 && each->home->unfinished().count() == 0) continue;

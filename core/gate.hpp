@@ -126,6 +126,7 @@ private:
     runtime::awaitable<> close_doors();
     void on_signal(signal_request request, int signal_number);
     runtime::awaitable<> sweep();
+    runtime::awaitable<> finish_sessions();
     runtime::awaitable<> shut_down();
     runtime::awaitable<> reload_tls();
     void tell_of_reload();

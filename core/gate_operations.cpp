@@ -35,6 +35,8 @@ awaitable<ha::outcome> gate::drain(int node)
     for (;;) {
         pool_.drop_node(node);  // what sessions have given back since
         if (pool_.link_count(node) == 0) co_return std::nullopt;
+        on_each_home(
+            [node](session_home& home) { home.evict_idle_sessions(node, node_wait::connections); });
         if (clock::now() >= until) {
             co_return ha::refusal{
                 .message = fmt::format("node {} was not detached", node),
@@ -242,6 +244,9 @@ awaitable<std::string> gate::wait_until_left(int node, std::chrono::milliseconds
         if (!everybody) co_return "the sessions could not be counted";
         const auto found = std::ranges::find(everybody->sessions, node, &session_facts::bound_node);
         if (found == everybody->sessions.end()) co_return "";
+        on_each_home([node](session_home& home) {
+            home.evict_idle_sessions(node, node_wait::transactions);
+        });
         if (clock::now() >= until) {
             co_return fmt::format("session {} of user \"{}\" from {} keeps node {}: {}", found->pid,
                                   found->user, found->client_host, node,

@@ -40,6 +40,10 @@ void gate::reload()
         const auto now = login_->find(user);
         if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
     }
+    for (const auto& [user, known] : running->server_credentials) {
+        const auto now = login_->find_for_servers(user);
+        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
+    }
     derive_ahead(login_, calculations_);
     runtime::log::configure(*settings_);
     monitor_->reconfigure(settings_);

@@ -69,7 +69,7 @@ runtime::descriptor bound_tcp(const addrinfo& address, int backlog)
         ::setsockopt(socket.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
     }
     if (::bind(socket.get(), address.ai_addr, address.ai_addrlen) != 0 ||
-        ::listen(socket.get(), backlog) != 0) {
+        (backlog > 0 && ::listen(socket.get(), backlog) != 0)) {
         const int cause = errno;
         socket.close();
         errno = cause;
@@ -99,18 +99,42 @@ runtime::descriptor locked_file(const std::string& socket_path)
 
 /// A PostgreSQL server, or Pgpool-II, may use the path without our kind of lock: it answers a
 /// connection.
-bool is_served(const sockaddr_un& address)
+void refuse_if_served(const sockaddr_un& address, int port)
 {
     const runtime::descriptor probe{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
-    return ::connect(probe.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
+    if (::connect(probe.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
+        return;
+    throw listen_failure{fmt::format("could not bind Unix address \"{}\": {}",
+                                     static_cast<const char*>(address.sun_path),
+                                     std::strerror(EADDRINUSE)),
+                         fmt::format(busy_port_hint, port)};
+}
+
+sockaddr_un unix_address(const std::string& path)
+{
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    if (path.size() >= sizeof address.sun_path) {
+        throw listen_failure{
+            fmt::format("Unix-domain socket path \"{}\" is too long (maximum {} bytes)", path,
+                        sizeof address.sun_path - 1),
+            ""};
+    }
+    std::memcpy(address.sun_path, path.data(), path.size());
+    return address;
+}
+
+gid_t id_of_group(const std::string& group)
+{
+    const auto* const entry = ::getgrnam(group.c_str());
+    if (!entry) throw listen_failure{fmt::format("group \"{}\" does not exist", group), ""};
+    return entry->gr_gid;
 }
 
 void set_access(const std::string& path, unsigned permissions, const std::string& group)
 {
     if (!group.empty()) {
-        const auto* const entry = ::getgrnam(group.c_str());
-        if (!entry) throw listen_failure{fmt::format("group \"{}\" does not exist", group), ""};
-        if (::chown(path.c_str(), static_cast<uid_t>(-1), entry->gr_gid) != 0) {
+        if (::chown(path.c_str(), static_cast<uid_t>(-1), id_of_group(group)) != 0) {
             throw listen_failure{
                 fmt::format("could not set group of file \"{}\": {}", path, std::strerror(errno)),
                 ""};
@@ -225,28 +249,31 @@ std::optional<listening_socket> listening_socket::adopt(runtime::descriptor give
     return made;
 }
 
+std::optional<listen_failure> listening_socket::find_unix_obstacle(const std::string& directory,
+                                                                   int port,
+                                                                   const std::string& group)
+{
+    try {
+        refuse_if_served(unix_address(fmt::format("{}/.s.PGSQL.{}", directory, port)), port);
+        if (group.empty()) return std::nullopt;
+        const auto id = id_of_group(group);
+        if (::geteuid() == 0 || id == ::getegid() || ::group_member(id) != 0) return std::nullopt;
+        return listen_failure{fmt::format("this user is not in group \"{}\"", group),
+                              "Correct unix_socket_group."};
+    } catch (const listen_failure& wrong) {
+        return wrong;
+    }
+}
+
 listening_socket listening_socket::open_unix(const std::string& directory, int port, int backlog,
                                              unsigned permissions, const std::string& group)
 {
     const auto path = fmt::format("{}/.s.PGSQL.{}", directory, port);
-    sockaddr_un address{};
-    address.sun_family = AF_UNIX;
-    if (path.size() >= sizeof address.sun_path) {
-        throw listen_failure{
-            fmt::format("Unix-domain socket path \"{}\" is too long (maximum {} bytes)", path,
-                        sizeof address.sun_path - 1),
-            ""};
-    }
-    std::memcpy(address.sun_path, path.data(), path.size());
-
+    const auto address = unix_address(path);
     listening_socket made;
     made.name_ = path;
     made.lock_ = locked_file(path);
-    if (is_served(address)) {
-        throw listen_failure{
-            fmt::format("could not bind Unix address \"{}\": {}", path, std::strerror(EADDRINUSE)),
-            fmt::format(busy_port_hint, port)};
-    }
+    refuse_if_served(address, port);
     const auto owner = fmt::format("{}\n", ::getpid());
     if (::ftruncate(made.lock_.get(), 0) != 0 ||
         ::pwrite(made.lock_.get(), owner.data(), owner.size(), 0) < 0) {

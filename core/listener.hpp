@@ -32,6 +32,7 @@ public:
     struct tcp_sockets;
     /// Listens on all addresses that `hosts` name ("*": every interface of both families), as far
     /// as they can be had. One that another program listens on can't: SO_REUSEPORT is never set.
+    /// With a `backlog` of zero they are only bound, to find out whether that is possible.
     static tcp_sockets open_tcp(const std::vector<std::string>& hosts, int port, int backlog);
 
     /// `directory`/.s.PGSQL.`port`, guarded by a lock file beside it as PostgreSQL does: a socket
@@ -39,6 +40,10 @@ public:
     /// `permissions`: mode bits; `group`: empty keeps ours.
     static listening_socket open_unix(const std::string& directory, int port, int backlog,
                                       unsigned permissions, const std::string& group);
+
+    /// Why open_unix would fail even with write access to the directory. Creates nothing.
+    static std::optional<listen_failure> find_unix_obstacle(const std::string& directory, int port,
+                                                            const std::string& group);
 
     /// A socket that somebody else has opened and keeps: its files are not ours. Returns nullopt if
     /// it does not listen on `port`, which of a Unix socket is the end of its name.

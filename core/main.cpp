@@ -4,6 +4,7 @@
 #include "admin/console.hpp"
 #include "admin/doctor_verb.hpp"
 #include "admin/import_verb.hpp"
+#include "admin/init_verb.hpp"
 #include "admin/manual.hpp"
 #include "admin/passwd_verb.hpp"
 #include "admin/pcp_server.hpp"
@@ -14,6 +15,7 @@
 #include "admin/verbs.hpp"
 #include "admin/web_server.hpp"
 #include "config/load.hpp"
+#include "config/names.hpp"
 #include "config/reload.hpp"
 #include "config/sample.hpp"
 #include "config/unserved.hpp"
@@ -33,6 +35,7 @@
 #include "ha/watchdog/watchdog_io.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -60,10 +63,8 @@ void say(message_level level, std::string_view message, std::string_view hint = 
     runtime::log::write(level, {}, {.message = message, .hint = hint});
 }
 
-/// A notice (a parameter has no effect here, and why) is for the log of a start: it would be
-/// tiresome at each reload and stop.
 void say(const config::diagnostic& what, message_level level_of_errors,
-         message_level level_of_notices)
+         message_level level_of_notices = message_level::notice)
 {
     const auto level = what.level == config::severity::error     ? level_of_errors
                        : what.level == config::severity::warning ? message_level::warning
@@ -79,13 +80,30 @@ config::load_outcome read_config(const core::command_line& call)
     return outcome;
 }
 
-/// The settings of the file. Null: it can't be used, and every reason has been told.
+/// A stop tells errors only. That a parameter has no effect is told when it gets its value, and not
+/// again at each reload.
+bool is_worth_telling(const config::diagnostic& remark, const core::command_line& call,
+                      const config::settings& fresh, const config::settings* running)
+{
+    if (call.what == core::verb::stop) return remark.level == config::severity::error;
+    if (remark.ineffective.empty()) return true;
+    if (!running) return call.what == core::verb::start;
+    const auto [row, index, failure] = config::find_named(remark.ineffective);
+    return row->get(fresh, index) != row->get(*running, index);
+}
+
+/// The settings of the file. Null: it can't be used, and every reason has been told. `running`:
+/// null, unless this is a reload.
 std::shared_ptr<config::settings> load(const core::command_line& call,
-                                       message_level level_of_errors = message_level::fatal,
-                                       message_level level_of_notices = message_level::notice)
+                                       const config::settings* running = nullptr)
 {
     auto outcome = read_config(call);
-    for (const auto& each : outcome.diagnostics) say(each, level_of_errors, level_of_notices);
+    const bool is_start = !running && call.what == core::verb::start;
+    for (const auto& each : outcome.diagnostics) {
+        if (!is_worth_telling(each, call, outcome.values, running)) continue;
+        say(each, running ? message_level::warning : message_level::fatal,
+            is_start ? message_level::log : message_level::notice);
+    }
     if (outcome.has_errors()) return nullptr;
     auto values = std::make_shared<config::settings>(std::move(outcome.values));
     core::fill_in_check_passwords(*values, core::login_files_of(call));
@@ -98,7 +116,7 @@ std::shared_ptr<config::settings> load(const core::command_line& call,
 /// What of the changed file takes effect now; with an error in it nothing does.
 core::settings_ptr load_again(const core::command_line& call, const config::settings& running)
 {
-    const auto fresh = load(call, message_level::warning);
+    const auto fresh = load(call, &running);
     if (!fresh) {
         say(message_level::warning,
             "the configuration was not reloaded: the running values stay in effect");
@@ -120,7 +138,11 @@ core::login_rules_ptr load_login(const core::command_line& call, const config::s
                                  const core::login_rules_ptr& running = nullptr)
 {
     auto outcome = core::load_login_rules(values, core::login_files_of(call), running);
-    for (const auto& each : outcome.diagnostics) say(each, level_of_errors, message_level::notice);
+    for (const auto& each : outcome.diagnostics) say(each, level_of_errors);
+    if (!outcome.rules) return nullptr;
+    for (const auto& each : core::find_unused_rule_files(call, values)) say(each, level_of_errors);
+    if (const auto files = core::rule_files_in_use(call, values); !files.empty())
+        say(message_level::log, fmt::format("authentication uses {}", fmt::join(files, ", ")));
     return outcome.rules;
 }
 
@@ -189,7 +211,7 @@ int serve(const core::command_line& call)
 {
     std::optional<core::detachment> detached;
     if (!call.stays_in_foreground) detached = core::detachment::begin();
-    const auto values = load(call, message_level::fatal, message_level::log);
+    const auto values = load(call);
     if (!values) return exit_fatal;
     runtime::log::configure(*values);
     if (call.is_witness) return bear_witness(call, values, detached);
@@ -258,6 +280,9 @@ int run(const core::command_line& call, const std::string& program)
     case core::verb::version: std::cerr << core::version_text(); return 0;
     case core::verb::print_sample_config: std::cout << config::sample_config(); return 0;
     case core::verb::print_manual: return print_manual(call.verb_arguments.front());
+    case core::verb::init:
+        return pgtorii::admin::run_init(call.verb_arguments, pgtorii::admin::ask_on_terminal,
+                                        std::cout, std::cerr);
     case core::verb::route:
         return pgtorii::admin::run_route(call.verb_arguments, std::cin, std::cout, std::cerr);
     case core::verb::passwd:

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 enum class signal_request : std::uint8_t {
     none,
     stop_smart,      // SIGTERM: wait for all sessions to end
-    stop_fast,       // SIGINT
+    stop_fast,       // SIGINT: after open transactions; a second one does not wait for them
     stop_immediate,  // SIGQUIT
     reload,          // SIGHUP
     report_usr1,     // SIGUSR1: only logged

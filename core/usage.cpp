@@ -16,6 +16,7 @@ constexpr call_form forms[] = {
     {"reload", "[-f FILE]", "", "read the configuration again"},
     {"check", "[-f FILE] [-F FILE] [-a FILE] [-k FILE]", "",
      "ask the servers, too, and tell what will not work"},
+    {"init", "", "[OPTION]... CONNINFO", "write the files for a running cluster (init --help)"},
     {"route", "", "--config FILE [OPTION]... [INPUT]...",
      "tell where statements would go (route --help)"},
     {"passwd", "", "[OPTION]... [PASSWORD]", "make a password for pool_passwd (passwd --help)"},
@@ -28,7 +29,8 @@ constexpr option_row options[] = {
     {'a', "hba-file", "FILE", "rules of who gets in", "pool_hba.conf"},
     {'f', "config-file", "FILE", "the configuration", "pgpool.conf"},
     {'F', "pcp-file", "FILE", "users of PCP and their hashes", "pcp.conf"},
-    {'k', "key-file", "FILE", "key of encrypted passwords ($PGPOOLKEYFILE, else ~/.pgpoolkey)", ""},
+    {'k', "key-file", "FILE", "key of encrypted passwords ($PGPOOLKEYFILE, pool_key, ~/.pgpoolkey)",
+     ""},
     {'n', "dont-detach", nullptr, "stay in the foreground, log to standard error", ""},
     {'D', "discard-status", nullptr, "forget the saved states of the servers", ""},
     {'C', "clear-oidmaps", nullptr, "forget the query cache's tables (memcached only)", ""},
@@ -88,9 +90,9 @@ std::string usage_text(const std::string& program)
         text += fmt::format("  {}--{:<21} {}{}\n", letter, fmt::format("{}{}", each.name, value),
                             each.meaning, file);
     }
-    text += fmt::format(
-        "\nFiles that no option names are in {} if there is a pgpool.conf, else in {}.\n",
-        own_directory, configuration_directory);
+    text += fmt::format("\nFiles that no option names are taken from beside pgpool.conf.\nOthers "
+                        "are in {} if there is a pgpool.conf, else in {}.\n",
+                        own_directory, configuration_directory);
     return text;
 }
 

@@ -135,6 +135,7 @@ reason balancing(const question& asked)
 
 reason pins(const question& asked)
 {
+    if (asked.session.password_unknown) return reason::password_unknown;
     return asked.session.session_pinned ? reason::session_pinned : reason::read_balanced;
 }
 

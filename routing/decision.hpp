@@ -55,6 +55,7 @@ enum class reason : std::uint8_t {
     remembered_write,  // repair: a standby has refused this text before
     asks_of_server,    // what each server has of its own, or whether it is the primary
     cursor,            // a function may leave a cursor open
+    password_unknown,  // the client has authenticated to one server, and no other can be opened
     local_command,
 };
 
@@ -80,8 +81,9 @@ struct session_traits {
     bool transaction_has_ddl = false;    ///< DDL was seen in this transaction.
     bool session_written = false;        ///< Any write since the session began.
     bool session_transaction_written =
-        false;                    ///< A write inside an explicit transaction, likewise.
-    bool session_pinned = false;  ///< Temporary tables, set_config and other state of one link.
+        false;                      ///< A write inside an explicit transaction, likewise.
+    bool session_pinned = false;    ///< Temporary tables, set_config and other state of one link.
+    bool password_unknown = false;  ///< No other link can be opened for the session.
     /// Of the transaction that is open; unspecified: what the default says.
     isolation transaction_isolation = isolation::unspecified;
     /// default_transaction_isolation; unspecified: not known to be changed.

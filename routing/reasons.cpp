@@ -54,6 +54,8 @@ constexpr reason_row reason_rows[] = {
     {reason::remembered_write, "remembered_write", "a standby has refused this statement before"},
     {reason::asks_of_server, "asks_of_server", "the primary alone can tell what is asked for"},
     {reason::cursor, "cursor", "the query calls a function that may leave a cursor open"},
+    {reason::password_unknown, "password_unknown",
+     "the session is neither pooled nor balanced, because pgtorii does not know its password"},
     {reason::local_command, "local_command", "answered by pgtorii itself"},
 };
 

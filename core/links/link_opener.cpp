@@ -1,5 +1,6 @@
 #include "core/links/link_opener.hpp"
 
+#include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 
 #include <utility>
@@ -53,6 +54,8 @@ link_opener::step link_opener::go_on_dialing()
     if (reached == server_dial::state::waiting) return step::waits;
     if (reached == server_dial::state::failed) return fail(dial_.failure().message());
     link_.address = dial_.address();
+    link_.connected_at = home_.loop.now();
+    runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
     login_.emplace(link_, user_, relays_);
     link_.send(std::as_bytes(std::span{packet_}));
     return go_on_logging_in();

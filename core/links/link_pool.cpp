@@ -66,12 +66,14 @@ link_pool::group_of(std::unordered_map<std::string, std::shared_ptr<turn_group>>
 }
 
 std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view user,
-                                      std::string_view database, const credential_ptr& proven)
+                                      std::string_view database, const credential_ptr& proven,
+                                      std::string_view alias)
 {
     const auto application = protocol::startup_value(packet, "application_name");
     const bool shares_names = application && is_kept_by_servers(*application);
     auto name = shares_names ? protocol::with_startup_value(packet, "application_name", {})
                              : std::string{packet};
+    if (!alias.empty()) name.append(alias).append(1, '\0');
     if (proven) name += proven->fingerprint();
     const std::lock_guard guard{mutex_};
     auto& found = pools_[std::move(name)];
@@ -284,7 +286,7 @@ void link_pool::retire(const core::credential& gone, std::string_view user)
 }
 
 void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
-                       std::size_t kept_count)
+                       std::size_t kept_count, std::chrono::seconds age_limit)
 {
     const auto is_old = [&](const server_link& link) {
         // By its own number, so that links of one moment go one after the other.
@@ -294,8 +296,8 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
     };
     link_list expired;  // declared before the guard, so destroyed after it
     const auto take_old = [&](std::deque<std::unique_ptr<server_link>>& links, std::size_t kept) {
-        for (auto link = links.begin(); link != links.end() && links.size() > kept;) {
-            if (!is_old(**link)) {
+        for (auto link = links.begin(); link != links.end();) {
+            if (!(links.size() > kept && is_old(**link)) && !(*link)->is_too_old(age_limit, now)) {
                 ++link;
                 continue;
             }

@@ -173,9 +173,11 @@ public:
     /// Negative: there is no primary.
     void set_primary(int node);
 
-    /// The pool of this start-up message and credential, made when it is not there.
+    /// The pool of this start-up message and credential, made when it is not there. Each `alias` of
+    /// a database has pools of its own, since it may have its own pool mode.
     std::shared_ptr<pool> find(std::string_view packet, std::string_view user,
-                               std::string_view database, const credential_ptr& proven = {});
+                               std::string_view database, const credential_ptr& proven = {},
+                               std::string_view alias = {});
 
     bool has_free_turn(const pool& of) const;
     /// Takes a turn of `of`, if one is free and nobody waits for it.
@@ -244,8 +246,9 @@ public:
 
     /// Closes links parked longer than `life_time` (zero: no limit), a tenth less for some so that
     /// they don't all go at once, but keeps the newest `kept_count` of each node and pool in use;
-    /// and pools that nobody uses.
-    void expire(clock::time_point now, std::chrono::seconds life_time, std::size_t kept_count = 0);
+    /// parked links past `age_limit`; and pools that nobody uses.
+    void expire(clock::time_point now, std::chrono::seconds life_time, std::size_t kept_count = 0,
+                std::chrono::seconds age_limit = {});
     /// A pool without sessions counts so long as one in use.
     static constexpr std::chrono::minutes unused_pool_life{5};
     /// Closes parked links that their server has closed, or that have something to say.

@@ -93,7 +93,9 @@ link_facts server_link::facts() const
             .connected_at = wall_time_of(connected_at),
             .leased_at = wall_time_of(leased_at),
             .returned_at = wall_time_of(returned_at),
-            .lease_count = lease_count};
+            .lease_count = lease_count,
+            .session_count = sharer_count,
+            .last_statement = last_statement};
 }
 
 void server_link::send(std::span<const std::byte> bytes)

@@ -156,11 +156,21 @@ public:
     /// ha::node_view::generation_max when it was opened.
     std::uint32_t node_generation = UINT32_MAX;
     clock::time_point connected_at{};
+    /// By server_lifetime, less up to a tenth, so that links of one moment end one after the other.
+    bool is_too_old(std::chrono::seconds lifetime, clock::time_point now) const
+    {
+        if (lifetime.count() == 0) return false;
+        constexpr std::uint32_t scatter = 2'654'435'761U;  // neighbouring pids end far apart
+        const auto thousandths = (backend_pid * scatter >> 16) % 100;
+        return now - connected_at >=
+               lifetime.count() * std::chrono::milliseconds{1000 - thousandths};
+    }
     clock::time_point leased_at{};  ///< When its session took it, or the last one did.
     std::uint64_t lease_count = 0;
     void note_leased(clock::time_point now)
     {
         leased_at = now;
+        last_statement.clear();
         ++lease_count;
     }
     /// How many sessions have shared it. One that takes it again and again counts once: by when it
@@ -175,6 +185,8 @@ public:
     clock::time_point returned_at{};  ///< When it was parked.
     /// As the server has reported it last.
     std::string application_name;
+    /// For SHOW: the beginning of what its session ran last, if that keeps the link afterwards.
+    std::string last_statement;
     link_facts facts() const;
 
     /// It owes nothing, nothing is under way to it or from it, and it is in no transaction.

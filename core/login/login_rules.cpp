@@ -27,7 +27,6 @@ namespace {
 using config::password_kind;
 using config::severity;
 
-constexpr const char* ident_file_name = "pool_ident.conf";
 constexpr const char* machine_id_path = "/etc/machine-id";
 
 std::string content_of(const std::string& path)
@@ -138,23 +137,6 @@ bool is_absent(const std::filesystem::path& path)
     return std::filesystem::status(path, failure).type() == std::filesystem::file_type::not_found;
 }
 
-/// Whether something is encrypted with the key. Else it does not matter what its file is like.
-bool needs_key(const config::settings& settings, const config::pool_passwd& entries)
-{
-    const auto is_sealed = [](const config::password_entry& entry) {
-        return entry.kind == password_kind::aes;
-    };
-    return std::ranges::any_of(entries.all(),
-                               [&](const auto& each) { return is_sealed(each.second); }) ||
-           is_sealed(config::password_entry_of(settings.sr_check_password)) ||
-           is_sealed(config::password_entry_of(settings.auth_password)) ||
-           is_sealed(config::password_entry_of(settings.recovery_password)) ||
-           is_sealed(config::password_entry_of(settings.wd_lifecheck_password)) ||
-           std::ranges::any_of(settings.backends, [&](const config::backend& each) {
-               return is_sealed(config::password_entry_of(each.health_check_password));
-           });
-}
-
 /// pool_passwd and its key. That it isn't there is nothing to speak of: not everybody has users in
 /// it. A file that is there, is needed and can't be used is an error, as with certificates.
 password_file read_passwords(const config::settings& settings, const login_files& files,
@@ -207,10 +189,32 @@ std::uint32_t usual_iteration_count(const login_rules& rules)
 
 }  // namespace
 
+bool needs_key(const config::settings& settings, const config::pool_passwd& entries)
+{
+    const auto is_sealed = [](const config::password_entry& entry) {
+        return entry.kind == password_kind::aes;
+    };
+    return std::ranges::any_of(entries.all(),
+                               [&](const auto& each) { return is_sealed(each.second); }) ||
+           is_sealed(config::password_entry_of(settings.sr_check_password)) ||
+           is_sealed(config::password_entry_of(settings.auth_password)) ||
+           is_sealed(config::password_entry_of(settings.recovery_password)) ||
+           is_sealed(config::password_entry_of(settings.wd_lifecheck_password)) ||
+           std::ranges::any_of(settings.backends, [&](const config::backend& each) {
+               return is_sealed(config::password_entry_of(each.health_check_password));
+           });
+}
+
 credential_ptr login_rules::find(std::string_view user) const
 {
     const auto found = credentials.find(std::string{user});
     return found == credentials.end() ? nullptr : found->second;
+}
+
+credential_ptr login_rules::find_for_servers(std::string_view user) const
+{
+    const auto found = server_credentials.find(std::string{user});
+    return found == server_credentials.end() ? find(user) : found->second;
 }
 
 result<protocol::scram_verifier> login_rules::mock_verifier(std::string_view user) const
@@ -245,6 +249,11 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
     const auto passwords = read_passwords(settings, files, outcome.diagnostics);
     for (const auto& [user, entry] : passwords.entries.all()) {
         if (auto known = credential_of(entry, passwords.key)) {
+            if (user.starts_with(config::server_user_prefix)) {
+                made->server_credentials.emplace(user.substr(config::server_user_prefix.size()),
+                                                 std::move(known));
+                continue;
+            }
             const auto old = running ? running->find(user) : nullptr;
             const bool is_same = old && old->fingerprint() == known->fingerprint();
             if (is_same) known = old;
@@ -256,7 +265,8 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
             {severity::warning, path_in(files, settings.pool_passwd), 0,
              fmt::format("unable to decrypt password of user {} from pool_passwd",
                          config::in_quotes(user)),
-             lacks_key ? "Verify that the pool key exists: -k, PGPOOLKEYFILE or ~/.pgpoolkey."
+             lacks_key ? "Verify that the pool key exists: -k, PGPOOLKEYFILE, pool_key beside "
+                         "pgpool.conf, or ~/.pgpoolkey."
                        : "It was not made with this pool key."});
     }
     made->iteration_count = usual_iteration_count(*made);
@@ -289,7 +299,11 @@ void fill_in_check_passwords(config::settings& settings, const login_files& file
     const auto passwords = read_passwords(settings, files, told_elsewhere);
     const auto fill = [&](const std::string& user, std::string& password) {
         const auto own = config::password_entry_of(password);
-        const auto* const entry = password.empty() ? passwords.entries.find(user) : &own;
+        const auto* entry = &own;
+        if (password.empty()) {
+            entry = passwords.entries.find(std::string{config::server_user_prefix} + user);
+            if (!entry) entry = passwords.entries.find(user);
+        }
         if (!entry || (!password.empty() && entry->kind != password_kind::aes)) return;
         if (const auto clear = clear_text_of(*entry, passwords.key))
             password = "TEXT" + std::string{clear->view()};

@@ -2,6 +2,7 @@
 
 #include "config/ident_map.hpp"
 #include "config/pool_hba.hpp"
+#include "config/pool_passwd.hpp"
 #include "config/problem.hpp"
 #include "config/settings.hpp"
 #include "core/login/credential.hpp"
@@ -17,6 +18,8 @@
 
 namespace pgtorii::core {
 
+inline constexpr const char* ident_file_name = "pool_ident.conf";
+
 /// Where the files of authentication are. Names in pgpool.conf are relative to its directory.
 struct login_files {
     std::string directory;
@@ -29,7 +32,9 @@ struct login_rules {
     config::pool_hba hba;  ///< Empty unless enable_pool_hba is on.
     config::ident_maps maps;
     std::unordered_map<std::string, credential_ptr> credentials;  ///< pool_passwd, by user.
-    std::vector<config::hba_question::interface> interfaces;      ///< Of this machine.
+    /// Its entries that are for servers only, by user without config::server_user_prefix.
+    std::unordered_map<std::string, credential_ptr> server_credentials;
+    std::vector<config::hba_question::interface> interfaces;  ///< Of this machine.
     bool names_roles = false;  ///< A record or map is for the members of a role.
     /// Makes the salts of those who have no secret here look like the others': the same after a
     /// restart, and unknown elsewhere.
@@ -42,6 +47,8 @@ struct login_rules {
 
     /// Null: pool_passwd has none for this user.
     credential_ptr find(std::string_view user) const;
+    /// For server_user_list: the entry that is for servers only, else the usual one.
+    credential_ptr find_for_servers(std::string_view user) const;
 };
 
 using login_rules_ptr = std::shared_ptr<const login_rules>;
@@ -55,6 +62,9 @@ struct login_rules_outcome {
 /// rules until now; secrets that are the same keep what has been derived and learned for them.
 login_rules_outcome load_login_rules(const config::settings& settings, const login_files& files,
                                      const login_rules_ptr& running = nullptr);
+
+/// Whether something is encrypted with the key. Else it does not matter what its file is like.
+bool needs_key(const config::settings& settings, const config::pool_passwd& entries);
 
 /// Makes the verifiers of all whose passwords are known in clear, one after the other: the first
 /// login of a user would else take longer than a stranger's.

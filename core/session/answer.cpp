@@ -8,6 +8,7 @@
 #include "core/session/refusals.hpp"
 #include "core/session/statement_log.hpp"
 #include "core/session/traces.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 
@@ -358,6 +359,26 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     }
 }
 
+/// For log_backend_messages. What the client is told of the log comes before its ReadyForQuery:
+/// behind that, it reads no more until its next request.
+void pass_and_log(session_state& session, server_link& link, std::span<const std::byte> passed,
+                  std::span<const std::byte> logged)
+{
+    constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
+    constexpr std::size_t ready_bytes = ready_header.size() + 1;
+    const bool ends_ready = link.ledger.is_idle() && link.skip_bytes == 0 &&
+                            passed.size() >= ready_bytes &&
+                            protocol::as_text(passed.last(ready_bytes)).starts_with(ready_header);
+    pass(session, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
+    log_replies(session, link, logged);
+    if (!ends_ready) return;
+    auto& client = session.client;
+    client.is_in_message = false;
+    client.release_notices();
+    client.is_in_message = true;
+    pass(session, passed.last(ready_bytes));
+}
+
 /// Walks over a run of the link's replies, forwards what is the client's, and tells how far it
 /// came; the rest (less than a message that must be seen whole) is to be presented again. Nullopt:
 /// a misfit.
@@ -421,10 +442,11 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
             break;
         }
     }
-    pass(session, bytes.subspan(run, at - run));
     // Not in the loop: it is the way of every row.
-    if (client.settings->log_backend_messages != config::message_detail::none)
-        log_replies(session, link, bytes.subspan(first, at - first));
+    if (client.settings->log_backend_messages == config::message_detail::none)
+        pass(session, bytes.subspan(run, at - run));
+    else
+        pass_and_log(session, link, bytes.subspan(run, at - run), bytes.subspan(first, at - first));
     return at;
 }
 

@@ -15,6 +15,19 @@ void binding::pin(const char* why, pin_end until, std::uint8_t traces)
     if (until == pin_end::discard) is_lasting_ = true;
     if (pin_) return;
     pin_ = why;
+    list(why);
+}
+
+void binding::note_unpooled()
+{
+    list("pgtorii does not know the password");
+    is_unpooled_ = true;
+}
+
+void binding::list(const char* why)
+{
+    if (is_unpooled_) return;
+    is_listed_ = true;
     client_.home.services.pins.add(
         client_.identity(), {.user = std::string{client_.user()},
                              .database = std::string{client_.database()},
@@ -28,7 +41,14 @@ void binding::unpin()
 {
     is_lasting_ = false;
     traces_ = 0;
-    if (std::exchange(pin_, nullptr)) client_.home.services.pins.remove(client_.identity());
+    pin_ = nullptr;
+    unlist();
+}
+
+void binding::unlist()
+{
+    if (!is_unpooled_ && std::exchange(is_listed_, false))
+        client_.home.services.pins.remove(client_.identity());
 }
 
 }  // namespace pgtorii::core

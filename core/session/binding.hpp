@@ -11,7 +11,7 @@ namespace pgtorii::core {
 /// elsewhere, or that may be there.
 ///
 /// Invariants:
-/// - The pin board lists a session exactly while it is pinned.
+/// - The pin board lists a session exactly while it is pinned or unpooled.
 /// - Who is pinned until DISCARD ALL stays so, whatever a server says.
 class binding {
 public:
@@ -28,12 +28,18 @@ public:
     };
 
     explicit binding(client& whose) : client_(whose) {}
-    ~binding() { unpin(); }
+    ~binding()
+    {
+        is_unpooled_ = false;
+        unlist();
+    }
     binding(const binding&) = delete;
     binding& operator=(const binding&) = delete;
 
     void pin(const char* why, pin_end until, std::uint8_t traces);
     void unpin();
+    /// The client has authenticated to one server, and keeps that link to its end.
+    void note_unpooled();
     /// Why the session keeps its links, whatever the pool mode; null: it doesn't.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
@@ -67,6 +73,9 @@ public:
     std::string_view words() const { return pin_ ? pin_ : state_ ? state_ : ""; }
 
 private:
+    void list(const char* why);
+    void unlist();
+
     client& client_;
     const char* pin_ = nullptr;
     const char* state_ = nullptr;
@@ -75,6 +84,8 @@ private:
     bool is_lasting_ = false;
     bool is_doubtful_ = false;
     bool is_by_standbys_ = false;
+    bool is_listed_ = false;
+    bool is_unpooled_ = false;
 };
 
 }  // namespace pgtorii::core

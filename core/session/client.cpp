@@ -62,10 +62,9 @@ void client::set_application_name(std::string_view value)
 
 void client::note_parameter(std::string_view name, std::string_view value)
 {
-    if (name != "client_encoding" && name != "application_name" &&
-        name != "standard_conforming_strings")
-        return;
-    if (name == "standard_conforming_strings") {
+    if (name == "is_superuser") {
+        is_superuser = value == "on";
+    } else if (name == "standard_conforming_strings") {
         text_rules.standard_conforming_strings = value == "on";
     } else if (name == "client_encoding") {
         constexpr std::array<std::string_view, 7> unsafe{
@@ -110,7 +109,8 @@ runtime::task<bool> client::wait_for(std::uint32_t event, clock::duration limit)
 
 void client::note(std::uint32_t happened)
 {
-    if (happened & event_end) is_ending = true;
+    if (happened & event_end) is_ending = is_terminated = true;
+    if (happened & event_finish) is_finishing = true;
     if (happened & event_cancel) wants_cancel = true;
     if (happened & event_deadline) deadline_has_passed = true;
     if (happened & event_pause) pause_has_passed = true;

@@ -55,8 +55,10 @@ public:
 
     // What has happened.
     bool is_gone = false;
-    bool is_ending = false;     ///< The gate, or somebody else, wants the session to end.
-    bool wants_cancel = false;  ///< A cancel request with its key has come.
+    bool is_ending = false;      ///< The gate, or somebody else, wants the session to end.
+    bool is_terminated = false;  ///< By an administrator: what it runs is cancelled.
+    bool is_finishing = false;   ///< The session is to end after its transaction.
+    bool wants_cancel = false;   ///< A cancel request with its key has come.
     bool deadline_has_passed = false;
     bool pause_has_passed = false;
     bool has_said_goodbye = false;  ///< It has had our last words.
@@ -67,6 +69,7 @@ public:
     bool has_key = false;
     bool has_place = false;  ///< Among max_client_connections.
     bool is_logged_in = false;
+    bool is_superuser = false;
     bool is_replication = false;  ///< Bytes pass as they are.
     config::pool_mode mode = config::pool_mode::session;
     routing::text_rules text_rules;  ///< By which its texts are to be read.
@@ -81,9 +84,20 @@ public:
     std::unique_ptr<own_settings> changed;  ///< Null: it has never used PGPOOL SET.
     database_figures* figures = nullptr;    ///< Null: it has not logged in.
 
+    /// On the servers, as is the database. While a client authenticates, the user is its own.
     std::string_view user() const { return pool ? std::string_view{pool->user} : ""; }
     std::string_view database() const { return pool ? std::string_view{pool->database} : ""; }
-    /// As the client knows it, and that of its start-up message, which redirect lists look at.
+    /// What the startup message named, where the servers are told something else.
+    struct login_names {
+        std::string user;
+        std::string database;
+        std::string application;
+    };
+    std::unique_ptr<const login_names> login;  ///< Null: the servers are told the same.
+    std::string_view login_user() const { return login ? login->user : user(); }
+    std::string_view login_database() const { return login ? login->database : database(); }
+    std::string_view login_application() const { return login ? login->application : start_name(); }
+    /// As the client knows it, and as it was at the login.
     std::string_view application_name() const { return names_ ? names_->now : pool_name(); }
     std::string_view start_name() const { return names_ ? names_->at_start : pool_name(); }
     void set_application_name(std::string_view value);
@@ -100,8 +114,8 @@ public:
     /// It wants PgBouncer's console, which no server has.
     bool wants_console() const
     {
-        return !settings->console_database.empty() && database() == settings->console_database &&
-               !is_replication;
+        return !settings->console_database.empty() &&
+               login_database() == settings->console_database && !is_replication;
     }
     /// The figures count each session once.
     void note_activity(session_activity what);

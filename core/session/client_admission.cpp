@@ -117,13 +117,16 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
     // To a server that offers channel binding, a client that says it doesn't looks like one that
     // was lied to.
     if (link.transport.tls() && answer && answer->data && answer->data->starts_with("y,")) {
-        client_.send_fatal(
-            {.sqlstate = "28000",
-             .message = "failed to authenticate with backend using SCRAM",
-             .detail = "Between two encrypted connections the answer of a client that knows "
-                       "channel binding can't be passed on.",
-             .hint = "Set auth_query, put the user into pool_passwd, or set "
-                     "allow_clear_text_frontend_auth to on."});
+        const protocol::pg_error told{
+            .sqlstate = "28000",
+            .message = "failed to authenticate with backend using SCRAM",
+            .detail = "Between two encrypted connections the answer of a client that knows "
+                      "channel binding can't be passed on.",
+            .hint = unknown_password_hint};
+        // With sslmode=prefer, libpq tries again without TLS and tells its user nothing.
+        client_.log(config::message_level::log,
+                    {.message = told.message, .detail = told.detail, .hint = told.hint});
+        client_.send_fatal(told);
         co_return false;
     }
     link.send(client_.input.bytes().first(total));
@@ -230,6 +233,8 @@ task<> client_login::tell_login_failure(opening outcome)
         home_.links.retire(*client_.pool->credential, client_.user());
         if (!must_be_judged_) why = "the password that is known here is not the server's";
     }
+    // 28P01 would make the client ask its user for another password.
+    if (is_wrong_secret && has_server_user_) outcome.error.sqlstate = "28000";
     co_await refuse_login(std::move(outcome.error), std::move(why));
 }
 

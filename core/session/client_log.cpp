@@ -49,8 +49,8 @@ void client::log(config::message_level level, const runtime::log::entry& what,
 {
     const runtime::log::origin from{.application = application_name(),
                                     .process_kind = "CHILD",
-                                    .user = user(),
-                                    .database = database(),
+                                    .user = login_user(),
+                                    .database = login_database(),
                                     .session = pid,
                                     .remote_host = peer_name(),
                                     .remote_port = peer_port};

@@ -2,6 +2,8 @@
 
 #include "core/session/client_login.hpp"
 
+#include "config/database_names.hpp"
+#include "core/login/client_application.hpp"
 #include "core/login/peer_name.hpp"
 #include "protocol/login_errors.hpp"
 
@@ -43,10 +45,7 @@ task<bool> client_login::log_in()
         const bool is_physical = asked.replication == protocol::replication_mode::physical;
         asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
     }
-    const auto packet = protocol::startup_packet(asked.user, asked.database, asked.parameters);
-    client_.join(home_.links.find(packet, asked.user, asked.database),
-                 protocol::startup_value(packet, "application_name").value_or(std::string_view{}));
-    for (const auto& [name, value] : asked.parameters) client_.note_parameter(name, value);
+    join_pool(asked);
     if (client_.settings->log_hostname) co_await learn_peer_name();
     const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
     client_.pid = key.pid;
@@ -56,19 +55,9 @@ task<bool> client_login::log_in()
             "new connection received",
             fmt::format("connecting host={} port={}", client_.peer_name(), client_.peer_port));
     }
-    client_.mode = config::pool_mode_of(*client_.settings, client_.user(), client_.database());
-
-    bool is_known = false;
     const bool is_for_console = client_.wants_console();
-
-    if (is_for_console) {
-        is_known = co_await prove_to_console(asked);
-    } else if (client_.settings->enable_pool_hba) {
-        is_known = co_await prove_by_hba(asked);
-    } else {
-        is_known = co_await prove_as_servers_ask();
-    }
-    if (!is_known) co_return false;
+    if (!co_await (is_for_console ? prove_to_console(asked) : authenticate(asked))) co_return false;
+    client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
     home_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
     if (is_for_console) {
         enter_console(key);
@@ -80,6 +69,83 @@ task<bool> client_login::log_in()
     client_.is_logged_in = !client_.is_over();
     client_.is_served = client_.is_logged_in && !client_.is_replication;
     co_return client_.is_logged_in;
+}
+
+/// Makes the client one of the pool that its startup message leads to, under its own user name.
+void client_login::join_pool(const protocol::startup_result& asked)
+{
+    const auto& settings = *client_.settings;
+    const bool is_for_console =
+        !client_.is_replication && asked.database == settings.console_database;
+    const auto database =
+        is_for_console ? asked.database : config::server_database_of(settings, asked.database);
+    // synchronous_standby_names goes by the name of a replication client.
+    const bool adds_host =
+        settings.application_name_add_host && !is_for_console && !client_.is_replication;
+    auto packet = protocol::startup_packet(asked.user, database, asked.parameters);
+    const auto name_in = [](std::string_view of) {
+        return protocol::startup_value(of, "application_name").value_or(std::string_view{});
+    };
+    if (adds_host || database != asked.database || !settings.server_user_list.empty()) {
+        client_.login = std::make_unique<const client::login_names>(
+            client::login_names{asked.user, asked.database, std::string{name_in(packet)}});
+    }
+    if (adds_host) {
+        packet = protocol::startup_packet(
+            asked.user, database,
+            with_client_address(asked.parameters, client_.peer_host, client_.peer_port));
+    }
+    const auto alias = database == asked.database ? std::string_view{} : asked.database;
+    client_.join(home_.links.find(packet, asked.user, database, {}, alias), name_in(packet));
+    client_.mode = config::pool_mode_of(settings, asked.user, asked.database);
+    // What only a server may report is not taken from the client.
+    for (const auto& [name, value] : protocol::startup_settings(packet)) {
+        if (name != "is_superuser") client_.note_parameter(name, value);
+    }
+}
+
+/// Empty: the client has named the database itself.
+std::string_view client_login::alias() const
+{
+    const auto name = client_.login_database();
+    return name == client_.database() ? std::string_view{} : name;
+}
+
+/// Who the client is, and whether it may have this database. False: it has been refused.
+task<bool> client_login::authenticate(const protocol::startup_result& asked)
+{
+    const auto& settings = *client_.settings;
+    const bool is_allowed = config::is_database_allowed(settings, asked.database);
+    const auto server_user = config::server_user_of(settings, asked.database);
+    bool is_known = true;
+    if (is_allowed && server_user) {
+        is_known = co_await prove_without_servers(asked);
+    } else if (settings.enable_pool_hba) {
+        is_known = co_await prove_by_hba(asked);
+    } else if (is_allowed) {
+        is_known = co_await prove_as_servers_ask();
+    }
+    if (!is_known) co_return false;
+    if (!is_allowed) {
+        co_await refuse_login(
+            {.sqlstate = "3D000", .message = fmt::format("no such database: {}", asked.database)},
+            "allowed_database_list or denied_database_list excludes it");
+        co_return false;
+    }
+    if (server_user) become_server_user(*server_user);
+    co_return true;
+}
+
+/// For server_user_list. The client has authenticated under its own name.
+void client_login::become_server_user(const std::string& user)
+{
+    has_server_user_ = true;
+    auto known = home_.login->find_for_servers(user);
+    if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
+    if (known && !known->can_prove()) known = nullptr;
+    const auto packet = protocol::with_startup_value(client_.pool->key, "user", user);
+    client_.join(home_.links.find(packet, user, client_.database(), known, alias()),
+                 std::string{client_.start_name()});
 }
 
 /// For the log: finds out what the client's address is called. A resolver that takes long holds no
@@ -138,14 +204,25 @@ task<bool> client_login::enter(const cancel_key& key)
             send_welcome(*known, key, {});
             co_return !client_.is_over();
         }
-        auto outcome = co_await open_login_link(true);
+        auto outcome = co_await open_login_link(!has_server_user_);
+        if (has_server_user_ && outcome.what == opening::outcome::challenged) {
+            co_await refuse_login(
+                {.sqlstate = "28000",
+                 .message = fmt::format("server login failed for database \"{}\"",
+                                        client_.login_database())},
+                fmt::format("pool_passwd has no password of server user \"{}\" that the server "
+                            "accepts",
+                            client_.user()));
+            co_return false;
+        }
         if (outcome.what == opening::outcome::challenged && client_.pool->credential &&
             !was_asked_) {
             // What we know of him is not what the server wants, but he may know it.
             become({});
             outcome = co_await open_login_link(true);
         }
-        if (outcome.asked == challenge::clear_text && !client_.pool->credential) {
+        if (outcome.asked == challenge::clear_text && !client_.pool->credential &&
+            !has_server_user_) {
             // Nobody has asked him yet, and a password that we are told serves for all servers.
             if (!co_await check_clear_text({})) co_return false;
             outcome = co_await open_login_link(false);

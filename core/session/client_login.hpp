@@ -21,6 +21,10 @@
 
 namespace pgtorii::core {
 
+/// What an administrator can do for users whose password is not known here.
+inline constexpr const char* unknown_password_hint =
+    "Set auth_query, put the user into pool_passwd, or set allow_clear_text_frontend_auth to on.";
+
 /// From the accepted socket to the first ReadyForQuery: what a client asks for, who it is, and a
 /// server that lets it in. client_login.cpp has the order of things; it builds on
 /// client_startup.cpp (the first packets), client_proof.cpp (who it is), client_admission.cpp (a
@@ -38,6 +42,10 @@ private:
     client_login(client& who, lease& links) : client_(who), home_(who.home), lease_(links) {}
 
     runtime::task<bool> log_in();
+    void join_pool(const protocol::startup_result& asked);
+    std::string_view alias() const;
+    runtime::task<bool> authenticate(const protocol::startup_result& asked);
+    void become_server_user(const std::string& user);
     runtime::task<> learn_peer_name();
     runtime::task<bool> enter(const cancel_key& key);
     void enter_console(const cancel_key& key);
@@ -62,6 +70,7 @@ private:
 
     runtime::task<bool> prove_by_hba(const protocol::startup_result& asked);
     runtime::task<bool> prove_as_servers_ask();
+    runtime::task<bool> prove_without_servers(const protocol::startup_result& asked);
     runtime::task<bool> prove_to_console(const protocol::startup_result& asked);
     void become(credential_ptr proven);
     runtime::task<> refuse_login(protocol::pg_error told, std::string why);
@@ -111,7 +120,9 @@ private:
     session_home& home_;
     lease& lease_;
     bool must_be_judged_ = false;  // nobody but a server can tell whether the password is right
-    bool was_asked_ = false;       // for a password, by us
+    bool has_server_user_ =
+        false;                // by server_user_list: the servers have nothing to ask the client
+    bool was_asked_ = false;  // for a password, by us
 };
 
 }  // namespace pgtorii::core

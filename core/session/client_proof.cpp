@@ -84,7 +84,7 @@ void client_login::become(credential_ptr proven)
     lease_.return_turn();
     if (proven && !proven->can_prove()) proven = nullptr;
     client_.join(
-        home_.links.find(client_.pool->key, client_.pool->user, client_.pool->database, proven),
+        home_.links.find(client_.pool->key, client_.user(), client_.database(), proven, alias()),
         std::string{client_.start_name()});
 }
 
@@ -281,7 +281,7 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
         .is_local = !peer,
         .is_encrypted = client_.socket.tls() != nullptr,
         .peer = peer.value_or(config::ip_address{}),
-        .database = client_.pool->database,
+        .database = asked.database,
         .user = client_.pool->user,
         .replication = replication_of(asked),
         .peer_name = {},
@@ -305,7 +305,7 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
     const std::string host = question.is_local ? std::string{} : client_.peer_host;
     const protocol::hba_refusal refused{.host = host,
                                         .user = client_.user(),
-                                        .database = client_.database(),
+                                        .database = asked.database,
                                         .is_encrypted = question.is_encrypted,
                                         .is_replication = question.replication ==
                                                           config::hba_replication::physical};
@@ -336,8 +336,13 @@ task<bool> client_login::check_certificate(const login_rules& rules,
     const auto is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
         return std::ranges::find(roles, role) != roles.end();
     };
-    if (!name.empty() && rules.maps.allows(record.map, name, client_.user(), is_in_role))
+    if (!name.empty() && rules.maps.allows(record.map, name, client_.user(), is_in_role)) {
+        client_.log(config::message_level::log,
+                    fmt::format("SSL certificate authentication for user \"{}\" with "
+                                "Pgpool-II is successful",
+                                client_.user()));
         co_return true;
+    }
     co_await refuse_login(protocol::authentication_failed("certificate", client_.user()),
                           fmt::format("the certificate is of \"{}\"", name));
     co_return false;
@@ -412,24 +417,32 @@ task<bool> client_login::prove_as_servers_ask()
     co_return co_await check_answer(*demand, known);
 }
 
-/// Whether the client may use the console, and is who it says: by pool_hba.conf, else by the secret
-/// in pool_passwd or auth_query. No server is asked for it.
-task<bool> client_login::prove_to_console(const protocol::startup_result& asked)
+/// For a client that no server will see under its own name: by pool_hba.conf, else by the secret in
+/// pool_passwd or auth_query.
+task<bool> client_login::prove_without_servers(const protocol::startup_result& asked)
 {
-    const std::string name{client_.user()};
-    const bool is_allowed = client_.settings->admin_users.contains(name) ||
-                            client_.settings->stats_users.contains(name);
-    bool is_proven = false;
-    if (client_.settings->enable_pool_hba) {
-        is_proven = co_await prove_by_hba(asked);
-    } else {
+    if (!client_.settings->enable_pool_hba) {
         const auto rules = home_.login;
         const auto facts = co_await look_up_user(*rules);
         if (!facts) co_return false;
         const auto& known = facts->credential;
         const bool is_scram = !known || known->is_fit_for(challenge::scram);
-        is_proven = co_await check_answer(is_scram ? challenge::scram : challenge::md5, known);
+        co_return co_await check_answer(is_scram ? challenge::scram : challenge::md5, known);
     }
+    if (!co_await prove_by_hba(asked)) co_return false;
+    if (!must_be_judged_) co_return true;
+    co_await refuse_login(protocol::password_failed(client_.user()),
+                          "there is no password for this user");
+    co_return false;
+}
+
+/// Whether the client may use the console, and is who it says.
+task<bool> client_login::prove_to_console(const protocol::startup_result& asked)
+{
+    const std::string name{client_.user()};
+    const bool is_allowed = client_.settings->admin_users.contains(name) ||
+                            client_.settings->stats_users.contains(name);
+    const bool is_proven = co_await prove_without_servers(asked);
     if (is_proven && !is_allowed) {
         co_await refuse_login({.severity = "FATAL", .sqlstate = "42501", .message = "not allowed"},
                               "neither admin_users nor stats_users has this user");

@@ -78,6 +78,7 @@ task<bool> client_session::enter()
     client.figures = &home.services.figures.of_database(client.database(), home.loop.index());
     client.note_activity(client.is_replication ? session_activity::serving
                                                : session_activity::idle);
+    if (session_.lease.is_exclusive && !client.is_replication) note_unpooled();
     if (client.is_replication)
         co_await serve_replication(client, session_.lease);
     else if (client.wants_console())
@@ -85,6 +86,16 @@ task<bool> client_session::enter()
     else
         co_return true;
     co_return false;
+}
+
+void client_session::note_unpooled()
+{
+    auto& client = session_.client;
+    const auto message = fmt::format("the session of user \"{}\" is neither pooled nor balanced, "
+                                     "because pgtorii does not know its password",
+                                     client.user());
+    client.log(config::message_level::log, {.message = message, .hint = unknown_password_hint});
+    session_.binding.note_unpooled();
 }
 
 void client_session::break_off(const std::exception& failure)
@@ -136,6 +147,17 @@ void client_session::on_view_changed()
         wake(event_view);
 }
 
+void client_session::evict_if_idle(int node, node_wait awaited)
+{
+    const auto limit = session_.client.settings->client_idle_limit_in_recovery;
+    const auto* const link = session_.lease.link_to(node);
+    if (limit.count() == 0 || !link || !session_.silence.is_now()) return;
+    if (session_.home.loop.now() - session_.silence.since() < limit) return;
+    const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
+                                                            : facts_now().bound_node == node;
+    if (holds_up) wake(event_evicted);
+}
+
 session_facts client_session::facts_now() const
 {
     return facts_of(session_);
@@ -158,11 +180,11 @@ void client_session::log_end()
     const auto length =
         std::chrono::duration_cast<std::chrono::milliseconds>(clock::now() - client.began);
     const auto seconds = length.count() / 1000;
-    client.log_asked(
-        fmt::format("frontend disconnection: session time: {}:{:02}:{:02}.{:03} user={} "
-                    "database={} host={} port={}",
-                    seconds / 3600, seconds / 60 % 60, seconds % 60, length.count() % 1000,
-                    client.user(), client.database(), client.peer_name(), client.peer_port));
+    client.log_asked(fmt::format(
+        "frontend disconnection: session time: {}:{:02}:{:02}.{:03} user={} "
+        "database={} host={} port={}",
+        seconds / 3600, seconds / 60 % 60, seconds % 60, length.count() % 1000, client.login_user(),
+        client.login_database(), client.peer_name(), client.peer_port));
 }
 
 }  // namespace pgtorii::core

@@ -28,6 +28,7 @@ public:
     /// Only a session that waits for a primary, or has a link to a server that is down now or ends,
     /// wakes: an idle one costs nothing.
     void on_view_changed() override;
+    void evict_if_idle(int node, node_wait awaited) override;
     session_facts facts_now() const override;
     bool is_of(std::string_view database) const override
     {
@@ -42,6 +43,7 @@ public:
 private:
     runtime::task<> run();
     runtime::task<bool> enter();
+    void note_unpooled();
     [[gnu::noinline]] void break_off(const std::exception& failure);
     [[gnu::noinline]] void end_service();
     runtime::task<> leave();

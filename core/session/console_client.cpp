@@ -50,7 +50,7 @@ task<> answer_console(client& asker, std::string text)
 task<> serve_console(client& asker)
 {
     bool skips = false;  // what stands before the next Sync, after an error
-    while (!asker.is_over()) {
+    while (!asker.is_over() && !asker.is_finishing) {
         const auto present = asker.input.bytes();
         const auto header = protocol::peek_header(present);
         if (header &&
@@ -86,7 +86,7 @@ task<> serve_console(client& asker)
         }
         asker.send_replies();
     }
-    if (asker.is_ending && !asker.is_gone) {
+    if (!asker.is_gone) {
         asker.send_fatal({.sqlstate = "57P01",
                           .message = "terminating connection due to administrator command"});
     }

@@ -24,10 +24,12 @@ constexpr std::size_t drained_bytes_max = 256 * 1024;
 
 /// Whether child_max_connections sessions have used this link. At Pgpool-II it is a process that
 /// ends then, and its connections with it: a server's process doesn't grow for ever. Or it was
-/// opened before a reload that wants other links.
+/// opened before a reload that wants other links, or has reached server_lifetime.
 bool is_worn(const session_state& session, const server_link& link)
 {
     if (link.is_for_one || session.home.links.is_outdated(link)) return true;
+    if (link.is_too_old(session.client.settings->server_lifetime, session.home.loop.now()))
+        return true;
     const auto limit = static_cast<std::uint64_t>(session.client.settings->child_max_connections);
     return limit > 0 &&
            (session.lease.shares_links() ? link.sharer_count : link.lease_count) >= limit;
@@ -85,6 +87,14 @@ task<> drain(session_state& session, server_link& link)
         if (client.deadline_has_passed) goes_on = false;
     }
     if (!goes_on || !link.ledger.is_idle()) link.is_spoiled = true;
+}
+
+/// A server does not notice that a connection was closed while it works: it would go on, and
+/// commit.
+task<> cancel_and_wait(session_state& session, server_link& link)
+{
+    if (link.cancels_under_way == 0) session.lease.cancel(link);
+    while (link.cancels_under_way > 0) session.client.note(co_await session.client.events);
 }
 
 /// Runs the reset queries. False: one has failed, or it took too long.
@@ -207,6 +217,7 @@ task<> give_back_links(session_state& session)
             loop.arm(client.deadline, reset_limit);
         }
         co_await drain(session, link);
+        if (client.is_terminated && !lease.is_dead(link)) co_await cancel_and_wait(session, link);
         if (!link.ledger.is_idle()) leave_writes(session, link);
         client.deadline.disarm();
         const bool is_wanted = client.settings->connection_cache && !link.was_challenged &&

@@ -28,6 +28,14 @@ enum session_event : std::uint32_t {
     event_login = 32768,
     event_keeping = 65536,
     event_shared = 131072,
+    event_finish = 262144,   // the session is to end after its transaction
+    event_evicted = 524288,  // client_idle_limit_in_recovery has passed
+};
+
+/// What an administrator's command waits for at a node.
+enum class node_wait : std::uint8_t {
+    transactions,  ///< A switchover: the end of transactions and of session state.
+    connections,   ///< A graceful detach: the end of all links.
 };
 
 /// A session as its home knows it. Home worker only.
@@ -38,6 +46,8 @@ public:
     /// Something that it waits for has happened.
     virtual void wake(std::uint32_t event) = 0;
     virtual void on_view_changed() = 0;
+    /// Ends the session if it holds up this wait, and is past client_idle_limit_in_recovery.
+    virtual void evict_if_idle(int node, node_wait awaited) = 0;
     /// For a census.
     virtual session_facts facts_now() const = 0;
     virtual bool is_of(std::string_view database) const = 0;

@@ -73,6 +73,7 @@ void note_rare_events(session_state& session, std::uint32_t events)
     // Who comes later has them released himself: see idle_leases.
     if (events & event_keeping && lease.links.empty() && session.home.links.has_waiters())
         lease.forget_numbers();
+    if (events & event_evicted && session.silence.is_now()) session.silence.evict();
     if (events & event_limits && session.silence.is_now()) {
         session.silence.end();
         session.client.take_settings();

@@ -13,7 +13,7 @@ void note_rare_events(session_state& session, std::uint32_t events);
 /// come slowly.
 inline void note_idle(session_state& session, std::uint32_t events)
 {
-    constexpr std::uint32_t rare = event_cancel_sent | event_keeping | event_limits;
+    constexpr std::uint32_t rare = event_cancel_sent | event_keeping | event_limits | event_evicted;
     if (events & event_client_in) session.silence.end();
     if (events & rare) note_rare_events(session, events);
 }

@@ -176,7 +176,6 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     // While a client logs in, its own timer is running and is the shorter one.
     const bool uses_timer = !client_.deadline.is_armed();
     auto outcome = co_await reach_server(link, relay, node->connect_timeout, uses_timer);
-    link.connected_at = home_.loop.now();
     if (uses_timer) {
         client_.deadline.disarm();
         if (std::exchange(client_.deadline_has_passed, false)) {

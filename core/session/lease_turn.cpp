@@ -225,7 +225,9 @@ void lease::keep_login_link()
         home_.links.return_turn(*client_.pool, home_.loop.index(), std::exchange(links, {}),
                                 home_.loop.now());
     }
-    if (!links.empty()) links.back()->note_leased(home_.loop.now());
+    if (links.empty()) return;
+    links.back()->note_leased(home_.loop.now());
+    links.back()->note_sharer(client_.began);
 }
 
 void lease::take_extra_turn()

@@ -36,7 +36,8 @@ answer_command(session_state& session, protocol::message_buffer& out, const cens
                                          .everybody = everybody,
                                          .cache = home.services.cache,
                                          .user = client.pool->user,
-                                         .database = client.pool->database};
+                                         .database = client.pool->database,
+                                         .is_superuser = client.is_superuser};
     auto refused = home.services.commands.answer(asked, out);
     if (!is_change) return refused;
     if (client.changed->changes.empty()) {

@@ -33,8 +33,8 @@ void choose_balanced_node(session_state& session)
     };
     if ((draws_anew && !std::exchange(session.work->way.has_drawn, true)) ||
         !is_fit(session, session.balanced_node)) {
-        const auto* const wish =
-            client.rules()->redirect(client.user(), client.database(), client.start_name());
+        const auto* const wish = client.rules()->redirect(
+            client.login_user(), client.login_database(), client.login_application());
         session.balanced_node = routing::choose_node(*home.view, wish, draw());
     }
     if (!client.settings->prefer_lower_delay_standby || session.status() != 'I' ||
@@ -94,6 +94,7 @@ routing::session_traits traits_for(session_state& session, const routing::query_
         known.session_pinned || !session.record.settings.is_certain() ||
         session.lease.is_exclusive ||
         (is_primary_in_doubt(session) && (work.way.has_audited || !may_ask_primary(session)));
+    known.password_unknown = session.lease.is_exclusive;
     known.is_extended = is_extended;
     known.in_pipeline =
         is_extended && work.way.is_pipeline &&
@@ -288,6 +289,8 @@ std::vector<std::string> explain_route(session_state& session)
     const bool is_on_primary = way.choice.target != target::balanced;
     for (auto& each : routing::lines_of(verdict_now(session, asked.inner, is_on_primary)))
         lines.push_back(std::move(each));
+    if (known.password_unknown && way.choice.reason != reason::password_unknown)
+        lines.push_back(fmt::format("Pooling: {}", routing::text_of(reason::password_unknown)));
     return lines;
 }
 

@@ -19,6 +19,7 @@
 #include "core/session/segments.hpp"
 #include "core/session/shared_reads.hpp"
 #include "core/session/streaming.hpp"
+#include "core/session/telling.hpp"
 #include "core/session/traces.hpp"
 #include "core/session/unit_end.hpp"
 #include "core/session/unit_sending.hpp"
@@ -37,24 +38,47 @@ namespace {
 const protocol::pg_error shutting_down{
     .sqlstate = "57P01", .message = "terminating connection due to administrator command"};
 
-/// A unit has been answered to its end. `link`: of the server that did; null: we did.
-void note_answered(session_state& session, const server_link* link, unit_watch& watch,
-                   bool was_in_transaction)
+/// 57P01 tells a client that it may repeat its transaction, which would be wrong here.
+const protocol::pg_error shutting_down_in_doubt{
+    .sqlstate = "08007",
+    .message = "terminating connection due to administrator command",
+    .detail = "The statement is being canceled, but may have been committed."};
+
+/// For the statistics, whoever has answered the unit.
+void count_query(session_state& session, clock::time_point began, bool was_in_transaction)
 {
-    if (link && session.recorded) keep_recorded(session, *link);
-    auto& client = session.client;
-    const auto now = session.home.loop.now();
-    const auto micros = [now](clock::time_point since) {
+    auto& figures = *session.client.figures;
+    const auto micros = [now = session.home.loop.now()](clock::time_point since) {
         return static_cast<std::uint64_t>(
             std::chrono::duration_cast<std::chrono::microseconds>(now - since).count());
     };
-    watch.finish(now);
-    client.figures->queries.add();
-    client.figures->query_time.add(micros(watch.began()));
-    if (!was_in_transaction) session.work->transaction_began = watch.began();
+    figures.queries.add();
+    figures.query_time.add(micros(began));
+    if (!was_in_transaction) session.work->transaction_began = began;
     if (session.status() != 'I') return;
-    client.figures->transactions.add();
-    client.figures->transaction_time.add(micros(session.work->transaction_began));
+    figures.transactions.add();
+    figures.transaction_time.add(micros(session.work->transaction_began));
+}
+
+/// The unit has been answered without a server. Returns `goes_on`.
+bool count_own_answer(session_state& session, bool goes_on)
+{
+    if (goes_on) count_query(session, session.home.loop.now(), session.status() != 'I');
+    return goes_on;
+}
+
+/// A unit has been answered to its end. `link`: of the server that did; null: we did.
+void note_answered(session_state& session, server_link* link, unit_watch& watch,
+                   bool was_in_transaction)
+{
+    if (link && session.recorded) keep_recorded(session, *link);
+    watch.finish(session.home.loop.now());
+    count_query(session, watch.began(), was_in_transaction);
+    if (!link) return;
+    if (!session.lease.shares_links() || session.status() != 'I' || session.binding.is_pinned())
+        link->last_statement = running_statement(session);
+    else
+        link->last_statement.clear();
 }
 
 /// In the middle of a unit all that has come was sent on, and what comes next is the client's.
@@ -170,8 +194,18 @@ unit next_unit(session_state& session)
 bool is_over(session_state& session)
 {
     auto& client = session.client;
-    if (client.is_ending && !session.lease.is_message_under_way()) client.send_fatal(shutting_down);
+    if (client.is_ending && !session.lease.is_message_under_way()) {
+        const bool is_in_doubt = session.record.tracker.unit_may_commit();
+        client.send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
+    }
     return client.is_over();
+}
+
+/// The process stops, and the client has all its answers and no transaction.
+bool is_finished(const session_state& session)
+{
+    return session.client.is_finishing && !session.is_open() && session.client.output.is_empty() &&
+           !session.lease.is_message_under_way() && !session.stream.drops_until_sync();
 }
 
 /// The client has cancelled a unit that waited. True: it has been told.
@@ -349,11 +383,13 @@ task<bool> serve_unit(session_state& session, unit what)
     }
     if (is_over(session)) co_return false;
     client.log_received(client.input.bytes().first(what.bytes));
-    if (way.choice.target == routing::target::local) co_return co_await answer_here(session, what);
+    if (way.choice.target == routing::target::local)
+        co_return count_own_answer(session, co_await answer_here(session, what));
     auto* const cache = session.home.services.cache;
-    if (cache && !cache->shared && answer_from_cache(session, what, way)) co_return true;
+    if (cache && !cache->shared && answer_from_cache(session, what, way))
+        co_return count_own_answer(session, true);
     if (cache && cache->shared && co_await answer_with_others(session, what, way))
-        co_return !is_over(session);
+        co_return count_own_answer(session, !is_over(session));
     if (!has_state_at(session, way.node)) co_return false;
 
     work.way.reason = way.choice.reason;
@@ -439,6 +475,11 @@ task<bool> begin_work(session_state& session, bool& is_over)
     auto& client = session.client;
     is_over = session.lease.has_news() && !on_idle_events(session);
     if (is_over) return {};
+    if (is_finished(session)) [[unlikely]] {
+        client.is_ending = true;
+        is_over = core::is_over(session);
+        return {};
+    }
     // A client that never pauses lets others have their turn, too.
     if (session.lease.shares_links() && (session.home.links.has_waiters() || session.home.paused)) {
         note_hidden_pin(session);

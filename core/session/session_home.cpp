@@ -173,6 +173,16 @@ void session_home::end_sessions()
     for (auto& [id, session] : sessions_) session->wake(event_end);
 }
 
+void session_home::finish_sessions()
+{
+    for (auto& [id, session] : sessions_) session->wake(event_finish);
+}
+
+void session_home::evict_idle_sessions(int node, node_wait awaited)
+{
+    for (auto& [id, session] : sessions_) session->evict_if_idle(node, awaited);
+}
+
 void session_home::invalidate_results(std::string_view database)
 {
     if (services.cache) services.cache->invalidate(database, services.causal.request());

@@ -66,6 +66,7 @@ public:
         query_cache* cache = nullptr;       ///< Null: it is off.
         std::string_view user{};
         std::string_view database{};
+        bool is_superuser = false;  ///< As the session's server has reported.
     };
     virtual ~local_commands() = default;
     /// Whether the answer to this statement tells of all sessions.
@@ -208,9 +209,12 @@ public:
     /// Sessions that wait for a standby to replay their floor. One that still waits after a sample
     /// puts itself in again; one that has ended meanwhile is no harm.
     std::vector<std::uint64_t> causal_waiters;
-    /// Tells every session to end: at once, or (smart) when it has nothing more to do is the
-    /// caller's choice by waiting.
+    /// Tells every session to end at once.
     void end_sessions();
+    /// Tells every session to end as soon as it has no open transaction.
+    void finish_sessions();
+    /// See hosted_session::evict_if_idle.
+    void evict_idle_sessions(int node, node_wait awaited);
     /// The number of sessions: read by the acceptor of the control thread to choose a worker.
     std::atomic<std::size_t> session_count{0};
 

@@ -20,12 +20,23 @@ void silence::stop()
 
 bool silence::tell_of_limit(bool is_open)
 {
-    const auto told = idle_limit_error(idle_limit_of(*client_.settings, is_open));
+    tell(idle_limit_of(*client_.settings, is_open));
+    return true;
+}
+
+void silence::evict()
+{
+    tell({idle_limit::kind::recovery, client_.settings->client_idle_limit_in_recovery});
+    client_.is_ending = true;
+}
+
+void silence::tell(const idle_limit& passed)
+{
+    const auto told = idle_limit_error(passed);
     client_.log(config::message_level::log,
                 {.message = told.message, .detail = told.detail, .sqlstate = told.sqlstate});
     // In the middle of a message (a notification that came in part) nothing else can be said.
     if (!client_.is_in_message) client_.send_fatal(told);
-    return true;
 }
 
 }  // namespace pgtorii::core

@@ -33,8 +33,11 @@ public:
     {
         return is_now() && client_.deadline_has_passed && tell_of_limit(is_open);
     }
+    /// Ends the session for client_idle_limit_in_recovery.
+    void evict();
 
 private:
+    void tell(const idle_limit& passed);
     void start(bool is_open);
     void stop();
     bool tell_of_limit(bool is_open);

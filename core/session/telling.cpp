@@ -29,8 +29,9 @@ void tell_binding(const session_state& session, session_facts& facts)
     }
 }
 
-/// The beginning of what the server at work was sent last.
-std::string running_statement(const session_state& session)
+}  // namespace
+
+std::string_view running_statement(const session_state& session)
 {
     std::string_view text;
     if (session.work->now.is_query) {
@@ -39,10 +40,8 @@ std::string running_statement(const session_state& session)
     } else if (session.work->judged) {
         text = session.work->judged->text;
     }
-    return std::string{text.substr(0, kept_statement_bytes)};
+    return text.substr(0, kept_statement_bytes);
 }
-
-}  // namespace
 
 session_facts facts_of(const session_state& session)
 {
@@ -51,6 +50,8 @@ session_facts facts_of(const session_state& session)
                         .began_at = wall_time_of(session.client.began),
                         .user = std::string{session.client.user()},
                         .database = std::string{session.client.database()},
+                        .login_user = std::string{session.client.login_user()},
+                        .login_database = std::string{session.client.login_database()},
                         .application_name = std::string{session.client.application_name()},
                         .client_host = session.client.peer_name(),
                         .client_port = session.client.peer_port,

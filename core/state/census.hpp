@@ -18,9 +18,11 @@ struct link_facts {
     int node = 0;
     std::uint32_t backend_pid = 0;
     wall_time connected_at{};
-    wall_time leased_at{};          ///< When its present or last session took it.
-    wall_time returned_at{};        ///< When the session before gave it back.
-    std::uint64_t lease_count = 0;  ///< So many times a session has taken it.
+    wall_time leased_at{};            ///< When its present or last session took it.
+    wall_time returned_at{};          ///< When the session before gave it back.
+    std::uint64_t lease_count = 0;    ///< So many times a session has taken it.
+    std::uint64_t session_count = 0;  ///< So many sessions have used it, the present one included.
+    std::string last_statement{};     ///< Of the session that holds it.
 };
 
 /// What a session is doing.
@@ -37,8 +39,10 @@ struct session_facts {
     std::uint32_t pid = 0;  ///< That its client was told in BackendKeyData; 0: not yet.
     session_activity activity = session_activity::logging_in;
     wall_time began_at{};
-    std::string user;
+    std::string user;  ///< On the servers, as is the database.
     std::string database;
+    std::string login_user{};  ///< As the client has named them.
+    std::string login_database{};
     std::string application_name{};
     std::string client_host;  ///< "[local]" of a Unix socket.
     int client_port = 0;      ///< 0 of a Unix socket.

@@ -29,7 +29,8 @@ protocol::pg_error idle_limit_error(const idle_limit& limit)
             .sqlstate = "57000",
             .message = "unable to read data",
             .detail = fmt::format("child connection forced to terminate due to "
-                                  "client_idle_limit:{} is reached",
+                                  "client_idle_limit{}:{} is reached",
+                                  limit.what == idle_limit::kind::recovery ? "_in_recovery" : "",
                                   limit.length.count())};
 }
 

@@ -16,6 +16,7 @@ struct idle_limit {
         none,         ///< For ever.
         client,       ///< client_idle_limit: whatever the session has open.
         transaction,  ///< idle_in_transaction_timeout.
+        recovery,     ///< client_idle_limit_in_recovery.
     };
     kind what = kind::none;
     std::chrono::seconds length{};

@@ -1,5 +1,8 @@
 #include "ha/client/conninfo.hpp"
 
+#include "config/text.hpp"
+#include "ha/view/number_text.hpp"
+
 #include <algorithm>
 
 namespace pgtorii::ha {
@@ -73,12 +76,119 @@ std::string uri_to(std::string_view uri, std::string_view host, int port)
     return text;
 }
 
+bool is_uri(std::string_view conninfo)
+{
+    return conninfo.starts_with("postgresql://") || conninfo.starts_with("postgres://");
+}
+
+/// Removes all up to the first of `stops` from the head of a string, and gives it.
+std::string_view take_until(std::string_view& rest, std::string_view stops)
+{
+    const auto taken = rest.substr(0, rest.find_first_of(stops));
+    rest.remove_prefix(taken.size());
+    return taken;
+}
+
+bool take_sign(std::string_view& rest, char sign)
+{
+    if (!rest.starts_with(sign)) return false;
+    rest.remove_prefix(1);
+    return true;
+}
+
+std::optional<std::string> percent_decoded(std::string_view text)
+{
+    std::string value;
+    for (; !text.empty(); text.remove_prefix(1)) {
+        if (text.front() != '%') {
+            value += text.front();
+            continue;
+        }
+        const auto byte =
+            text.size() < 3 ? std::nullopt : number_from<unsigned>(text.substr(1, 2), 16);
+        if (!byte || *byte == 0) return std::nullopt;
+        value += static_cast<char>(*byte);
+        text.remove_prefix(2);
+    }
+    return value;
+}
+
+std::optional<conninfo_options> read_uri(std::string_view rest)
+{
+    conninfo_options options;
+    bool is_sound = true;
+    const auto set = [&](std::string_view name, std::string_view encoded) {
+        const auto value = percent_decoded(encoded);
+        is_sound = is_sound && value;
+        if (value && !value->empty()) options[std::string{name}] = *value;
+    };
+    rest.remove_prefix(rest.find("://") + 3);
+    if (rest.substr(0, rest.find('/')).find('@') != std::string_view::npos) {
+        set("user", take_until(rest, ":@"));
+        if (take_sign(rest, ':')) set("password", take_until(rest, "@"));
+        take_sign(rest, '@');
+    }
+    std::string hosts;
+    std::string ports;
+    for (;;) {
+        const bool is_bracketed = take_sign(rest, '[');
+        hosts += take_until(rest, is_bracketed ? "]" : ":,/?");
+        if (is_bracketed && !take_sign(rest, ']')) return std::nullopt;
+        if (take_sign(rest, ':')) ports += take_until(rest, ",/?");
+        if (!take_sign(rest, ',')) break;
+        hosts += ',';
+        ports += ',';
+    }
+    set("host", hosts);
+    set("port", ports);
+    if (take_sign(rest, '/')) set("dbname", take_until(rest, "?"));
+    while (take_sign(rest, '?') || take_sign(rest, '&')) {
+        if (rest.empty()) break;
+        const auto name = take_until(rest, "=&");
+        if (!take_sign(rest, '=')) return std::nullopt;
+        set(name, take_until(rest, "&"));
+    }
+    return is_sound && rest.empty() ? std::optional{options} : std::nullopt;
+}
+
+/// A value as take_setting() has found it, without its quotes and backslashes.
+std::optional<std::string> unquoted_value(std::string_view text)
+{
+    const bool is_quoted = take_sign(text, '\'');
+    std::string value;
+    for (; !text.empty(); text.remove_prefix(1)) {
+        if (is_quoted && text.front() == '\'') return value;
+        if (take_sign(text, '\\') && text.empty()) break;
+        value += text.front();
+    }
+    return is_quoted ? std::nullopt : std::optional{value};
+}
+
 }  // namespace
+
+std::optional<conninfo_options> read_conninfo(std::string_view conninfo)
+{
+    if (is_uri(conninfo)) return read_uri(conninfo);
+    conninfo_options options;
+    for (;;) {
+        conninfo.remove_prefix(
+            std::min(conninfo.find_first_not_of(conninfo_blanks), conninfo.size()));
+        if (conninfo.empty()) return options;
+        auto setting = take_setting(conninfo);
+        const auto name = config::trimmed(take_until(setting, "="));
+        if (name.empty() || name.find_first_of(conninfo_blanks) != std::string_view::npos ||
+            !take_sign(setting, '='))
+            return std::nullopt;
+        setting.remove_prefix(std::min(setting.find_first_not_of(conninfo_blanks), setting.size()));
+        auto value = unquoted_value(setting);
+        if (!value) return std::nullopt;
+        options[std::string{name}] = std::move(*value);
+    }
+}
 
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port)
 {
-    if (conninfo.starts_with("postgresql://") || conninfo.starts_with("postgres://"))
-        return uri_to(conninfo, host, port);
+    if (is_uri(conninfo)) return uri_to(conninfo, host, port);
     std::string text = "host=" + quoted(host) + " port=" + std::to_string(port);
     for (;;) {
         conninfo.remove_prefix(

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -8,6 +10,12 @@ namespace pgtorii::ha {
 /// A standby's primary_conninfo that leads to another server, with all else as it was. Understands
 /// both forms of libpq's connection strings.
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port);
+
+using conninfo_options = std::map<std::string, std::string, std::less<>>;
+
+/// The options of a connection string in either form. Several hosts of a URI become the lists of
+/// host and port. Nullopt: it is malformed.
+std::optional<conninfo_options> read_conninfo(std::string_view conninfo);
 
 /// A string constant of SQL, whatever standard_conforming_strings says.
 std::string sql_text(std::string_view text);

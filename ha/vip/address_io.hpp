@@ -30,6 +30,10 @@ public:
     virtual_address(boost::asio::io_context& control, const config::settings& settings,
                     cache_clearer clear_cache);
 
+    void reconfigure(const config::settings& settings)
+    {
+        plan_.reconfigure(address_config_of(settings));
+    }
     /// Before the first lease.
     void start();
     /// Ends commands that run. An address that is still there goes with its lifetime: call

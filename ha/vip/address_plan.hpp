@@ -64,6 +64,14 @@ class address_plan {
 public:
     explicit address_plan(address_config config) : config_(std::move(config)) {}
 
+    /// Takes what a reload may change: the work around the address, not the address.
+    void reconfigure(const address_config& fresh)
+    {
+        config_.clears_cache = fresh.clears_cache;
+        config_.escalation_command = fresh.escalation_command;
+        config_.de_escalation_command = fresh.de_escalation_command;
+    }
+
     /// To be called first: an address that an earlier run has left here is removed, if its label
     /// is ours.
     void start(clock::time_point now);
@@ -151,7 +159,7 @@ private:
              std::string hint = {});
     void say_once(std::string message, std::string detail = {}, std::string hint = {});
 
-    const address_config config_;
+    address_config config_;
     bool has_address_ = false;  // to be added and removed
     clock::time_point now_ = clock::time_point::min();
     address_step step_ = address_step::resting;

@@ -151,6 +151,7 @@ void watchdog::reconfigure(const settings_ptr& settings)
 {
     trusted_.reconfigure(settings);
     life_.reconfigure(settings);
+    address_.reconfigure(*settings);
     network_.set_settings(shared_settings_of(*settings, config_.consensus.times.election));
 }
 

@@ -46,7 +46,7 @@ class Gate:
         if settings.get("logging_collector") == "on":
             self.log = harness.LogFile(Path(settings["log_directory"]) / settings["log_filename"])
         self.process = None
-        # Of its command line, besides. As with Pgpool-II, -f does not say where the other files are.
+        # Of its command line, besides. A file that a test does not write must not be taken from /etc.
         self.arguments = ["-a", self.directory / "pool_hba.conf", "-F", self.directory / "pcp.conf"]
         self._settings = {**self._defaults(weights), **settings}
         self._waits = waits
@@ -105,6 +105,7 @@ class Gate:
             "health_check_period": 1,
             "num_init_children": 16,
             "max_pool": 2,
+            "shutdown_timeout": 0,  # many tests end with an open transaction
         }
         weights = weights or (0, *(1 for _ in self.cluster.standbys))
         for number, (server, weight) in enumerate(zip(self.cluster.servers, weights, strict=True)):

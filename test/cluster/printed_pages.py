@@ -17,6 +17,7 @@ from pathlib import Path
 import harness
 from gate import Gate
 from relay import Relay
+from scenario import point
 
 STANDBYS = 1
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,17 +36,17 @@ def blocks_of(page: Path) -> list[str]:
 
 
 class Machine:
-    """A directory in which an administrator works, and what he has there after the README."""
+    """A directory in which an administrator works, and what he has there with the smallest configuration."""
 
     def __init__(self, cluster, *settings: str):
         self.cluster = cluster
         self.home = Path("/etc/pgtorii")
-        for old in self.home.iterdir():
-            old.unlink()
+        shutil.rmtree(self.home)
+        self.home.mkdir()
         self.environment = {
             **os.environ, "PATH": f"{INSTALLED}:{cluster.programs}:{os.environ['PATH']}", "PGHOST": "localhost",
             "PGUSER": "postgres", "PGPORT": "9999", "PCPPASSFILE": str(self.home / ".pcppass"), "HOME": str(self.home)}
-        self.write("pgpool.conf", "\n".join([readme_settings(), *settings]) + "\n")
+        self.write("pgpool.conf", "\n".join([smallest_settings(), *settings]) + "\n")
         self.write("pool_hba.conf", "local all all trust\nhost all all all trust\n")
         self.write("pool_passwd", "")
         self.write(".pgpoolkey", "key\n")
@@ -100,15 +101,15 @@ class Machine:
 
     def _check_settings(self, block: str) -> str:
         names = set(re.findall(r"^(\w+) =", block, re.MULTILINE))
-        kept = [line for line in readme_settings().splitlines() if line.split()[0] not in names]
+        kept = [line for line in smallest_settings().splitlines() if line.split()[0] not in names]
         self.write("tried.conf", "\n".join([*kept, block]) + "\n")
         told = self.run("pgtorii --check-config -f tried.conf -a pool_hba.conf -F pcp.conf")
         assert "0 errors, 0 warnings" in told, f"{block}\n{told}"
         return told
 
 
-def readme_settings() -> str:
-    return next(each for each in blocks_of(ROOT / "README.md") if each.startswith("listen_addresses"))
+def smallest_settings() -> str:
+    return next(each for each in blocks_of(ROOT / "docs/configuration.md") if each.startswith("listen_addresses"))
 
 
 def prepare(cluster):
@@ -127,20 +128,60 @@ def prepare(cluster):
     cluster.run("CREATE DATABASE shop TEMPLATE postgres")
 
 
+@contextlib.contextmanager
+def initialized(machine: Machine):
+    """For `pgtorii init`: its rules ask for passwords, and it tries the standby at the address that the primary sees."""
+    cluster = machine.cluster
+    cluster.run("ALTER ROLE postgres PASSWORD 'secret'")
+    machine.environment["PGPASSWORD"] = "secret"
+    del machine.environment["PGPORT"]
+    standby, address = cluster.standbys[0], "192.0.2.12"
+    machine.run(f"ip address replace {address} dev lo")
+    cluster.primary.write_hba("host all all 127.0.0.1/32 trust", f"host replication all {address}/32 trust")
+    with Relay(address, 5432, standby.port), Relay(target=cluster.primary.port, source=address) as to_primary:
+        point(standby, to_primary.port)
+        try:
+            yield
+        finally:
+            point(standby, cluster.primary.port)
+    cluster.run("DROP OWNED BY pgtorii; DROP SCHEMA pgtorii CASCADE; DROP ROLE pgtorii")
+
+
 def test_readme(cluster):
     machine = Machine(cluster)
-    _, look, _, start = blocks_of(ROOT / "README.md")
-    check, run = start.splitlines()
-    assert "0 errors, 0 warnings" in machine.run(check)
-    with machine.served(run.partition("#")[0]):
-        told = machine.run(look)
-        assert " db1 " in told and " db2 " in told, told
-        assert "node 1" in machine.run("psql -c 'EXPLAIN (ROUTE) SELECT 1'")
+    _, look, start = blocks_of(ROOT / "README.md")
+    init, run = start.splitlines()
+    with initialized(machine):
+        assert "0 errors, 0 warnings" in machine.run(init)
+        with machine.served(run):
+            told = machine.run(look)
+            assert " db1 " in told and " standby " in told, told
+            harness.wait_until(lambda: "node 1" in machine.run("psql -p 9999 -c 'EXPLAIN (ROUTE) SELECT 1'"),
+                               "it is balanced")
+
+
+def test_installing(cluster):
+    machine = Machine(cluster)
+    for other in ("pool_hba.conf", ".pgpoolkey"):
+        (machine.home / other).unlink()
+    _, configure, _ = blocks_of(ROOT / "docs/installing.md")
+    # The package and systemd make the service's directories.
+    machine.run("mount -t tmpfs none /var/lib && mount -t tmpfs none /run && "
+                "install -d -o postgres /var/lib/pgtorii /run/pgtorii /run/postgresql")
+    try:
+        with initialized(machine):
+            assert machine.play(configure).count("0 errors, 0 warnings") == 2
+            with machine.served("su postgres -c 'exec pgtorii -n'"):
+                assert machine.run("psql -p 9999 -Atc 'SELECT 1'") == "1\n"
+    finally:
+        machine.run("umount /var/lib /run")
 
 
 def test_authentication(cluster):
     machine = Machine(cluster)
-    function, settings, rule, passwords, by_expression, more = blocks_of(ROOT / "docs/authentication.md")
+    function, settings, rule, passwords, by_expression, names, more = blocks_of(ROOT / "docs/authentication.md")
+    (machine.home / ".pgpoolkey").unlink()
+    machine.play(names)
     machine.play(settings)
     machine.play(more)
     for command in passwords.splitlines():
@@ -150,7 +191,8 @@ def test_authentication(cluster):
     cluster.wait_for_replay()
     machine = Machine(cluster, settings)
     machine.write("pool_hba.conf", f"{by_expression}\n{rule}\n")
-    with machine.served():
+    with machine.served("pgtorii -n -f pgpool.conf"):
+        assert not machine.does("PGPASSWORD=wrong psql -U alice -d postgres -c 'SELECT 1'")
         assert machine.run("PGPASSWORD=wonderland psql -U alice -d postgres -Atc 'SELECT current_user'") == "alice\n"
 
 
@@ -197,7 +239,8 @@ def test_pcp(cluster):
 
 def test_configuration(cluster):
     machine = Machine(cluster)
-    check, faults, ask, _, upgrade = blocks_of(ROOT / "docs/configuration.md")
+    init, _, check, faults, ask, _, upgrade = blocks_of(ROOT / "docs/configuration.md")
+    assert "CREATE ROLE" in machine.run(f"PGPORT=5432 {init}")
     machine.run(check)
     machine.run(ask)
     machine.write("OLD", "port = 9999\nwhite_function_list = ''\n")
@@ -233,7 +276,7 @@ def test_watchdog(cluster):
                 "&& cp server.crt root.crt && chmod 600 server.key")
     machine.play(f"{settings}{others}\n{certificates}")
     machine.write("pgpool_node_id", "2\n")
-    machine.write("pgpool.conf", f"{readme_settings()}\n{settings}{others}\nwork_dir = '{machine.home}'\n")
+    machine.write("pgpool.conf", f"{smallest_settings()}\n{settings}{others}\nwork_dir = '{machine.home}'\n")
     with machine.served(witness, warns=True):
         pass
 
@@ -260,9 +303,7 @@ def test_migration(cluster):
     bring, check, trial, _, _, look, ask, second_trial, _, _ = blocks_of(ROOT / "docs/migration.md")
     machine.run(bring)
     machine.run(check)
-    write, start = trial.rsplit("\n", 1)
-    machine.run(write)
-    with machine.served(start):
+    with machine.served(trial):
         told = machine.run("PGPASSWORD=wonderland psql -h localhost -p 7432 -U alice shop -Atc 'SELECT current_user'")
         assert told == "alice\n"
 
@@ -270,7 +311,7 @@ def test_migration(cluster):
         old.unlink()
     home = Path("/etc/pgpool2")
     home.mkdir(exist_ok=True)
-    (home / "pgpool.conf").write_text(readme_settings() + "\n")
+    (home / "pgpool.conf").write_text(smallest_settings() + "\n")
     (home / "pgpool.conf").chmod(0o644)
     machine.run(look)
     machine.run(ask)

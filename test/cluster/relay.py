@@ -12,7 +12,8 @@ CHUNK = 65536
 class Relay:
     """Listens on `port`, and hands on what comes to and from the port `target`, until it is cut."""
 
-    def __init__(self, address: str = "127.0.0.1", port: int = 0, target: int = 0):
+    def __init__(self, address: str = "127.0.0.1", port: int = 0, target: int = 0, source: str = "127.0.0.1"):
+        self._source = source  # the address that the target sees
         self.port = port or harness.hold_port()
         self.target = target
         self._is_cut = threading.Event()
@@ -40,7 +41,7 @@ class Relay:
                 if self._is_cut.is_set():
                     continue
                 try:
-                    far = socket.create_connection(("127.0.0.1", self.target))
+                    far = socket.create_connection(("127.0.0.1", self.target), source_address=(self._source, 0))
                 except ConnectionRefusedError:
                     near.close()
                     continue

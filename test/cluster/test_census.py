@@ -3,6 +3,8 @@
 import threading
 
 import harness
+import pcp
+import web
 import wire
 from gate import Gate
 
@@ -126,9 +128,10 @@ def test_the_statement_that_runs(cluster):
                     return {row["backend_id"]: row["statement"] for row in pools(own)
                             if row["pool_pid"] == str(busy.pid)}
                 wait_for_status(own, busy, "Idle")
-                assert set(running().values()) == {""}
+                assert set(running().values()) == {"SELECT 1 FROM t FOR UPDATE"}
                 busy.send(sent)
-                shown_text = harness.wait_until(lambda: [each for each in running().values() if each], "it runs")
+                shown_text = harness.wait_until(lambda: [each for each in running().values() if "sleep" in each],
+                                                "it runs")
                 assert shown_text == [text.encode()[:1023].decode("utf-8", "ignore")]
                 busy.abort()
 
@@ -197,3 +200,43 @@ def test_a_shutdown_while_everybody_asks(cluster):
             for client in clients:
                 client.read_to_end()
             stopping.join()
+
+
+def test_statements_are_shown_to_their_own_user_and_to_administrators(cluster):
+    cluster.run("CREATE ROLE overseer LOGIN; CREATE ROLE ordinary LOGIN")
+    with Gate(cluster, admin_users="overseer", weights=(1, 0)) as gate, gate.wire() as boss, \
+            gate.wire(user="ordinary") as jo, gate.wire(user="overseer") as overseer:
+        boss.query("SELECT 'hidden'")
+        jo.query("SELECT 'own'")
+
+        def seen_by(viewer: wire.Wire) -> list[str]:
+            rows = pools(viewer)
+            return [next(row["statement"] for row in rows if row["pool_pid"] == str(each.pid)) for each in (boss, jo)]
+        assert seen_by(jo) == ["<insufficient privilege>", "SELECT 'own'"]
+        assert seen_by(boss) == seen_by(overseer) == ["SELECT 'hidden'", "SELECT 'own'"]
+        boss.send(wire.query("SELECT 'hidden', pg_sleep(600)"))
+        harness.wait_until(lambda: "pg_sleep" in seen_by(overseer)[0], "it runs")
+        assert seen_by(jo)[0] == "<insufficient privilege>"
+
+
+def test_a_connection_counts_the_clients_that_it_has_served(cluster):
+    with Gate(cluster, num_init_children=1, max_pool=1, weights=(1, 0)) as gate:
+        for served in range(3):
+            with gate.wire() as client:
+                client.query("SELECT 1")
+                (row,) = (row for row in pools(client) if row["pool_pid"] == str(client.pid))
+                assert (row["client_connection_count"], row["client_disconnection_time"]) == (str(served), "")
+                client.close()
+
+
+def test_no_output_has_the_passwords_of_commands(cluster):
+    commands = {"failover_command": "PGPASSWORD=hidden /bin/true", "failback_command": "sshpass -p hidden ssh db1",
+                "follow_primary_command": "/bin/true postgresql://u:hidden@db1; curl -u u:hidden db1",
+                "wd_escalation_command": "API_TOKEN='hidden' /bin/true"}
+    with Gate(cluster, **commands, **web.ACCESS) as gate, gate.wire(user="jo") as jo:
+        with pcp.Pcp(gate.pcp_port) as administrator:
+            administrator.log_in().send(pcp.packet("B"))
+            by_pcp = list(iter(administrator.read, ("b", ["CommandComplete"])))
+        for told in (jo.query("SHOW POOL_STATUS").rows, jo.query("PGPOOL SHOW ALL").rows, by_pcp,
+                     web.Web(gate).get("/api/parameters").text):
+            assert "PGPASSWORD=*****" in str(told) and "hidden" not in str(told)

@@ -242,3 +242,12 @@ def test_it_stops_while_it_is_paused():
 def test_an_administrator_gets_into_a_full_house():
     with served(max_client_connections=2) as (_, gate), gate.session(), gate.session():
         assert Console(gate).ask("SHOW VERSION")
+
+
+def test_answers_without_a_server_are_counted():
+    with served(memory_cache_enabled="on") as (_, gate), gate.session() as own:
+        for _ in range(20):
+            own.one("SELECT 1")
+        assert int(own.rows("SHOW POOL_CACHE")[0][0]) > 0
+        row = next(each for each in Console(gate).ask("SHOW STATS") if each["database"] == "postgres")
+        assert (row["total_query_count"], row["total_xact_count"]) == (21, 21), row

@@ -31,7 +31,8 @@ class Doctor:
     def __init__(self, *servers: harness.Server, passwords: str = "", **settings):
         self.directory = harness.make_directory()
         self.conf = self.directory / "pgpool.conf"
-        values = {"sr_check_user": "postgres", "num_init_children": 8, "pid_file_name": self.directory / "pid"}
+        values = {"sr_check_user": "postgres", "num_init_children": 8, "pid_file_name": self.directory / "pid",
+                  "port": harness.hold_port(), "unix_socket_directories": self.directory, "work_dir": self.directory}
         for number, server in enumerate(servers):
             values |= {f"backend_hostname{number}": "127.0.0.1", f"backend_port{number}": server.port,
                        f"backend_application_name{number}": server.name,

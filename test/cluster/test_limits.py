@@ -262,13 +262,14 @@ def test_who_only_pretends_to_log_in_takes_no_place(cluster):
 
 
 def test_what_one_process_makes_meaningless_is_told_once(cluster):
-    with Gate(cluster, child_life_time=1, serialize_accept="on") as gate:
+    with Gate(cluster, max_spare_children=11, serialize_accept="on", wd_remove_shutdown_nodes="on") as gate:
         for _ in range(3):
             assert gate.one("SELECT 1") == 1
-        gate.reload(child_life_time=2)
+        gate.reload(min_spare_children=2)
         words = gate.log.since()
-        for name in ("child_life_time", "serialize_accept"):
-            assert words.count(f'"{name}" has no effect: one process serves all clients') == 1, name
+        for name in ("max_spare_children", "serialize_accept", "min_spare_children"):
+            assert words.count(f'warning: "{name}" has no effect: one process serves all clients') == 1, name
+        assert words.count('warning: "wd_remove_shutdown_nodes" has no effect') == 1
 
 
 def test_a_server_has_no_more_links_than_its_limit(cluster):

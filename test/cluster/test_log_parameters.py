@@ -258,6 +258,13 @@ def test_log_backend_messages(cluster):
             assert "message from backend" not in gate.log.since(mark)
 
 
+def test_a_client_gets_the_log_of_replies_with_their_request(cluster):
+    with Gate(cluster, log_backend_messages="verbose", client_min_messages="log") as gate, app(gate) as client:
+        for request, first in ((wire.query("SELECT 1"), "RowDescription"), (wire.ask("SELECT 1"), "ParseComplete")):
+            told = [each["M"].split()[0] for each in client.ask(request).notices if "from backend" in each["M"]]
+            assert told[:1] == [first] and told[-1] == "ReadyForQuery", told
+
+
 def test_long_texts_are_logged_by_their_beginning(cluster):
     sql = f"SELECT length('{'x' * 200_000}')"
     for mode in MODES:

@@ -194,6 +194,14 @@ def test_certificates_of_clients_are_verified(cluster):
                        lambda client, shown=certificate: client.encrypt(context(cluster, certificate=shown)))
 
 
+def test_a_login_by_certificate_is_logged(cluster):
+    certificate = cluster.authority.issue("postgres")
+    with tls_gate(cluster, ssl_ca_cert=cluster.authority.root, enable_pool_hba="on",
+                  files={"pool_hba.conf": "hostssl all all all cert\n"}) as gate, wire.Wire(gate.port) as client:
+        client.encrypt(context(cluster, certificate=certificate)).log_in(user="postgres", database="postgres")
+        assert 'SSL certificate authentication for user "postgres" with Pgpool-II is successful' in gate.log.since()
+
+
 def serial_of(client: wire.Wire) -> str:
     return client.socket.getpeercert()["serialNumber"]
 

@@ -82,9 +82,9 @@ def test_a_start_where_nothing_can_be_listened_on(cluster):
             told = call("-n", "-f", file_with(lines))
             assert told.returncode == 3, told
             return told.stdout + told.stderr
-        said = refused(unix_socket_directories="")
-        assert 'FATAL:  could not bind IPv4 address "127.0.0.1": Address already in use' in said, said
-        assert f"Is another postmaster already running on port {gate.port}?" in said, said
+        for said in (refused(unix_socket_directories=""), refused()):
+            assert 'FATAL:  could not bind IPv4 address "127.0.0.1": Address already in use' in said, said
+            assert f"Is another postmaster already running on port {gate.port}?" in said, said
         assert ".s.PGSQL" in refused(unix_socket_directories=gate.directory)
         assert "FATAL:  no socket created for listening" in refused(unix_socket_directories="", listen_addresses="")
         for host in ("127.0.0.1", str(gate.directory)):
@@ -151,3 +151,19 @@ def test_a_detached_start(cluster):
         finally:
             assert call("-f", gate.conf, "-m", "fast", "stop").returncode == 0
         assert not (gate.directory / "pgpool.pid").exists()
+
+
+def test_a_stop_does_not_repeat_the_warnings_of_the_file(cluster):
+    with Gate(cluster, no_such_parameter=1) as gate:
+        assert "no_such_parameter" in gate.log.since()
+        told = call("-f", gate.conf, "stop")
+        assert told.returncode == 0 and "no_such_parameter" not in told.stdout + told.stderr, told
+        harness.wait_for_end(gate.process)
+
+
+def test_a_reload_says_which_parameters_of_the_watchdog_need_a_restart(cluster):
+    with Gate(cluster, wd_authkey="old", hostname0="a", wd_port0=9000, pgpool_port0=9999) as gate:
+        gate.reload(wd_authkey="new", hostname0="b", wd_port0=9001, pgpool_port0=9998, wd_port1=9000)
+        for name in ("wd_authkey", "hostname0", "wd_port0", "pgpool_port0", "wd_port1"):
+            assert f'parameter "{name}" cannot be changed without restarting' in gate.log.since(), name
+        assert gate.one("PGPOOL SHOW hostname0") == "a"

@@ -447,7 +447,7 @@ TEST_CASE("SHOW POOL_POOLS has a row for each connection to a server and each pl
     REQUIRE(table.rows.size() == 2 * 4);  // the budget of both nodes
     CHECK(joined(table.rows[0]) ==
           "77|2026-09-21 14:13:20|0|0|0|shop|jo|2026-09-21 14:13:21|2026-09-21 14:13:25|"
-          "2026-09-21 14:13:24|2 (1:03 before client disconnected)|3|0|3|501|1|"
+          "|2 (1:03 before client disconnected)|3|0|3|501|1|"
           "Idle in transaction|0|10.0.0.7|4711|");
     CHECK(joined(table.rows[1]) ==
           "77|2026-09-21 14:13:20|0|0|1|shop|jo|2026-09-21 14:13:26|2026-09-21 14:13:26||"

@@ -324,20 +324,23 @@ TEST_CASE("Old names set their successors, with a warning; the later line wins")
 
 TEST_CASE("Parameters without effect say what takes their place, unless they have the default")
 {
-    CHECK(clean("child_life_time = 5min\nserialize_accept = off").child_life_time.count() == 300);
-    const auto outcome = load_text("f", "port = 5555\nchild_life_time = 10min");
+    CHECK(clean("max_spare_children = 10\nserialize_accept = off").max_spare_children == 10);
+    const auto outcome = load_text("f", "port = 5555\nmax_spare_children = 20");
     REQUIRE(outcome.diagnostics.size() == 1);
-    CHECK(remarks(outcome) == "f:2: notice: \"child_life_time\" has no effect: one process serves "
-                              "all clients, and needs no recycling\n");
-    CHECK(outcome.values.child_life_time.count() == 600);
+    CHECK(remarks(outcome) ==
+          "f:2: warning: \"max_spare_children\" has no effect: one process serves "
+          "all clients: worker_threads sets its threads\n");
+    CHECK(outcome.values.max_spare_children == 20);
     for (const auto* text :
          {"serialize_accept = on", "process_management_mode = dynamic",
           "process_management_strategy = lazy", "max_spare_children = 11", "min_spare_children = 4",
-          "insert_lock = off", "replicate_select = on", "lobj_lock_table = 't'"}) {
+          "insert_lock = off", "replicate_select = on", "lobj_lock_table = 't'",
+          "wd_remove_shutdown_nodes = on", "memqcache_cache_block_size = 2MB",
+          "heartbeat_port1 = 9694\nheartbeat_hostname1 = 'h'\nheartbeat_device1 = 'eth0'"}) {
         INFO(text);
         const auto each = load_text("f", text);
         REQUIRE(each.diagnostics.size() == 1);
-        CHECK(each.diagnostics[0].level == severity::notice);
+        CHECK(each.diagnostics[0].level == severity::warning);
     }
 }
 
@@ -366,8 +369,7 @@ TEST_CASE("Parameters are checked against each other")
         {"process_management_mode = dynamic\nmax_spare_children = 5", severity::error, "ascend"},
         {"process_management_mode = dynamic\nmax_spare_children = 33", severity::error, "ascend"},
         {"reserved_connections = 32", severity::warning, "f:1: warning: reserved_connections"},
-        {"memqcache_maxcache = 2MB", severity::error, "memqcache_cache_block_size (1048576 bytes)"},
-        {"memqcache_total_size = 1kB", severity::error, "memqcache_total_size (1024 bytes)"},
+        {"allowed_database_list = 'a'\ndatabase_alias_list = 'b:a'", severity::warning, "alias"},
     };
     for (const auto& each : cases) {
         INFO(each.text);
@@ -382,7 +384,7 @@ TEST_CASE("Parameters are checked against each other")
     }
     clean("heartbeat_port0 = 9694\nwd_lifecheck_method = query");
     clean("memqcache_maxcache = 2MB\nmemqcache_method = memcached");
-    clean("memqcache_maxcache = 2MB\nenable_shared_relcache = off");
+    clean("memqcache_maxcache = 2MB\nmemory_cache_enabled = on");
     clean("recovery_1st_stage_command = 'x'\nbackend_port0 = 5432\nbackend_data_directory0 = '/d'");
 }
 
@@ -463,9 +465,9 @@ TEST_CASE("A missing main file is a warning and gives the defaults; an unreadabl
 
 TEST_CASE("The report for --check-config counts, and fails on errors alone")
 {
-    const auto good = report_of(load_text("f", "prot = 1\nchild_life_time = 1"), "f");
+    const auto good = report_of(load_text("f", "prot = 1\nserialize_accept = on"), "f");
     CHECK(good.exit_status == 0);
-    CHECK(good.text.ends_with("f: 0 errors, 1 warnings, 1 notices\n"));
+    CHECK(good.text.ends_with("f: 0 errors, 2 warnings, 0 notices\n"));
     const auto bad = report_of(load_text("f", "ssl = maybe"), "f");
     CHECK(bad.exit_status == 1);
     CHECK(bad.text.starts_with("f:1: error: "));

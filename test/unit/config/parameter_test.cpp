@@ -143,7 +143,10 @@ TEST_CASE("Every parameter of Pgpool-II has its row, and every row is as Pgpool-
         CHECK(seen.insert(row).second);
         CHECK_FALSE(row->is_ours);
         CHECK(index_max(*row) == most);
-        CHECK(text_of(row->context) == fact.at("change_context"));
+        // The members of a running watchdog, and their key, can't change here.
+        const bool is_of_members = row->slots == slots::watchdog_nodes ||
+                                   row->slots == slots::heartbeats || row->name == "wd_authkey";
+        CHECK(text_of(row->context) == (is_of_members ? "restart" : fact.at("change_context")));
         CHECK(text_of(*row) == fact.at("unit"));
         // These two Pgpool-II shows to everybody who can log in.
         const bool is_shown_there =
@@ -198,7 +201,7 @@ TEST_CASE("Our own parameters stand in their own section, the last one")
         }
     }
     CHECK(sections().back().name == "pgtorii");
-    CHECK(sections().back().rows.size() == 64);
+    CHECK(sections().back().rows.size() == 75);
     const settings values;
     CHECK(values.query_wait_timeout == std::chrono::minutes(2));
     CHECK(values.analyze_bytes_max == 65536);
@@ -225,7 +228,7 @@ TEST_CASE("Rows are complete")
             CHECK(row.get(values, index) == held);
         }
     });
-    CHECK(count == 203 + 64);
+    CHECK(count == 203 + 75);
 }
 
 TEST_CASE("No two rows write to the same member")

@@ -109,6 +109,29 @@ TEST_CASE(
     CHECK(pool.parked_count() == 2);
 }
 
+TEST_CASE("Links of one moment reach their age limit spread over its last tenth")
+{
+    bench here;
+    link_pool pool{limits_of(20)};
+    const auto session = pool.find("a", "u", "d");
+    const auto start = clock::now();
+    std::vector<decltype(here.make(pool, session, 0))> all;
+    for (std::uint32_t pid = 4000; pid < 4020; ++pid) {
+        auto& made = all.emplace_back(here.make(pool, session, 0));
+        made.link->backend_pid = pid;
+        made.link->connected_at = start;
+        pool.put(std::move(made.link), start);
+    }
+    const auto left_after = [&](int seconds) {
+        pool.expire(start + std::chrono::seconds{seconds}, {}, 20, std::chrono::seconds{1000});
+        return pool.parked_count();
+    };
+    CHECK(left_after(900) == 20);
+    const auto halfway = left_after(950);
+    CHECK((halfway >= 5 && halfway <= 15));
+    CHECK(left_after(1000) == 0);
+}
+
 TEST_CASE("A pool keeps its least number of links while it is in use, and some minutes longer")
 {
     bench here;

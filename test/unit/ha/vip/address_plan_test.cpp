@@ -572,6 +572,20 @@ TEST_CASE("Without delegate_ip only the commands of the escalation run")
     CHECK(here.plan.is_at_rest());
 }
 
+TEST_CASE("A reload changes the commands of the escalation")
+{
+    host here{{.text = "", .escalation_command = "old", .de_escalation_command = "old"}};
+    here.start();
+    here.plan.reconfigure({.text = "",
+                           .clears_cache = true,
+                           .escalation_command = "escalate",
+                           .de_escalation_command = "resign"});
+    here.lease();
+    here.ends("escalate");
+    here.give_up();
+    CHECK(here.orders() == texts{"clear cache", "escalate", "resign"});
+}
+
 TEST_CASE("However commands and leases go, the address ends with its lease")
 {
     for (unsigned seed = 1; seed <= 400; ++seed) {

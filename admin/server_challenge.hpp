@@ -1,0 +1,24 @@
+#pragma once
+
+#include "core/runtime/executor.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/view/cluster_config.hpp"
+#include "protocol/scram_client.hpp"
+
+#include <optional>
+
+namespace pgtorii::admin {
+
+/// What a server asks of a user who wants to log in.
+struct server_challenge {
+    bool wants_password = false;
+    /// Of the verifier that it keeps. Nullopt: it does not ask by SCRAM.
+    std::optional<protocol::scram_client::derivation> scram;
+};
+
+/// Begins a login as `node.login`, and leaves before a password would be shown. A server that can't
+/// be reached, or refuses at once, asks for nothing.
+runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, ha::node_config node,
+                                                       runtime::tls_context_ptr tls);
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,32 @@
+#include "core/login/client_application.hpp"
+
+#include "config/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+
+namespace pgtorii::core {
+
+protocol::startup_parameters with_client_address(protocol::startup_parameters parameters,
+                                                 std::string_view host, int port)
+{
+    constexpr std::string_view key = "application_name";
+    constexpr std::size_t name_bytes_max = 63;  // NAMEDATALEN - 1
+    auto place = std::ranges::find_if(
+        parameters, [key](const auto& each) { return config::lower_case(each.first) >= key; });
+    if (place == parameters.end() || config::lower_case(place->first) != key)
+        place = parameters.emplace(place, key, "");
+    const bool is_ipv6 = host.find(':') != std::string_view::npos;
+    const auto address = port == 0 ? fmt::format(" - {}", host)
+                         : is_ipv6 ? fmt::format(" - [{}]:{}", host, port)
+                                   : fmt::format(" - {}:{}", host, port);
+    auto name = place->second.empty() ? std::string{"app"} : place->second;
+    name.resize(std::min(name.size(), name_bytes_max - std::min(address.size(), name_bytes_max)));
+    std::ranges::replace_if(name, [](char each) { return each < ' ' || each > '~'; }, '?');
+    *place = {std::string{key}, name + address};
+    return parameters;
+}
+
+}  // namespace pgtorii::core

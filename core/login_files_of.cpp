@@ -1,0 +1,79 @@
+#include "core/login_files_of.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <system_error>
+
+namespace pgtorii::core {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+bool is_present(const fs::path& path)
+{
+    std::error_code failure;
+    return fs::status(path, failure).type() != fs::file_type::not_found;
+}
+
+bool is_same_file(const fs::path& one, const fs::path& other)
+{
+    std::error_code failure;
+    return one == other || fs::equivalent(one, other, failure);
+}
+
+/// Packages ship a file that trusts localhost, and leave it turned off.
+bool asks_for_proof(const fs::path& hba_file)
+{
+    const auto read = config::load_pool_hba(hba_file, true);
+    return std::ranges::any_of(read.rules.records(), [](const config::hba_record& each) {
+        return each.method != config::hba_method::trust;
+    });
+}
+
+}  // namespace
+
+std::vector<std::string> rule_files_in_use(const command_line& call, const config::settings& values)
+{
+    const auto directory = call.config_file.parent_path();
+    std::vector<std::string> found;
+    const auto add = [&found](const fs::path& path) {
+        if (is_present(path)) found.push_back(path);
+    };
+    if (values.enable_pool_hba) {
+        add(call.hba_file);
+        add(directory / ident_file_name);
+    }
+    if (!values.pool_passwd.empty()) add(directory / values.pool_passwd);
+    add(call.pcp_file);
+    return found;
+}
+
+std::vector<config::diagnostic> find_unused_rule_files(const command_line& call,
+                                                       const config::settings& values)
+{
+    using config::severity;
+    const auto directory = call.config_file.parent_path();
+    std::vector<config::diagnostic> found;
+    const auto look_beside = [&](const char* name, const fs::path& used, char option) {
+        if (!is_present(directory / name) || is_same_file(directory / name, used)) return;
+        found.push_back({severity::warning, directory / name, 0,
+                         fmt::format("the file is not used: -{} names {}", option, used.string()),
+                         fmt::format("Leave out -{} to use it, or remove it.", option)});
+    };
+    look_beside(pcp_file_name, call.pcp_file, 'F');
+    if (values.enable_pool_hba) {
+        look_beside(hba_file_name, call.hba_file, 'a');
+    } else if (is_present(call.hba_file)) {
+        const bool matters =
+            is_same_file(call.hba_file.parent_path(), directory) && asks_for_proof(call.hba_file);
+        found.push_back({matters ? severity::warning : severity::notice, call.hba_file, 0,
+                         "enable_pool_hba is off: the file does not count",
+                         matters ? "Write enable_pool_hba = on, or remove the file." : ""});
+    }
+    return found;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,11 @@
+#pragma once
+
+#include "config/settings.hpp"
+
+namespace pgtorii::runtime {
+
+/// Applies tcp_keepalives_* and tcp_user_timeout. Connections inherit them from a listening socket;
+/// a Unix socket is left as it is.
+void set_keepalive_times(int socket, const config::settings& values);
+
+}  // namespace pgtorii::runtime

@@ -1,0 +1,280 @@
+"""An ordinary user brings pgtorii before a cluster with SCRAM and TLS: init, check, their hints, and the start."""
+
+import contextlib
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+import psycopg2
+
+import harness
+import wire
+from certificates import Authority
+from gate import SANITIZER_REPORT, Gate
+
+STANDBYS = 2
+PASSWORDS = {"boss": "b o'ss", "alice": "wonderland", "watcher": "watches"}
+IDENTITY = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
+WHERE = "SELECT inet_server_port(), pg_backend_pid()"
+
+
+def prepare(cluster):
+    cluster.authority = Authority()
+    certificate = cluster.authority.issue("db", "DNS:localhost", "IP:127.0.0.1")
+    cluster.run("CREATE ROLE boss SUPERUSER LOGIN PASSWORD 'b o''ss'; CREATE ROLE alice LOGIN PASSWORD 'wonderland';"
+                "CREATE ROLE watcher LOGIN PASSWORD 'watches' IN ROLE pg_monitor; CREATE TABLE t (i int);"
+                "GRANT ALL ON t TO alice")
+    for server in cluster.servers:
+        server.set("ssl_cert_file", str(certificate.certificate))
+        server.set("ssl_key_file", str(certificate.key))
+        server.set("ssl", "on")
+        server.write_hba("host all postgres 127.0.0.1/32 trust", "hostssl all all 127.0.0.1/32 scram-sha-256")
+    cluster.installed = harness.make_directory()
+    shutil.copy(Gate.program, cluster.installed / "pgtorii")
+    (cluster.installed / "pcp_node_count").symlink_to("pgtorii")
+
+
+class User:
+    """Somebody without privileges, in a home directory."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.home = harness.make_directory()
+        if IDENTITY:
+            shutil.chown(self.home, IDENTITY["user"], IDENTITY["group"])
+        self.environment = {"PATH": f"{cluster.installed}:{cluster.programs}:/usr/bin:/bin", "HOME": str(self.home)}
+        self.port = harness.hold_port()
+        self.conninfo = f"host=127.0.0.1 port={cluster.primary.port} user=boss"
+
+    def call(self, command: str, typed: str = "", **variables) -> subprocess.CompletedProcess:
+        """stdout has both streams."""
+        return subprocess.run(["bash", "-c", command], cwd=self.home, env=self.environment | variables, input=typed,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, start_new_session=True,
+                              timeout=harness.WAIT_LIMIT, check=False, **IDENTITY)
+
+    def run(self, command: str, typed: str = "", **variables) -> str:
+        done = self.call(command, typed, **variables)
+        assert done.returncode == 0 and not SANITIZER_REPORT.search(done.stdout), done
+        return done.stdout
+
+    def write(self, name: str, text: str) -> None:
+        self.run(f"umask 077; cat > {name}", text)
+
+    def write_conf(self, **changes) -> None:
+        """A file by hand, with paths that this user can write."""
+        values = {"port": self.port, "pcp_port": harness.hold_port(), "rest_port": 0, "pid_file_name": "pid",
+                  "unix_socket_directories": self.home, "pcp_socket_dir": self.home, "work_dir": self.home,
+                  "sr_check_user": "watcher", "sr_check_password": "watches", "num_init_children": 8,
+                  "backend_ssl_mode": "require"}
+        for number, server in enumerate(self.cluster.servers):
+            values |= {f"backend_hostname{number}": "127.0.0.1", f"backend_port{number}": server.port,
+                       f"backend_weight{number}": min(number, 1)}
+        self.write("pgpool.conf", "".join(f"{name} = '{value}'\n" for name, value in (values | changes).items()
+                                          if value is not None))
+        self.write("pcp.conf", "")
+
+    @contextlib.contextmanager
+    def served(self, command: str = "pgtorii -n -f pgpool.conf"):
+        log = harness.LogFile(harness.make_directory() / "log")
+        as_user = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--pdeathsig=KILL"]
+        process = harness.start_process(
+            [*as_user * bool(IDENTITY), "bash", "-c", f"cd {self.home} && exec {command}"], log.path, as_owner=False,
+            environment=self.environment)
+        try:
+            log.wait_for("primary node is 0", alive=process)
+            for node in (1, 2):
+                log.wait_for(f"standby node is {node}", alive=process)
+            yield log
+        except BaseException:
+            print(log.since())
+            raise
+        finally:
+            process.send_signal(signal.SIGINT)
+            code = harness.wait_for_end(process)
+        assert code == 0 and not SANITIZER_REPORT.search(log.since()), log.since()
+
+    def session(self, user: str = "alice", **changes) -> harness.Session:
+        return harness.Session(**{"host": "127.0.0.1", "port": self.port, "user": user, "password": PASSWORDS[user],
+                                  "dbname": "postgres", **changes})
+
+    def refusal(self, **changes) -> str:
+        try:
+            self.session(**changes).close()
+        except psycopg2.OperationalError as error:
+            return str(error)
+        raise AssertionError(f"the client was let in: {changes}")
+
+    def is_pooled_and_balanced(self, **changes) -> None:
+        """Sessions reach both standbys, and get connections that others have had."""
+        seen = []
+
+        def look() -> bool:
+            with self.session(**changes) as own:
+                seen.extend(own.rows(WHERE))
+            ports = {port for port, _ in seen}
+            return ports >= {each.port for each in self.cluster.standbys} and len(set(seen)) < len(seen)
+        harness.wait_until(look, "sessions are pooled and balanced")
+
+
+def commands_in(told: str) -> list[str]:
+    return re.findall(r"^    ((?:psql|pgtorii) .*)$", told, re.MULTILINE)
+
+
+def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
+    user = User(cluster)
+    told = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PASSWORDS["boss"] + "\n")
+    assert "0 errors, 0 warnings" in told and "CREATE ROLE pgtorii" in told and "WARNING" not in told, told
+    start, connect = commands_in(told)
+    files = user.home / "gate"
+    assert all(PASSWORDS["boss"] not in each.read_text() for each in files.iterdir())
+    assert {each.name for each in files.iterdir() if each.stat().st_mode & 0o077} == {
+        "pgpool.conf", "pool_hba.conf", "server.crt"}
+    with user.served(start) as log:
+        assert user.run(f"{connect} -Atc 'SELECT current_user'", PGPASSWORD=PASSWORDS["boss"]) == "boss\n"
+        user.is_pooled_and_balanced(sslmode="verify-full", sslrootcert=str(files / "server.crt"),
+                                    channel_binding="require")
+        with user.session() as own:
+            assert own.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == cluster.primary.port
+            assert own.rows("SHOW POOL_PINS") == []
+        assert "password authentication failed" in user.refusal(password="wrong")
+        pcp_port = re.search(r"pcp_port = (\d+)", (files / "pgpool.conf").read_text())[1]
+        assert user.run(f"pcp_node_count -h localhost -p {pcp_port} -U admin -w",
+                        PCPPASSFILE=str(files / "pcppass")) == "3\n"
+        # Another test's init may have chosen the same free port for PCP or REST.
+        assert not re.search("WARNING:  (?!PCP: could not bind|REST: could not bind)", log.since()), log.since()
+
+
+def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(cluster):
+    user = User(cluster)
+    user.write(".pgpass", f"127.0.0.1:*:postgres:boss:{PASSWORDS['boss']}\n")
+    roles = "SELECT array_agg(rolname || coalesce(rolpassword, '') ORDER BY oid) FROM pg_authid"
+    cluster.run("CREATE SCHEMA IF NOT EXISTS pgtorii")
+    before = cluster.primary.one(roles)
+    ports = [each.port for each in reversed(cluster.servers)]
+    uri = (f"postgresql://boss@{','.join(f'127.0.0.1:{each}' for each in ports)}/postgres?sslmode=verify-full"
+           f"&sslrootcert={cluster.authority.root}")
+    told = user.run(f"pgtorii init --port {user.port} '{uri}'")
+    assert cluster.primary.one(roles) == before and "CREATE ROLE pgtorii_" in told, told
+    assert "backend_ssl_mode = verify-full" in (user.home / "pgpool.conf").read_text().replace("'", "")
+    apply, check, start, _ = commands_in(told)
+    assert user.call(check).returncode == 1
+    user.run(apply)
+    cluster.wait_for_replay()
+    assert "0 errors, 0 warnings" in user.run(check)
+    assert cluster.primary.one(roles)[:len(before)] == before
+    with user.served(start):
+        user.is_pooled_and_balanced()
+
+
+def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
+    user = User(cluster)
+    standby = f"host=127.0.0.1 port={cluster.standbys[0].port} user=boss"
+    for arguments, password, words in (
+            (f"'{user.conninfo}'", "wrong", "password authentication failed"),
+            (f"'{user.conninfo}'", "", "wants a password"),
+            (f"'{standby}'", PASSWORDS["boss"], "it is a standby"),
+            (f"--apply '{user.conninfo} user=watcher'", PASSWORDS["watcher"], "needs a superuser"),
+            (f"--standby 127.0.0.1:{harness.hold_port()} '{user.conninfo}'", PASSWORDS["boss"], "refused"),
+            ("\"password='hidden host=x\"", "", "malformed"), ("'hots=x'", "", '"hots" is not supported'),
+            ("port=99999", "", "invalid port"), ("", "", "one connection string")):
+        done = user.call(f"pgtorii init {arguments}", PGPASSWORD=password)
+        assert done.returncode == 1 and words in done.stdout and "hidden" not in done.stdout, done
+        assert not list(user.home.iterdir())
+    user.write("pool_hba.conf", "mine")
+    done = user.call(f"pgtorii init --apply '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])
+    assert done.returncode == 1 and "pool_hba.conf" in done.stdout, done
+    assert [each.read_text() for each in user.home.iterdir()] == ["mine"]
+    told = user.run(f"pgtorii init -D blind '{user.conninfo} user=alice'", PGPASSWORD=PASSWORDS["alice"])
+    assert "may not see the standbys" in told, told
+
+
+def test_rules_beside_the_configuration_count_and_are_named(cluster):
+    user = User(cluster)
+    user.write_conf(enable_pool_hba="on")
+    user.write("pool_hba.conf", "host all all all scram-sha-256\n")
+    user.write("pool_passwd", "alice:TEXTwonderland\n")
+    user.write("other.conf", "host all all all trust\n")
+    names = [str(user.home / each) for each in ("pool_hba.conf", "pool_passwd", "pcp.conf")]
+    told = user.run("pgtorii check -f pgpool.conf")
+    assert "0 errors, 0 warnings" in told and all(each in told for each in names), told
+    with user.served() as log:
+        assert "password authentication failed" in user.refusal(password="wrong")
+        assert f"authentication uses {', '.join(names)}" in log.since()
+    unused = f"{names[0]}: warning: the file is not used: -a names {user.home}/other.conf"
+    assert unused in user.run("pgtorii check -f pgpool.conf -a other.conf")
+    with user.served("pgtorii -n -f pgpool.conf -a other.conf") as log:
+        assert unused in log.since()
+    user.write_conf()
+    assert f"{names[0]}: warning: enable_pool_hba is off" in user.run("pgtorii check -f pgpool.conf")
+
+
+def test_the_hints_about_passwords_work_as_printed(cluster):
+    user = User(cluster)
+    user.write_conf(sr_check_password=None, enable_pool_hba="on")
+    user.write("pool_hba.conf", "host all all all scram-sha-256\n")
+    told = user.call("pgtorii check -f pgpool.conf").stdout
+    user.run(re.search(r"Run (pgtorii passwd .*?), or write", told)[1], "watches\n")
+    told = user.run("pgtorii check -f pgpool.conf")
+    assert "neither pooled nor balanced" in told, told
+    for form in ("", " --scram"):
+        user.run(re.search(r"for each user (.*)", told)[1].replace("NAME", "alice") + form, "wonderland\n")
+        assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
+        with user.served():
+            user.is_pooled_and_balanced()
+    assert "alice:SCRAM-SHA-256$" in (user.home / "pool_passwd").read_text()
+    user.write("pool_passwd", "watcher:TEXTwatches\nalice:" + user.run("pgtorii passwd --scram wonderland"))
+    done = user.call("pgtorii check -f pgpool.conf")
+    assert done.returncode == 1 and 'SCRAM verifier of user "alice" is another one' in done.stdout, done
+
+
+def test_a_session_with_an_unknown_password_says_why_it_is_not_pooled(cluster):
+    user = User(cluster)
+    user.write_conf()
+    with user.served() as log, user.session(channel_binding="disable") as own:
+        log.wait_for('session of user "alice" is neither pooled nor balanced')
+        for _ in range(2):
+            (pin,) = own.rows("SHOW POOL_PINS")
+            assert pin[0] == "alice" and "password" in pin[4], pin
+            own.run("DISCARD ALL")
+        for statement in ("SELECT 1", "SELECT * FROM t", "DELETE FROM t"):
+            assert any("does not know its password" in line for line, in own.rows(f"EXPLAIN (ROUTE) {statement}"))
+        own.close()
+        with wire.Wire(user.port) as other:
+            other.log_in(user="postgres", database="postgres")
+            harness.wait_until(lambda: not other.query("SHOW POOL_PINS").rows, "it has left the list")
+
+
+def test_what_fails_a_start_is_an_error_of_the_check(cluster):
+    user = User(cluster)
+    closed = "/proc/1"
+    member = {"use_watchdog": "on", "hostname0": "localhost", "wd_port0": harness.hold_port(), "pgpool_port0": 9999}
+    with socket.create_server(("127.0.0.1", harness.hold_port())) as taken:
+        for changes, words in (
+                ({"pid_file_name": f"{closed}/pid"}, "pid_file_name"),
+                ({"pid_file_name": "absent/pid"}, "pid_file_name"),
+                ({"unix_socket_directories": closed}, "unix_socket_directories"),
+                ({"unix_socket_directories": cluster.directory, "port": cluster.primary.port}, "port"),
+                ({"unix_socket_group": "no_such_group"}, "does not exist"),
+                ({"listen_addresses": "127.0.0.1", "port": taken.getsockname()[1]}, "Address already in use"),
+                ({"listen_addresses": "", "unix_socket_directories": ""}, "no socket"),
+                ({"logging_collector": "on", "log_directory": f"{closed}/log"}, "log_directory"),
+                (member, "pgpool_node_id")):
+            user.write_conf(**changes)
+            assert user.call("pgtorii -n -f pgpool.conf").returncode == 3, changes
+            checked = user.call("pgtorii check -f pgpool.conf")
+            assert checked.returncode == 1 and re.search(f"error: .*{words}", checked.stdout), checked
+
+
+def test_the_hints_about_paths_lead_to_a_start(cluster):
+    user = User(cluster)
+    user.write_conf(pid_file_name="/proc/1/pid", unix_socket_directories="/proc/1", work_dir="/proc/1")
+    lines = re.findall(r"hint: Write (\w+ = '.*?')", user.call("pgtorii check -f pgpool.conf").stdout)
+    assert len(lines) == 3, lines
+    user.run("cat >> pgpool.conf", "\n".join(lines) + "\n")
+    user.run("pgtorii check -f pgpool.conf")
+    with user.served():
+        assert Path(f"/tmp/.s.PGSQL.{user.port}").exists()

@@ -1,0 +1,152 @@
+"""A stop tells each client the truth about its transaction, and a restart harms nobody."""
+
+import itertools
+import signal
+import socket
+import subprocess
+import threading
+
+import psycopg2
+
+import harness
+import wire
+from gate import Gate
+from test_console import USERS, Console
+
+STANDBYS = 0
+PATIENT = 600  # seconds of shutdown_timeout: no test waits for them
+MODES = ("session", "transaction")
+numbers = itertools.count(1)
+
+
+def prepare(cluster):
+    cluster.run("CREATE TABLE t (i int); CREATE TABLE written (writer int, i int)")
+
+
+def rows_with(cluster, number: int) -> int:
+    return cluster.primary.one(f"SELECT count(*) FROM t WHERE i = {number}")
+
+
+def block(cluster, client: wire.Wire, holder: harness.Session, request: bytes) -> None:
+    """Sends a request that waits for the table until `holder` ends its transaction."""
+    holder.run("BEGIN; LOCK t")
+    client.send(request)
+    harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "it waits for the lock")
+
+
+def wait_until_nothing_runs(cluster) -> None:
+    harness.wait_until(lambda: cluster.primary.count_backends("state = 'active'") == 0, "the statement has ended")
+
+
+def test_open_transactions_finish_and_idle_clients_are_closed(cluster):
+    for mode in MODES:
+        with Gate(cluster, shutdown_timeout=PATIENT, pool_mode=mode) as gate, cluster.primary.session() as holder:
+            idle, open_, running = gate.wire(), gate.wire(), gate.wire()
+            first, second, third = itertools.islice(numbers, 3)
+            open_.query("BEGIN")
+            block(cluster, running, holder, wire.query(f"INSERT INTO t VALUES ({first})") +
+                  wire.query(f"INSERT INTO t VALUES ({third})"))
+            gate.process.send_signal(signal.SIGINT)
+            assert idle.answer().error["C"] == "57P01"
+            holder.run("COMMIT")
+            assert running.answer().tags == ["INSERT 0 1"]
+            assert running.answer().error["C"] == "57P01"
+            assert open_.query(f"INSERT INTO t VALUES ({second})").tags == ["INSERT 0 1"]
+            assert open_.query("COMMIT").tags == ["COMMIT"]
+            assert open_.answer().error["C"] == "57P01"
+            assert harness.wait_for_end(gate.process) == 0
+        assert [rows_with(cluster, each) for each in (first, second, third)] == [1, 1, 0]
+
+
+def test_a_write_that_is_cut_short_is_cancelled_and_never_told_57p01(cluster):
+    def by_limit(gate):
+        gate.process.send_signal(signal.SIGINT)
+
+    def by_second_signal(gate):
+        gate.process.send_signal(signal.SIGINT)
+        gate.log.wait_for("shutting down by signal 2")
+        gate.process.send_signal(signal.SIGINT)
+
+    def by_command(gate):
+        subprocess.run([gate.program, "-f", gate.conf, "-m", "fast", "stop"], check=True, capture_output=True,
+                       timeout=harness.WAIT_LIMIT)
+
+    def by_kill(gate):
+        Console(gate).ask("KILL postgres")
+
+    for end, limit in ((by_limit, 1), (by_second_signal, PATIENT), (by_command, PATIENT), (by_kill, PATIENT)):
+        for form in (wire.query, wire.ask):
+            number = next(numbers)
+            with Gate(cluster, **USERS, shutdown_timeout=limit) as gate, cluster.primary.session() as holder:
+                client = gate.wire()
+                block(cluster, client, holder, form(f"INSERT INTO t VALUES ({number})"))
+                end(gate)
+                assert client.answer().error["C"] == "08007", end.__name__
+                wait_until_nothing_runs(cluster)
+                holder.run("COMMIT")
+                if end is not by_kill:
+                    assert harness.wait_for_end(gate.process) == 0
+            assert rows_with(cluster, number) == 0
+
+
+def test_reads_and_open_transactions_are_cancelled_and_told_57p01(cluster):
+    number = next(numbers)
+    for before, statement in (("SELECT 1", "SELECT count(*) FROM t"), ("BEGIN", f"INSERT INTO t VALUES ({number})")):
+        with Gate(cluster, shutdown_timeout=0) as gate, cluster.primary.session() as holder:
+            client = gate.wire()
+            client.query(before)
+            block(cluster, client, holder, wire.query(statement))
+            gate.stop()
+            assert client.answer().error["C"] == "57P01"
+            wait_until_nothing_runs(cluster)
+    assert rows_with(cluster, number) == 0
+
+
+def test_ten_restarts_refuse_no_connection_and_write_no_row_twice(cluster):
+    """Each writer repeats a row after any error but 08007, as applications do."""
+    stop, failures, counts = threading.Event(), [], [0] * 32
+
+    def write(gate, writer: int) -> None:
+        insert = f"INSERT INTO written SELECT {writer}, {{}} FROM pg_sleep(0.05)"
+        while not stop.is_set():
+            try:
+                own = gate.session()
+            except psycopg2.Error as error:
+                failures.append(error)
+                return
+            try:
+                while not stop.is_set():
+                    statements = [insert.format(counts[writer])]
+                    for each in statements if writer % 2 else ["BEGIN", *statements, "COMMIT"]:
+                        own.run(each)
+                    counts[writer] += 1
+            except psycopg2.Error as error:
+                if error.pgcode not in (None, "57P01"):
+                    failures.append(error)
+            own.close()
+
+    with socket.create_server(("127.0.0.1", harness.hold_port()), backlog=128) as kept, \
+            Gate(cluster, port=kept.getsockname()[1], given=kept, shutdown_timeout=PATIENT, pool_mode="transaction",
+                 num_init_children=20) as gate:
+        writers = [threading.Thread(target=write, args=(gate, each), daemon=True) for each in range(len(counts))]
+        for each in writers:
+            each.start()
+
+        def wait_for_progress() -> None:
+            before = list(counts)
+            harness.wait_until(lambda: failures or all(now > then for now, then in zip(counts, before, strict=True)),
+                               "each writer has written")
+        try:
+            for _ in range(10):
+                wait_for_progress()
+                gate.stop()
+                gate.start()
+            wait_for_progress()
+        finally:
+            stop.set()
+        for each in writers:
+            each.join(harness.WAIT_LIMIT)
+    assert not failures, failures
+    with cluster.primary.session() as own:
+        assert own.rows("SELECT writer, i FROM written ORDER BY 1, 2") == [
+            (writer, i) for writer, count in enumerate(counts) for i in range(count)]

@@ -1,0 +1,54 @@
+#!/usr/bin/python3
+"""Checks that the code reads each parameter, unless its row says that it has no effect; and then that it does not."""
+
+import pathlib
+import re
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+# What config/ does with a value is no effect, but for these functions, which the program calls.
+READERS_IN_CONFIG = ("settings.cpp", "database_names.cpp")
+# Parameters whose effect is in the loading of the file.
+READ_AT_LOAD = {"replication_mode": "cross_checks.cpp", "heartbeat_port": "load.cpp"}
+# They tell of parameters, and act on none.
+REPORTERS = re.compile(r"admin/(doctor_|init_|pool_status)")
+ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
+
+
+def without_comments(text):
+    return re.sub(r'"(?:[^"\\\n]|\\.)*"|//.*', "", text)
+
+
+def is_read(member, code):
+    return re.search(rf"(\w\.|\)\.|\]\.|->|&\w+::){member}\b", code) is not None
+
+
+def problems(tables, code):
+    rows = ROW.findall(tables)
+    if not rows:
+        yield "no row of a parameter was found"
+    for member, rest in rows:
+        if ".old_name_of(" in rest:
+            continue
+        own = (ROOT / "config" / READ_AT_LOAD[member]).read_text() if member in READ_AT_LOAD else code
+        is_marked = ".without_effect(" in rest
+        if is_read(member, own) == is_marked:
+            yield (f"{member}: marked as without effect, but the code reads it" if is_marked else
+                   f"{member}: no code reads it; give it an effect, or mark its row .without_effect()")
+
+
+def main():
+    paths = [path for folder in ("core", "routing", "ha", "admin") for path in (ROOT / folder).rglob("*.[hc]pp")
+             if not REPORTERS.search(str(path))] + [ROOT / "config" / name for name in READERS_IN_CONFIG]
+    code = without_comments("\n".join(path.read_text() for path in paths))
+    tables = "\n".join(path.read_text() for path in sorted((ROOT / "config").glob("parameters_*.cpp")))
+    planted = ('    row<&settings::never_read>("never_read", "", ""),\n'
+               '    row<&settings::max_pool>("max_pool", "", "").without_effect(""),\n};')
+    if len(list(problems(planted, code))) != 2:
+        sys.exit("the check does not find planted faults")
+    found = list(problems(tables, code))
+    print(*found, f"{len(ROW.findall(tables))} rows, {len(found)} problems", sep="\n")
+    sys.exit(1 if found else 0)
+
+
+main()
