@@ -58,10 +58,26 @@ struct pgbouncer_logins {
     std::vector<password_change> passwords;
 };
 
+/// An auth_hba_file.
+struct hba_source {
+    std::string path;
+    std::string text;
+};
+
+/// The text of a pool_hba.conf that lets in nobody whom PgBouncer refuses. `users`: those of
+/// auth_file. `own_rules`: with auth_type = hba.
+std::string convert_hba(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+                        const std::vector<std::string>& users,
+                        const std::optional<hba_source>& own_rules);
+
 /// Takes over who gets in, and with which secrets. `main_file` is the pgbouncer.ini.
 pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,
                                 const pgbouncer_cluster& cluster, const std::string& pool_passwd,
                                 const file_source& source);
+
+/// Takes over which database names clients may ask for, and the database and user that each stands
+/// for on the servers.
+void convert_names(pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
 
 /// Takes over how connections are encrypted. `main_file` is the pgbouncer.ini.
 void convert_tls(pgbouncer_conversion& made, const std::string& main_file);

@@ -1,5 +1,6 @@
 #include "config/pgbouncer_import.hpp"
 
+#include "config/odd_character.hpp"
 #include "config/pgbouncer_conversion.hpp"
 #include "config/pgbouncer_rows.hpp"
 #include "config/text.hpp"
@@ -75,6 +76,7 @@ public:
                 if (each.section == "users") remark_on_options(each);
             }
             write_servers(cluster);
+            convert_names(made_, cluster);
             auto logins = convert_logins(made_, path_, cluster, options_.pool_passwd, source_);
             convert_tls(made_, path_);
             convert_pools(made_, cluster, file_, logins.passwords);
@@ -108,13 +110,29 @@ private:
             else if (made_.find(entry.name) == &entry)  // the last line counts
                 carry(*row, entry);
         } else if (entry.section == "databases" || entry.section == "users") {
-            if (!parse_connection_string(entry.value))
-                made_.fail(entry,
-                           fmt::format("{} is not a list of name=value", in_quotes(entry.name)),
-                           "A value with blanks stands in single quotes.");
+            check_options(entry);
         } else if (entry.section != "peers") {  // one process needs none
             made_.warn(entry, fmt::format("the section {} is not known: the line is left out",
                                           in_quotes(entry.section)));
+        }
+    }
+
+    void check_options(const ini_entry& entry)
+    {
+        const auto options = parse_connection_string(entry.value);
+        if (!options)
+            return made_.fail(entry,
+                              fmt::format("{} is not a list of name=value", in_quotes(entry.name)),
+                              "A value with blanks stands in single quotes.");
+        for (const auto& [name, value] : *options) {
+            // What follows such a blank is read as a part of the value, as a user= or dbname= is.
+            const auto text =
+                name == "password" && value.find('=') == value.npos ? name : name + value;
+            const auto odd = name.ends_with("_query") ? std::nullopt : find_odd_character(text);
+            if (odd && odd->is_blank)
+                return made_.fail(entry,
+                                  fmt::format("{} has {} in it", in_quotes(entry.name), odd->name),
+                                  "Type a plain blank there.");
         }
     }
 
@@ -227,7 +245,8 @@ private:
         auto cluster = choose_cluster(databases_, options_.databases);
         for (const auto* const each : cluster.others)
             made_.warn(*each->entry,
-                       fmt::format("database {} is left out: {} is not in the cluster of {}",
+                       fmt::format("database {} is left out, and its clients are refused: {} is "
+                                   "not in the cluster of {}",
                                    in_quotes(each->name()), each->servers.front().text(),
                                    cluster.servers.empty() ? "" : cluster.servers[0].text()),
                        "A pgtorii serves one cluster. Make a file for a second one with "
@@ -239,14 +258,6 @@ private:
                                    cluster.link->servers.front().text(), cluster.servers[0].text(),
                                    in_quotes(cluster.link->name_at_servers())),
                        "If it is not, name the database to serve by --database.");
-        for (const auto* const each : cluster.databases) {
-            if (each->is_fallback() || each->name() == each->name_at_servers()) continue;
-            made_.warn(
-                *each->entry,
-                fmt::format("there is no other name for a database: {} is called {}",
-                            in_quotes(each->name()), in_quotes(each->name_at_servers())),
-                fmt::format("Let its clients connect to {}.", printable(each->name_at_servers())));
-        }
         return cluster;
     }
 

@@ -1,5 +1,4 @@
 #include "config/pgbouncer_conversion.hpp"
-#include "config/pgbouncer_rows.hpp"
 #include "config/text.hpp"
 
 #include <fmt/format.h>
@@ -73,7 +72,7 @@ public:
         for (const auto* const each : databases_) {
             const auto own = each->option("pool_mode");
             const std::string mode{own.empty() ? std::string_view{usual} : own};
-            if (mode != rest) modes.add(*each->entry, each->name_at_servers(), lower_case(mode));
+            if (mode != rest) modes.add(*each->entry, each->name(), lower_case(mode));
         }
         modes.write("pool_mode of databases");
     }
@@ -154,7 +153,11 @@ void convert_users(pgbouncer_conversion& made, const ini_file& file,
     const auto* const general = made.find("max_user_connections");
     const auto limit = made.number("max_user_connections");
     if (general != nullptr && limit > 0) {
-        for (const auto& each : users) limits.add(*general, each.user, std::to_string(limit));
+        for (const auto& each : users) {
+            std::string_view name = each.user;
+            if (name.starts_with(server_user_prefix)) name.remove_prefix(server_user_prefix.size());
+            limits.add(*general, name, std::to_string(limit));
+        }
         made.warn(*general, "max_user_connections holds only for users of auth_file and [users]",
                   "Add others to user_connection_limit_list, as name:number.");
     }
@@ -173,14 +176,9 @@ void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
     convert_users(made, file, users);
     const std::string reset{made.value("server_reset_query")};
     made.put("server_reset_query", "reset_query_list", reset.empty() ? "ABORT" : "ABORT;" + reset);
-    const auto lifetime = made.value("server_lifetime");
-    if (whole_number(lifetime) == 0)
+    made.add("child_life_time", "0", "connection_life_time alone closes idle connections");
+    if (whole_number(made.value("server_lifetime")) == 0)
         made.put("server_lifetime", "connection_cache", "off");
-    else if (lifetime !=
-             find_pgbouncer_row(pgbouncer_section::pgbouncer, "server_lifetime")->default_text)
-        made.warn(*made.find("server_lifetime"), "server_lifetime has no counterpart",
-                  "child_max_connections closes a connection after so many sessions, "
-                  "connection_life_time one that is idle.");
 }
 
 }  // namespace pgtorii::config

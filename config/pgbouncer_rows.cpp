@@ -43,7 +43,7 @@ constexpr pgbouncer_row rows[] = {
      "With pool_mode = transaction, what a session has set goes with it, and no other session sees "
      "it."},
     {pgbouncer, "server_idle_timeout", seconds, "600", "connection_life_time"},
-    {pgbouncer, "server_lifetime", together, "3600"},
+    {pgbouncer, "server_lifetime", seconds, "3600", "server_lifetime"},
     {pgbouncer, "server_connect_timeout", milliseconds, "15", "connect_timeout"},
     {pgbouncer, "server_check_delay", needless},
     {pgbouncer, "server_check_query", needless},
@@ -121,8 +121,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "log_stats", needless},  // the status page and metrics have them
     {pgbouncer, "stats_period", needless},
     {pgbouncer, "verbose", needless},
-    {pgbouncer, "application_name_add_host", missing, "0", "",
-     "SHOW POOL_PROCESSES and the log tell the client's address (%h in log_line_prefix)."},
+    {pgbouncer, "application_name_add_host", flag, "0", "application_name_add_host"},
     {pgbouncer, "user", missing, "", "",
      "Start pgtorii as that user: the unit of systemd names it (User=)."},
     {pgbouncer, "conffile", needless},
@@ -139,14 +138,10 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "sbuf_loopcnt", needless},
     {pgbouncer, "tcp_socket_buffer", needless},
     {pgbouncer, "tcp_keepalive", needless},  // always on
-    {pgbouncer, "tcp_keepcnt", missing, "0", "",
-     "The system's value holds: sysctl net.ipv4.tcp_keepalive_probes."},
-    {pgbouncer, "tcp_keepidle", missing, "0", "",
-     "The system's value holds: sysctl net.ipv4.tcp_keepalive_time."},
-    {pgbouncer, "tcp_keepintvl", missing, "0", "",
-     "The system's value holds: sysctl net.ipv4.tcp_keepalive_intvl."},
-    {pgbouncer, "tcp_user_timeout", missing, "0", "",
-     "The system's value holds: sysctl net.ipv4.tcp_retries2."},
+    {pgbouncer, "tcp_keepcnt", number, "0", "tcp_keepalives_count"},
+    {pgbouncer, "tcp_keepidle", number, "0", "tcp_keepalives_idle"},
+    {pgbouncer, "tcp_keepintvl", number, "0", "tcp_keepalives_interval"},
+    {pgbouncer, "tcp_user_timeout", number, "0", "tcp_user_timeout"},
 
     // In the connection strings of [databases].
     {databases, "host", together},
@@ -164,8 +159,7 @@ constexpr pgbouncer_row rows[] = {
     {databases, "max_db_connections", together},
     {databases, "min_pool_size", missing, "", "", for_one_pool},
     {databases, "query_wait_timeout", missing, "", "", for_one_pool},
-    {databases, "server_lifetime", missing, "", "",
-     "connection_life_time closes connections that are idle, of all databases."},
+    {databases, "server_lifetime", missing, "", "", for_one_pool},
     {databases, "max_db_client_connections", missing, "", "",
      "Limit them in PostgreSQL: ALTER DATABASE {name} CONNECTION LIMIT {value}."},
     {databases, "load_balance_hosts", needless},

@@ -137,11 +137,49 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
                    f"dbname=shop\n[pgbouncer]\nlisten_addr = 127.0.0.1\nunix_socket_dir = {directory}\n"
                    f"auth_file = userlist.txt\n")
     told = run_import(ini)
-    assert told.returncode == 0 and "Let its clients connect to shop." in told.stderr, told
+    assert told.returncode == 0 and 'writes of "shop_ro" go to the primary' in told.stderr, told
     assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in told.stderr, told
     with replaced(cluster, ini, expected="the same cluster") as gate:
         gate.log.wait_for("standby node is 1")
         serves_as_before(cluster, gate)
+        assert session(gate.port, "alice", dbname="shop_ro").one("SELECT current_database()") == "shop"
+
+
+def outcome(port: int, user: str, password: str, database: str) -> str | None:
+    """Who and where a client is on the server; None if it is refused."""
+    try:
+        with harness.Session(host="127.0.0.1", port=port, user=user, password=password, dbname=database) as own:
+            return own.one("SELECT current_user || '@' || current_database()")
+    except psycopg2.OperationalError:
+        return None
+
+
+def test_an_import_lets_in_whom_pgbouncer_lets_in_and_nobody_else(cluster):
+    for name in ("hr", "shop_v2"):
+        cluster.primary.run(f"CREATE DATABASE {name}")
+    here = f"host=127.0.0.1 port={cluster.primary.port}"
+    as_bob = f"user=bob password='{PASSWORDS['bob']}'"
+    lines = (f"shop = {here} dbname=shop_v2\nforced = {here} dbname=shop {as_bob}\n",
+             f"shop = {here}\nhr = host=127.0.0.1 port={harness.hold_port()}\n* = {here} {as_bob}\n")
+    logins = [(user, password, database) for database in ("shop", "shop_v2", "hr", "forced", "postgres")
+              for user, password in (("postgres", "listed"), ("postgres", "wrong"), ("alice", PASSWORDS["alice"]),
+                                     ("bob", PASSWORDS["bob"]))]
+    for databases, auth_type in (*((lines[0], each) for each in ("trust", "md5", "plain", "any", "hba")),
+                                 (lines[1], "trust")):
+        directory, port = harness.make_directory(), harness.hold_port()
+        (directory / "users").write_text('"postgres" "listed"\n')
+        (directory / "hba").write_text("host shop all 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 password\n")
+        ini = directory / "pgbouncer.ini"
+        ini.write_text(f"[databases]\n{databases}[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n"
+                       f"unix_socket_dir = {directory}\nauth_type = {auth_type}\nauth_file = {directory}/users\n"
+                       f"auth_hba_file = {directory}/hba\nclient_login_timeout = 0.5\n")
+        bouncer = harness.start_process(["pgbouncer", ini], directory / "log", as_owner=True)
+        harness.wait_for_port(port)
+        theirs = {each: outcome(port, *each) for each in logins}
+        harness.kill_tree(bouncer)
+        with replaced(cluster, ini, expected="left out" * (auth_type == "any" or "*" in databases)) as gate:
+            assert {each: outcome(gate.port, *each) for each in logins} == theirs, (databases, auth_type, theirs)
+        assert any(theirs.values()) and not all(theirs.values()), theirs
 
 
 def test_what_can_not_be_imported_is_told():

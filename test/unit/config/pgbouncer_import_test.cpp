@@ -119,13 +119,16 @@ TEST_CASE("A database of one name on several servers makes them a cluster")
     CHECK(made.values.backend_clustering_mode == clustering_mode::streaming_replication);
     CHECK(
         has(made.remarks, "b.ini:3: warning: db2:5432 is taken for a server of the same cluster"));
-    CHECK(has(made.remarks, "Let its clients connect to app."));
+    CHECK(made.values.database_alias_list.text == "app_ro:app");
+    CHECK(made.values.allowed_database_list.text == "app,app_ro,same");
     CHECK(has(made.remarks, "b.ini:5: warning: database \"other\" is left out"));
     const auto other = imported(with("app = host=db1\nother = host=db9\n"), {"other"});
     CHECK(other.values.backends.at(0).backend_hostname == "db9");
     const auto both = imported(with("app = host=db1\nother = host=db9\n"), {"other", "app"});
     CHECK(both.values.backends.size() == 2);
-    CHECK(both.remarks.empty());
+    CHECK_FALSE(has(both.remarks, "left out"));
+    CHECK(
+        has(both.remarks, "writes of \"other\" go to the primary, even if db9:5432 is a standby"));
     CHECK(import_text(with("app =\n"), {"none"}).has_errors());
 }
 
@@ -162,12 +165,14 @@ TEST_CASE("What has no counterpart is told with what to do instead")
     for (const auto* each :
          {"b.ini:2: warning: timezone of database \"app\" has no counterpart; hint: Set it in "
           "PostgreSQL: ALTER DATABASE app SET timezone = 'Europe/Berlin'.",
-          "Let them log in as web", "b.ini:5: warning: server_lifetime has no counterpart",
-          "SET statement_timeout = '5s'", "\"nosuch\" is not known"})
+          "b.ini:6: warning: query_timeout has no counterpart", "SET statement_timeout = '5s'",
+          "\"nosuch\" is not known"})
         CHECK(has(made.remarks, each));
-    CHECK(has(made.text, "# /etc/b.ini:5: warning: server_lifetime"));
+    CHECK(has(made.text, "# /etc/b.ini:6: warning: query_timeout"));
+    CHECK(made.values.server_lifetime.count() == 60);
+    CHECK(made.values.server_user_list.text == "app:web");
     CHECK_FALSE(has(made.remarks + made.text, "hidden"));
-    CHECK(has(made.passwords, "web:TEXThidden\n"));
+    CHECK(has(made.passwords, "server_user/web:TEXThidden\n"));
 }
 
 TEST_CASE("Who gets in is as before")
@@ -178,7 +183,7 @@ TEST_CASE("Who gets in is as before")
     };
     const std::string tls = "client_tls_cert_file = c\nclient_tls_key_file = k\n";
     CHECK(has(hba("auth_type = trust\n"), "host all \"alice\",\"bob\" all trust\n"));
-    CHECK(has(hba("auth_type = plain\n"), "host all all all password\n"));
+    CHECK(has(hba("auth_type = plain\n"), "host all \"alice\",\"bob\" all password\n"));
     CHECK(has(hba("auth_type = pam\n"), "host all all all pam pamservice=pgbouncer\n"));
     CHECK(has(hba(tls + "client_tls_sslmode = require\n"), "hostssl all all all md5\n"));
     CHECK(has(hba(tls + "client_tls_sslmode = verify-full\nclient_tls_ca_file = ca\n"),
@@ -187,8 +192,77 @@ TEST_CASE("Who gets in is as before")
           "# auth_type = cert\nhostssl all \"alice\",\"bob\" all cert\n");
     CHECK(hba("auth_type = hba\nauth_hba_file = hba\n",
               {{"/etc/hba", "# c\nlocal all \"a b\" peer\nhost all all 10.0.0.0/8 md5\n"}}) ==
-          "# auth_hba_file = /etc/hba\n# c\nlocal all \"a b\" md5  # was: peer\n"
+          "# auth_hba_file = /etc/hba\n# c\nlocal all \"a b\" reject  # was: peer\n"
           "host all all 10.0.0.0/8 md5\n");
+}
+
+TEST_CASE("Records of auth_hba_file allow no more than they did")
+{
+    const auto converted = [](const std::string& line, const std::string& settings = "") {
+        const auto hba =
+            imported(with("app = host=db1\n", "auth_type = hba\nauth_hba_file = hba\n" + settings),
+                     {}, {{"/etc/hba", line + "\n"}})
+                .hba;
+        return hba.substr(hba.find('\n') + 1);
+    };
+    CHECK(
+        converted("host all eve,bob 10.0.0.0 255.0.0.0 trust") ==
+        "host all \"bob\" 10.0.0.0 255.0.0.0 trust\nhost all eve,bob 10.0.0.0 255.0.0.0 reject\n");
+    CHECK(converted("local all eve password") == "local all eve reject\n");
+    const std::string verified = "client_tls_cert_file = c\nclient_tls_key_file = k\n"
+                                 "client_tls_sslmode = verify-ca\nclient_tls_ca_file = ca\n";
+    for (const std::string kind : {"host", "hostssl"}) {
+        CHECK(converted(kind + " all all ::/0 md5 # why", verified) ==
+              "hostssl all all ::/0 md5 clientcert=verify-ca\n");
+    }
+    CHECK(converted("hostnossl all all ::/0 md5", verified).starts_with("#"));
+}
+
+TEST_CASE("auth_query lets users into those databases only that had an auth_user")
+{
+    CHECK(has(imported(with("a = auth_user=alice\nb =\n")).hba,
+              "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
+    CHECK(has(imported(with("* = auth_user=alice\nb =\n")).hba,
+              "host \"b\" \"alice\",\"bob\" all md5\nlocal \"b\" all reject\n"
+              "host \"b\" all all reject\nlocal all all md5\n"));
+}
+
+TEST_CASE("Lines keep their names from the fallback")
+{
+    const auto values =
+        imported(with("a = host=db1\nb = host=db9\n* = host=db1 dbname=rest user=web\n")).values;
+    CHECK(values.allowed_database_list.empty());
+    CHECK(values.denied_database_list.text == "b");
+    CHECK(values.database_alias_list.text == "a:*,*:rest");
+    CHECK(values.server_user_list.text == "a:*,*:web");
+    CHECK(import_text(with("a = user='x,y'\n")).has_errors());
+    CHECK(import_text(with("a =\n", "auth_type = any\n")).has_errors());
+}
+
+TEST_CASE("The times of connections and the client's address are taken over")
+{
+    const auto values =
+        imported(with("a =\n", "tcp_keepidle = 60\ntcp_keepintvl = 5\ntcp_keepcnt = 3\n"
+                               "tcp_user_timeout = 9000\napplication_name_add_host = 1\n"))
+            .values;
+    CHECK(values.tcp_keepalives_idle.count() == 60);
+    CHECK(values.tcp_keepalives_interval.count() == 5);
+    CHECK(values.tcp_keepalives_count == 3);
+    CHECK(values.tcp_user_timeout.count() == 9000);
+    CHECK(values.application_name_add_host);
+    CHECK(values.server_lifetime.count() == 3600);
+    CHECK(values.child_life_time.count() == 0);
+}
+
+TEST_CASE("An import tells of a check user without a password, and of a blank that is none")
+{
+    CHECK(
+        has(imported(with("a =\n"), {}, {{"/etc/users", "\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n"}})
+                .remarks,
+            "sr_check_user \"bob\" can't log in"));
+    const auto made = import_text(with("a = host=db1\xC2\xA0port=5433\n"));
+    REQUIRE(made.has_errors());
+    CHECK(has(made.diagnostics.front().message, "no-break space"));
 }
 
 TEST_CASE("A user of auth_query is taken over")
