@@ -74,6 +74,23 @@ public:
         if (!is_given) need_port(values.listen_addresses.items, values.port, "port");
     }
 
+    /// A start goes on without them.
+    void judge_admin_ports()
+    {
+        const auto& values = of_.values;
+        const auto look = [&](const config::string_list& hosts, int port, std::string_view name) {
+            if (port == values.port && !hosts.empty()) {
+                found_.push_back(finding(config::severity::warning, of_.file,
+                                         fmt::format("{} is the same as port", name),
+                                         fmt::format("Write another {}.", name)));
+            } else if (port != 0) {
+                need_port(hosts.items, port, name, config::severity::warning);
+            }
+        };
+        look(values.pcp_listen_addresses, values.pcp_port, "pcp_port");
+        look(values.rest_listen_addresses, values.rest_port, "rest_port");
+    }
+
     void judge_member()
     {
         try {
@@ -118,13 +135,15 @@ private:
         return false;
     }
 
-    void need_port(const std::vector<std::string>& hosts, int port, std::string_view parameter)
+    void need_port(const std::vector<std::string>& hosts, int port, std::string_view parameter,
+                   config::severity level = config::severity::error)
     {
         const auto tried = core::listening_socket::open_tcp(hosts, port, 0);
         if (!tried.opened.empty() || tried.failures.empty()) return;
-        fail(tried.failures.front().what(),
-             fmt::format("Correct the address, stop what uses port {}, or write another {}.", port,
-                         parameter));
+        found_.push_back(
+            finding(level, of_.file, tried.failures.front().what(),
+                    fmt::format("Correct the address, stop what uses port {}, or write another {}.",
+                                port, parameter)));
     }
 
     const configuration& of_;
@@ -138,8 +157,11 @@ std::vector<config::diagnostic> judge_start(const configuration& of, const core:
                                             const runner& who)
 {
     start_judge judge{of, who};
-    if (!who.is_running) judge.judge_files();
-    if (!who.is_running && !call.is_witness) judge.judge_client_sockets();
+    if (!who.is_running) {
+        judge.judge_files();
+        if (!call.is_witness) judge.judge_client_sockets();
+        judge.judge_admin_ports();
+    }
     if (of.values.use_watchdog)
         judge.judge_member();
     else if (call.is_witness)

@@ -57,7 +57,7 @@ std::string directory_question(std::string_view query, std::string_view user)
         at += value.size();
     }
     return fmt::format("START TRANSACTION READ ONLY; SELECT pg_catalog.count(*) FROM (\n{}\n) AS "
-                       "asked; ROLLBACK",
+                       "asked (name, secret); ROLLBACK",
                        text);
 }
 
@@ -282,6 +282,8 @@ private:
         const auto question = directory_question(of_.values.auth_query, as.user);
         co_await visit.ask(question);
         facts_.directory_refusal = visit.cause();
+        if (visit.cause().empty() && of_.values.auth_query.find("$1") == std::string::npos)
+            facts_.directory_refusal = "it has no $1 for the name of the user";
     }
 
     awaitable<void> try_secrets()

@@ -59,6 +59,11 @@ ha::conninfo_options options_in(std::string_view conninfo)
     if (!options)
         throw failure{"the connection string is malformed: write \"host=db1 user=postgres\", or "
                       "postgresql://postgres@db1"};
+    // pgpool.conf has one of them for a server.
+    if (auto numeric = options->extract("hostaddr")) {
+        if (!options->try_emplace("host", numeric.mapped()).second)
+            throw failure{"give host or hostaddr, not both"};
+    }
     for (const auto& [name, value] : *options) {
         if (std::ranges::count(known_options, name, &known_option::name) == 0)
             throw failure{

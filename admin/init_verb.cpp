@@ -6,6 +6,7 @@
 #include "config/text.hpp"
 #include "core/listener.hpp"
 #include "core/runtime/descriptor.hpp"
+#include "ha/client/conninfo.hpp"
 #include "ha/view/number_text.hpp"
 #include "ha/view/shell_word.hpp"
 
@@ -228,8 +229,11 @@ void tell_next_steps(const request& asked, const target& where, const survey& cl
         return ha::shell_word((asked.directory / name).string());
     };
     const auto& primary = cluster.servers.front().where;
-    const auto who = fmt::format("-U {} -d {}", ha::shell_word(where.login.user),
-                                 ha::shell_word(where.login.database));
+    // psql would read a name with an equals sign as a connection string.
+    const auto& name = where.login.database;
+    const auto database = name.find('=') == name.npos ? name : "dbname=" + ha::conninfo_value(name);
+    const auto who =
+        fmt::format("-U {} -d {}", ha::shell_word(where.login.user), ha::shell_word(database));
     if (!asked.applies) {
         terminal << fmt::format("Run the SQL as a superuser, and check the files:\n"
                                 "    psql -h {} -p {} {} -v ON_ERROR_STOP=1 -f {}\n"

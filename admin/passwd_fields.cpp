@@ -9,6 +9,7 @@
 #include "config/text.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/runtime/tls_loading.hpp"
+#include "ha/client/probe_io.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/pcp_packet.hpp"
 #include "protocol/scram_keys.hpp"
@@ -75,9 +76,19 @@ void refuse_if_failed(const std::optional<config::problem>& failure)
                   (is_denied ? "; run this as root, or as the owner of the directory" : "")};
 }
 
-/// Salt and rounds of the user's verifier on the first server that asks for SCRAM.
-std::optional<protocol::scram_client::derivation> salt_on_servers(const config::settings& values,
-                                                                  std::string_view user)
+runtime::awaitable<bool> is_wrong_password(runtime::executor home, const ha::node_config& node,
+                                           runtime::tls_context_ptr tls)
+{
+    ha::address_source names(home, node.hostname, node.port);
+    const auto looked = co_await ha::look_at(home, node, ha::look_for::life, names, tls);
+    if (looked.connection) looked.connection->close();
+    co_return looked.seen.sqlstate == "28P01";
+}
+
+/// Salt and rounds of the user's verifier on the first server that asks for SCRAM. The password is
+/// tried there, since no later check can tell from the verifier that it was mistyped.
+std::optional<protocol::scram_client::derivation>
+salt_on_servers(const config::settings& values, std::string_view user, const secret& password)
 {
     runtime::tls_context_ptr tls;
     try {
@@ -90,7 +101,14 @@ std::optional<protocol::scram_client::derivation> salt_on_servers(const config::
         node.login.user = user;
         auto asked = run_blocking<server_challenge>(
             [&](runtime::executor home) { return ask_for_challenge(home, node, tls); });
-        if (asked.scram) return std::move(asked.scram);
+        if (!asked.scram) continue;
+        node.login.password = password.view();
+        node.health_login = node.login;
+        if (run_blocking<bool>(
+                [&](runtime::executor home) { return is_wrong_password(home, node, tls); }))
+            throw refused{fmt::format("node {} refuses this password of {}", node.id,
+                                      config::in_quotes(user))};
+        return std::move(asked.scram);
     }
     return std::nullopt;
 }
@@ -125,7 +143,7 @@ field_maker::field_maker(const options& asked, const secret_prompt& ask, std::os
 secret field_maker::make_verifier(std::string_view user, const secret& password) const
 {
     const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);
-    if (const auto wanted = salt_on_servers(values, user)) {
+    if (const auto wanted = salt_on_servers(values, user, password)) {
         const auto keys =
             protocol::derive_scram_keys(password.view(), wanted->salt, wanted->iteration_count);
         if (!keys) return {};

@@ -70,7 +70,8 @@ std::string served_count(const link_facts* link, bool is_connected)
 std::string statement_text(const session_facts& session, const link_facts& link,
                            const admin_source& source)
 {
-    if (source.viewer && *source.viewer != session.user) return "<insufficient privilege>";
+    if (source.viewer && *source.viewer != std::pair{session.login_user, session.user})
+        return "<insufficient privilege>";
     const auto& text =
         link.node == session.statement_node ? session.statement : link.last_statement;
     return cut(config::without_passwords(text), statement_bytes_max);

@@ -159,20 +159,19 @@ std::optional<protocol::pg_error> show_commands::answer(const question& asked,
     const auto checks = checks_.all();
     const auto failovers = failovers_.all();
     const bool is_administrator =
-        asked.is_superuser || asked.settings.admin_users.contains(std::string{asked.user});
-    const admin_source source{.view = asked.view,
-                              .settings = asked.settings,
-                              .counters = counts,
-                              .session_balanced_node = asked.balanced_node,
-                              .pins = pins,
-                              .checks = checks,
-                              .recovery = recovery_.get(),
-                              .failovers = failovers,
-                              .everybody = asked.everybody,
-                              .watchdog = watchdogs_.get(),
-                              .cache = core::report_of(asked.cache),
-                              .viewer =
-                                  is_administrator ? std::nullopt : std::optional{asked.user}};
+        asked.is_superuser || asked.settings.admin_users.contains(std::string{asked.login_user});
+    admin_source source{.view = asked.view,
+                        .settings = asked.settings,
+                        .counters = counts,
+                        .session_balanced_node = asked.balanced_node,
+                        .pins = pins,
+                        .checks = checks,
+                        .recovery = recovery_.get(),
+                        .failovers = failovers,
+                        .everybody = asked.everybody,
+                        .watchdog = watchdogs_.get(),
+                        .cache = core::report_of(asked.cache)};
+    if (!is_administrator) source.viewer.emplace(asked.login_user, asked.user);
     // The only one that tells something besides.
     if (asked.statement.kind == routing::statement_kind::pgpool_cache_delete)
         out.notice_response(forget_result(asked));

@@ -15,7 +15,9 @@
 
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 
 namespace pgtorii::admin {
@@ -33,8 +35,9 @@ struct admin_source {
     const core::census* everybody = nullptr;           ///< For those commands that need it.
     ha::watchdog_report watchdog{};
     core::cache_report cache{};
-    /// The one user whose statements may be shown. Nullopt: an administrator asks.
-    std::optional<std::string_view> viewer{};
+    /// The one user whose statements may be shown, as it has logged in and as it is on the servers.
+    /// Nullopt: an administrator asks.
+    std::optional<std::pair<std::string, std::string>> viewer{};
 };
 
 using show_answer = std::variant<result_table, protocol::pg_error>;

@@ -58,6 +58,18 @@ struct pgbouncer_logins {
     std::vector<password_change> passwords;
 };
 
+/// How PgBouncer looks up the users of one database whom auth_file does not know.
+struct user_lookup {
+    std::string user;  ///< Empty: it does not.
+    std::string query;
+    std::string database;  ///< Empty: the answer is the same in all. "*": that of the client.
+    bool operator==(const user_lookup&) const = default;
+};
+
+user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database);
+/// The one that pgtorii takes over, for all databases: that of the first line that has one.
+user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
+
 /// An auth_hba_file.
 struct hba_source {
     std::string path;

@@ -1,4 +1,5 @@
 #include "config/file_text.hpp"
+#include "config/ip_address.hpp"
 #include "config/pgbouncer_conversion.hpp"
 #include "config/text.hpp"
 
@@ -54,6 +55,41 @@ bool is_hba_method(std::string_view field)
     return std::ranges::find(methods, field) != methods.end();
 }
 
+/// Whether PgBouncer matches clients by this address, with the mask behind it if there is one.
+bool is_plain_network(const std::string& field, const std::string& next)
+{
+    const auto slash = field.find('/');
+    const auto address = ip_address::parse(field.substr(0, slash));
+    if (!address) return false;
+    const auto bytes = address->bytes();
+    const auto mask = ip_address::parse(next);
+    const auto bits = slash == field.npos ? std::nullopt : whole_number(field.substr(slash + 1));
+    if (!bits && (!mask || mask->bytes().size() != bytes.size())) return false;
+    // With a bit beyond the mask it matches nobody there, and the whole network here.
+    for (std::size_t i = 0; i < bytes.size(); ++i) {
+        const auto kept = bits ? 0xff00 >> std::clamp(*bits - static_cast<std::int64_t>(8 * i),
+                                                      std::int64_t{0}, std::int64_t{8})
+                               : mask->bytes()[i];
+        if ((bytes[i] & ~kept) != 0) return false;
+    }
+    return true;
+}
+
+/// The part of a record that means more here than to PgBouncer 1.18. Empty: there is none.
+std::string unsupported_part(const std::vector<std::string>& fields, std::size_t method_at)
+{
+    for (const std::size_t at : {1U, 2U}) {
+        for (auto& name : hba_parts(fields[at], ",")) {
+            if (name.starts_with('+') || name.starts_with('/') || name.starts_with("\"/") ||
+                name == "samerole" || name == "samegroup")
+                return name;
+        }
+    }
+    if (fields[0] == "local") return {};
+    if (fields[0] != "host" && fields[0] != "hostssl" && fields[0] != "hostnossl") return fields[0];
+    return method_at > 3 && is_plain_network(fields[3], fields[4]) ? "" : fields[3];
+}
+
 class hba_converter {
 public:
     hba_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
@@ -61,6 +97,7 @@ public:
         : made_(made),
           databases_(cluster.databases),
           users_(users),
+          lookup_(first_lookup(made, cluster)),
           auth_type_(lower_case(made.value("auth_type")))
     {
         const auto tls = lower_case(made.value("client_tls_sslmode"));
@@ -106,7 +143,7 @@ public:
 private:
     bool has_auth_user(const pgbouncer_database& database) const
     {
-        return !made_.value("auth_user").empty() || !database.option("auth_user").empty();
+        return !lookup_.user.empty() && lookup_of(made_, database) == lookup_;
     }
 
     /// Whether this method would let in users whom PgBouncer refuses, because neither auth_file nor
@@ -161,6 +198,14 @@ private:
             made_.warn(place, "the line is no record that PgBouncer knows: it is left out");
             return fmt::format("# {}", line);
         }
+        if (const auto part = unsupported_part(fields, at);
+            !part.empty() && fields[at] != "reject") {
+            made_.warn(place,
+                       fmt::format("the line is left out: PgBouncer may ignore it, for {}",
+                                   in_quotes(part)),
+                       "If its clients are to get in, remove the # before it in pool_hba.conf.");
+            return fmt::format("# {}", line);
+        }
         const auto joined = [&fields] { return fmt::format("{}", fmt::join(fields, " ")); };
         const auto refusal = [&] {
             return fmt::format("{} reject", fmt::join(std::span{fields}.first(at), " "));
@@ -192,6 +237,7 @@ private:
     pgbouncer_conversion& made_;
     const std::vector<const pgbouncer_database*>& databases_;
     const std::vector<std::string>& users_;
+    user_lookup lookup_;
     std::string auth_type_;
     bool demands_tls_ = false;
     bool demands_certificate_ = false;

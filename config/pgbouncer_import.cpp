@@ -183,7 +183,10 @@ private:
     void warn_of(const pgbouncer_row& row, const ini_entry& entry, std::string_view what,
                  const std::string& value)
     {
-        auto hint = replaced(std::string{row.note}, "{name}", sql_name(entry.name));
+        const auto line = std::ranges::find(databases_, &entry, &pgbouncer_database::entry);
+        const auto name =
+            line == databases_.end() ? std::string_view{entry.name} : line->name_at_servers();
+        auto hint = replaced(std::string{row.note}, "{name}", sql_name(name));
         hint = replaced(std::move(hint), "{value}", value);
         made_.warn(entry, fmt::format("{} has no counterpart", what), printable(hint));
     }

@@ -79,10 +79,16 @@ private:
             const auto password = each->option("password");
             if (each->option("user").empty() || password.empty()) continue;
             const auto name = fmt::format("{}{}", server_user_prefix, each->option("user"));
-            if (std::ranges::count(users_.entries, name, &password_change::user) > 0) continue;
             const bool is_hash = password_entry_of(password).kind == password_kind::md5;
-            users_.entries.push_back(
-                {name, secret{fmt::format("{}{}", is_hash ? "" : "TEXT", password)}});
+            secret field{fmt::format("{}{}", is_hash ? "" : "TEXT", password)};
+            const auto known = std::ranges::find(users_.entries, name, &password_change::user);
+            if (known == users_.entries.end())
+                users_.entries.push_back({name, std::move(field)});
+            else if (known->field.view() != field.view())
+                made_.warn(
+                    *each->entry,
+                    fmt::format("user {} has another password in an earlier line, which counts",
+                                in_quotes(each->option("user"))));
         }
     }
 
@@ -94,11 +100,7 @@ private:
         return {};
     }
 
-    std::string auth_user() const
-    {
-        const auto general = made_.value("auth_user");
-        return std::string{general.empty() ? option_of_first("auth_user") : general};
-    }
+    std::string auth_user() const { return first_lookup(made_, cluster_).user; }
 
     /// One that is there for certain.
     std::string known_database() const
@@ -111,18 +113,26 @@ private:
 
     void write_query()
     {
-        const auto user = auth_user();
-        if (user.empty()) return;
-        const auto own_query = option_of_first("auth_query");
-        if (made_.find("auth_query") == nullptr && !own_query.empty())
-            made_.add("auth_query", std::string{own_query}, "auth_query of a database");
-        else
-            made_.put("auth_query", "auth_query");
-        made_.add("auth_user", user, "its password is that of pool_passwd");
-        const auto general = made_.value("auth_dbname");
-        const auto own = general.empty() ? option_of_first("auth_dbname") : general;
-        made_.add("auth_dbname", own.empty() ? known_database() : std::string{own},
-                  "where auth_query runs");
+        const auto taken = first_lookup(made_, cluster_);
+        if (taken.user.empty()) return;
+        made_.add("auth_query", taken.query, "auth_query");
+        made_.add("auth_user", taken.user, "its password is that of pool_passwd");
+        const bool is_named = !taken.database.empty() && taken.database != "*";
+        const auto place = is_named ? taken.database : known_database();
+        made_.add("auth_dbname", place, "where auth_query runs");
+        for (const auto* const each : cluster_.databases) {
+            const auto own = lookup_of(made_, *each);
+            if (own.user.empty() || (own == taken && own.database != "*")) continue;
+            made_.warn(
+                *each->entry,
+                fmt::format("auth_query runs as {} in database {} only{}", in_quotes(taken.user),
+                            in_quotes(place),
+                            own == taken ? ""
+                                         : fmt::format(": {} lets in only the users of auth_file",
+                                                       in_quotes(each->name()))),
+                "If that answer holds for all databases, set auth_dbname and one auth_user in "
+                "[pgbouncer], and import again.");
+        }
     }
 
     bool has_password(std::string_view user) const
@@ -192,6 +202,29 @@ private:
 };
 
 }  // namespace
+
+user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database)
+{
+    const auto value = [&](std::string_view name) {
+        const auto own = database.option(name);
+        return std::string{own.empty() ? made.value(name) : own};
+    };
+    user_lookup found{value("auth_user"), value("auth_query"), value("auth_dbname")};
+    if (found.user.empty()) return {};
+    const auto query = lower_case(found.query);
+    const bool reads_roles =
+        query.find("pg_authid") != query.npos || query.find("pg_shadow") != query.npos;
+    if (found.database.empty() && !reads_roles) found.database = database.name_at_servers();
+    return found;
+}
+
+user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
+{
+    for (const auto* const each : cluster.databases) {
+        if (auto found = lookup_of(made, *each); !found.user.empty()) return found;
+    }
+    return {};
+}
 
 pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,
                                 const pgbouncer_cluster& cluster, const std::string& pool_passwd,

@@ -18,13 +18,19 @@ std::string without_passwords(std::string_view text)
     static const RE2 of_settings{R"((?i)(passw(?:or)?d=)(?:\\?'[^']*'?|\\?"[^"]*"?|[^\s'"&;]+))"};
     static const RE2 of_urls{R"((://[^\s/:@]*:)[^\s/]*@)"};
     static const RE2 of_variables{
-        R"(((?:SECRET|TOKEN|PASSPHRASE|PASSWORD)[A-Z_]*=)(?:\\?'[^']*'?|\\?"[^"]*"?|[^\s'"&;]+))"};
+        R"(((?:SECRET|TOKEN|PASSPHRASE|PASSWORD|_PWD)[A-Z_]*=)(?:\\?'[^']*'?|\\?"[^"]*"?|[^\s'"&;]+))"};
     static const RE2 of_options{
         R"((sshpass -p ?|Bearer |curl [^;|&]*(?:-u|--user)[ =]['"]?[^\s:]*:)(?:'[^']*'?|"[^"]*"?|[^\s'"&;]+))"};
+    // A connection string with blanks, an option, and SQL.
+    static const RE2 of_words{
+        R"((?i)(\bpassword(?: += *|= +)|--password +)(?:\\?'[^']*'?|\\?"[^"]*"?|[^\s'"&;]+))"};
+    static const RE2 of_sql{R"((?i)(\bpassword +E?)\\?'(?:[^']|'')*'?)"};
     std::string shown{text};
     // Most texts are a word or a number.
     if (text.find_first_of("=@ ") == std::string_view::npos) return shown;
     RE2::GlobalReplace(&shown, of_variables, R"(\1*****)");
+    RE2::GlobalReplace(&shown, of_words, R"(\1*****)");
+    RE2::GlobalReplace(&shown, of_sql, R"(\1*****)");
     RE2::GlobalReplace(&shown, of_options, R"(\1*****)");
     RE2::GlobalReplace(&shown, of_settings, R"(\1*****)");
     RE2::GlobalReplace(&shown, of_urls, R"(\1*****@)");

@@ -33,7 +33,7 @@ private:
 void wipe(std::string& text);
 
 /// `text` with stars in the place of passwords: those of connection strings, URLs, variables that a
-/// command sets ("PGPASSWORD=..."), and options of sshpass and curl. The log, SHOW, PCP, REST and
+/// command sets ("PGPASSWORD=..."), options, and SQL. The log, SHOW, PCP, REST and
 /// the remarks on files all hide secrets by this function.
 std::string without_passwords(std::string_view text);
 

@@ -14,7 +14,9 @@
 #include "ha/consensus/agreed_record.hpp"
 
 #include <algorithm>
+#include <filesystem>
 #include <iterator>
+#include <set>
 #include <sys/resource.h>
 
 namespace pgtorii::core {
@@ -214,8 +216,13 @@ void gate::open_listeners()
     // Where a service manager listens for us, the configuration has nothing to add.
     const bool has_unix = std::ranges::any_of(listeners_, &listening_socket::is_unix);
     const bool has_tcp = !std::ranges::all_of(listeners_, &listening_socket::is_unix);
+    std::set<std::filesystem::path> directories;
     for (const auto& directory : settings_->unix_socket_directories) {
         if (has_unix) break;
+        // /var/run is /run, and a second socket there would find the lock of the first.
+        std::error_code ignored;
+        const auto real = std::filesystem::canonical(directory, ignored);
+        if (!real.empty() && !directories.insert(real).second) continue;
         listeners_.push_back(
             listening_socket::open_unix(directory, settings_->port, backlog,
                                         static_cast<unsigned>(settings_->unix_socket_permissions),

@@ -37,6 +37,7 @@ answer_command(session_state& session, protocol::message_buffer& out, const cens
                                          .cache = home.services.cache,
                                          .user = client.pool->user,
                                          .database = client.pool->database,
+                                         .login_user = client.login_user(),
                                          .is_superuser = client.is_superuser};
     auto refused = home.services.commands.answer(asked, out);
     if (!is_change) return refused;

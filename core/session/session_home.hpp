@@ -66,7 +66,8 @@ public:
         query_cache* cache = nullptr;       ///< Null: it is off.
         std::string_view user{};
         std::string_view database{};
-        bool is_superuser = false;  ///< As the session's server has reported.
+        std::string_view login_user{};  ///< As whom the client has authenticated.
+        bool is_superuser = false;      ///< As the session's server has reported.
     };
     virtual ~local_commands() = default;
     /// Whether the answer to this statement tells of all sessions.

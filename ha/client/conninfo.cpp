@@ -34,16 +34,6 @@ bool leads_somewhere(std::string_view setting)
     return name == "host" || name == "hostaddr" || name == "port";
 }
 
-std::string quoted(std::string_view value)
-{
-    std::string text = "'";
-    for (const char c : value) {
-        if (c == '\'' || c == '\\') text += '\\';
-        text += c;
-    }
-    return text + "'";
-}
-
 /// For a URI: all but what can't be meant otherwise.
 std::string percent_encoded(std::string_view value)
 {
@@ -189,7 +179,7 @@ std::optional<conninfo_options> read_conninfo(std::string_view conninfo)
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port)
 {
     if (is_uri(conninfo)) return uri_to(conninfo, host, port);
-    std::string text = "host=" + quoted(host) + " port=" + std::to_string(port);
+    std::string text = "host=" + conninfo_value(host) + " port=" + std::to_string(port);
     for (;;) {
         conninfo.remove_prefix(
             std::min(conninfo.find_first_not_of(conninfo_blanks), conninfo.size()));
@@ -197,6 +187,16 @@ std::string conninfo_to(std::string_view conninfo, std::string_view host, int po
         const auto setting = take_setting(conninfo);
         if (!leads_somewhere(setting)) text.append(" ").append(setting);
     }
+}
+
+std::string conninfo_value(std::string_view value)
+{
+    std::string text = "'";
+    for (const char c : value) {
+        if (c == '\'' || c == '\\') text += '\\';
+        text += c;
+    }
+    return text + "'";
 }
 
 std::string sql_text(std::string_view text)

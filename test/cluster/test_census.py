@@ -232,7 +232,8 @@ def test_a_connection_counts_the_clients_that_it_has_served(cluster):
 def test_no_output_has_the_passwords_of_commands(cluster):
     commands = {"failover_command": "PGPASSWORD=hidden /bin/true", "failback_command": "sshpass -p hidden ssh db1",
                 "follow_primary_command": "/bin/true postgresql://u:hidden@db1; curl -u u:hidden db1",
-                "wd_escalation_command": "API_TOKEN='hidden' /bin/true"}
+                "wd_escalation_command": "API_TOKEN='hidden' MYSQL_PWD=hidden x --password hidden",
+                "wd_de_escalation_command": "psql 'password = hidden' -c \"alter role x password 'hidden'\""}
     with Gate(cluster, **commands, **web.ACCESS) as gate, gate.wire(user="jo") as jo:
         with pcp.Pcp(gate.pcp_port) as administrator:
             administrator.log_in().send(pcp.packet("B"))

@@ -81,6 +81,9 @@ def test_clients_of_a_server_user_authenticate_as_themselves(cluster):
                     gate.session(dbname="shop", user="bob", password="b") as bob:
                 assert ann.one(WHO) == bob.one(WHO) == "app@shop"
                 assert ann.one("SELECT pg_backend_pid()") == bob.one("SELECT pg_backend_pid()")
+                ann.run("BEGIN; SELECT 'private'")
+                assert "private" not in str(bob.rows("SHOW POOL_POOLS"))
+                assert "private" in str(ann.rows("SHOW POOL_POOLS"))
             gate.log.wait_for("user=bob database=shop")
             assert gate.one(WHO, dbname="shop", user="app", password="for clients") == "app@shop"
             assert gate.one(WHO, dbname="hr", user="ann", password="a") == "ann@hr"

@@ -32,7 +32,8 @@ class Doctor:
         self.directory = harness.make_directory()
         self.conf = self.directory / "pgpool.conf"
         values = {"sr_check_user": "postgres", "num_init_children": 8, "pid_file_name": self.directory / "pid",
-                  "port": harness.hold_port(), "unix_socket_directories": self.directory, "work_dir": self.directory}
+                  "port": harness.hold_port(), "unix_socket_directories": self.directory, "work_dir": self.directory,
+                  "pcp_port": harness.hold_port(), "rest_port": 0}
         for number, server in enumerate(servers):
             values |= {f"backend_hostname{number}": "127.0.0.1", f"backend_port{number}": server.port,
                        f"backend_application_name{number}": server.name,
@@ -87,6 +88,13 @@ def test_users_who_can_not_log_in(cluster):
         'auth_user "salted"', "auth_password = ")
     Doctor(cluster.primary, auth_user="plain", auth_query="SELECT rolname, rolpassword FROM pg_authid").has_one(
         "auth_query is refused: permission denied")
+    Doctor(cluster.primary, auth_query="SELECT $1").has_one("auth_query is refused", "1 columns")
+    Doctor(cluster.primary, auth_query="SELECT 1, 2").has_one("auth_query is refused", "$1")
+
+
+def test_a_port_of_pcp_that_is_taken(cluster):
+    Doctor(cluster.primary, pcp_port=cluster.primary.port, pcp_listen_addresses="127.0.0.1").has_one(
+        "warning: could not bind", "pcp_port")
 
 
 def test_secrets_that_do_not_log_in(cluster):

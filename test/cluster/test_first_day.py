@@ -160,6 +160,8 @@ def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(clus
     told = user.run(f"pgtorii init --port {user.port} '{uri}'")
     assert cluster.primary.one(roles) == before and "CREATE ROLE pgtorii_" in told, told
     assert "backend_ssl_mode = verify-full" in (user.home / "pgpool.conf").read_text().replace("'", "")
+    # The ports that were free a moment ago are not held for this test.
+    user.run(f"sed -i 's/^pcp_port.*/pcp_port = {harness.hold_port()}/; s/^rest_port.*/rest_port = 0/' pgpool.conf")
     apply, check, start, _ = commands_in(told)
     assert user.call(check).returncode == 1
     user.run(apply)
@@ -225,6 +227,7 @@ def test_the_hints_about_passwords_work_as_printed(cluster):
         assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
         with user.served():
             user.is_pooled_and_balanced()
+    assert "refuses this password" in user.call("pgtorii passwd --scram -m -u alice -f pgpool.conf", "wrong\n").stdout
     assert "alice:SCRAM-SHA-256$" in (user.home / "pool_passwd").read_text()
     user.write("pool_passwd", "watcher:TEXTwatches\nalice:" + user.run("pgtorii passwd --scram wonderland"))
     done = user.call("pgtorii check -f pgpool.conf")
@@ -278,3 +281,11 @@ def test_the_hints_about_paths_lead_to_a_start(cluster):
     user.run("pgtorii check -f pgpool.conf")
     with user.served():
         assert Path(f"/tmp/.s.PGSQL.{user.port}").exists()
+
+
+def test_a_socket_directory_may_be_named_twice(cluster):
+    user = User(cluster)
+    user.write_conf(unix_socket_directories=f"{user.home},{user.home}/.")
+    user.run("pgtorii check -f pgpool.conf")
+    with user.served() as log:
+        assert log.since().count(f".s.PGSQL.{user.port}") == 1

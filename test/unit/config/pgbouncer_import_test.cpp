@@ -198,16 +198,23 @@ TEST_CASE("Who gets in is as before")
 
 TEST_CASE("Records of auth_hba_file allow no more than they did")
 {
-    const auto converted = [](const std::string& line, const std::string& settings = "") {
+    const std::string last = "local all all md5\n";
+    const auto converted = [&last](const std::string& line, const std::string& settings = "") {
         const auto hba =
             imported(with("app = host=db1\n", "auth_type = hba\nauth_hba_file = hba\n" + settings),
-                     {}, {{"/etc/hba", line + "\n"}})
+                     {}, {{"/etc/hba", line + "\n" + last}})
                 .hba;
-        return hba.substr(hba.find('\n') + 1);
+        return hba.substr(0, hba.size() - last.size()).substr(hba.find('\n') + 1);
     };
     CHECK(
         converted("host all eve,bob 10.0.0.0 255.0.0.0 trust") ==
         "host all \"bob\" 10.0.0.0 255.0.0.0 trust\nhost all eve,bob 10.0.0.0 255.0.0.0 reject\n");
+    for (const std::string line : {"host all all all md5", "host all +adm 127.0.0.1/32 md5",
+                                   "host all bob samehost md5", "host all bob 127.0.0.1/8 md5",
+                                   "host all bob 10.0.1.0 255.0.0.0 md5", "local samerole all md5"})
+        CHECK(converted(line) == "# " + line + "\n");
+    CHECK(converted("host all +adm all reject") == "host all +adm all reject\n");
+    CHECK(converted("host all all 10.128.0.0/9 md5") == "host all all 10.128.0.0/9 md5\n");
     CHECK(converted("local all eve password") == "local all eve reject\n");
     const std::string verified = "client_tls_cert_file = c\nclient_tls_key_file = k\n"
                                  "client_tls_sslmode = verify-ca\nclient_tls_ca_file = ca\n";
@@ -225,6 +232,19 @@ TEST_CASE("auth_query lets users into those databases only that had an auth_user
     CHECK(has(imported(with("* = auth_user=alice\nb =\n")).hba,
               "host \"b\" \"alice\",\"bob\" all md5\nlocal \"b\" all reject\n"
               "host \"b\" all all reject\nlocal all all md5\n"));
+}
+
+TEST_CASE("The answer of auth_query in one database lets nobody into another")
+{
+    const std::string own = "auth_user = alice\nauth_query = SELECT u, p FROM own WHERE u = $1\n";
+    for (const auto& text :
+         {with("a =\nb =\n", own), with("a = auth_user=alice\nb = auth_user=bob\n")}) {
+        const auto made = imported(text);
+        CHECK(has(made.hba, "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
+        CHECK(has(made.remarks, "\"b\" lets in only the users of auth_file"));
+    }
+    CHECK(imported(with("a =\nb =\n", own + "auth_dbname = a\n")).remarks.empty());
+    CHECK(imported(with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
 }
 
 TEST_CASE("Lines keep their names from the fallback")
