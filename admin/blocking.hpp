@@ -6,8 +6,21 @@
 #include <boost/asio/io_context.hpp>
 
 #include <exception>
+#include <utility>
 
 namespace pgtorii::admin {
+
+/// An exception must not leave a task of a task_group.
+template <class Value>
+runtime::awaitable<> store_outcome(runtime::awaitable<Value> work, Value& value,
+                                   std::exception_ptr& failure)
+{
+    try {
+        value = co_await std::move(work);
+    } catch (const std::exception&) {
+        failure = std::current_exception();
+    }
+}
 
 /// For a command line verb: runs the coroutine `work(executor)` to its end on this thread, and
 /// returns its value or throws its exception.
@@ -18,14 +31,7 @@ Value run_blocking(Work work)
     runtime::task_group tasks{loop.get_executor()};
     Value value{};
     std::exception_ptr failure;
-    const auto guarded = [&]() -> runtime::awaitable<> {
-        try {
-            value = co_await work(loop.get_executor());
-        } catch (const std::exception&) {
-            failure = std::current_exception();
-        }
-    };
-    tasks.spawn([&guarded] { return guarded(); });
+    tasks.spawn([&] { return store_outcome(work(loop.get_executor()), value, failure); });
     loop.run();
     if (failure) std::rethrow_exception(failure);
     return value;

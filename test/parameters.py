@@ -19,20 +19,20 @@ def without_comments(text):
     return re.sub(r'"(?:[^"\\\n]|\\.)*"|//.*', "", text)
 
 
-def is_read(member, code):
-    return re.search(rf"(\w\.|\)\.|\]\.|->|&\w+::){member}\b", code) is not None
+def members_read_in(code):
+    return set(re.findall(r"(?:(?<=[\w)\]])\.|->|&\w+::)(\w+)", without_comments(code)))
 
 
-def problems(tables, code):
+def problems(tables, read):
     rows = ROW.findall(tables)
     if not rows:
         yield "no row of a parameter was found"
     for member, rest in rows:
         if ".old_name_of(" in rest:
             continue
-        own = (ROOT / "config" / READ_AT_LOAD[member]).read_text() if member in READ_AT_LOAD else code
+        own = members_read_in((ROOT / "config" / READ_AT_LOAD[member]).read_text()) if member in READ_AT_LOAD else read
         is_marked = ".without_effect(" in rest
-        if is_read(member, own) == is_marked:
+        if (member in own) == is_marked:
             yield (f"{member}: marked as without effect, but the code reads it" if is_marked else
                    f"{member}: no code reads it; give it an effect, or mark its row .without_effect()")
 
@@ -40,13 +40,13 @@ def problems(tables, code):
 def main():
     paths = [path for folder in ("core", "routing", "ha", "admin") for path in (ROOT / folder).rglob("*.[hc]pp")
              if not REPORTERS.search(str(path))] + [ROOT / "config" / name for name in READERS_IN_CONFIG]
-    code = without_comments("\n".join(path.read_text() for path in paths))
+    read = members_read_in("\n".join(path.read_text() for path in paths))
     tables = "\n".join(path.read_text() for path in sorted((ROOT / "config").glob("parameters_*.cpp")))
     planted = ('    row<&settings::never_read>("never_read", "", ""),\n'
                '    row<&settings::max_pool>("max_pool", "", "").without_effect(""),\n};')
-    if len(list(problems(planted, code))) != 2:
+    if len(list(problems(planted, read))) != 2:
         sys.exit("the check does not find planted faults")
-    found = list(problems(tables, code))
+    found = list(problems(tables, read))
     print(*found, f"{len(ROW.findall(tables))} rows, {len(found)} problems", sep="\n")
     sys.exit(1 if found else 0)
 

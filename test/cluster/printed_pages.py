@@ -130,7 +130,7 @@ def prepare(cluster):
 
 @contextlib.contextmanager
 def initialized(machine: Machine):
-    """For `pgtorii init`: its rules ask for passwords, and it tries the standby at the address that the primary sees."""
+    """For `pgtorii init`: its rules ask for passwords, and it tries the standby's address as the primary sees it."""
     cluster = machine.cluster
     cluster.run("ALTER ROLE postgres PASSWORD 'secret'")
     machine.environment["PGPASSWORD"] = "secret"

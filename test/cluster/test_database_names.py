@@ -1,4 +1,4 @@
-"""Between a client's startup message and the servers: allowed databases, aliases, server users, the client's address."""
+"""Between a client's startup message and the servers: allowed databases, aliases, server users, client addresses."""
 
 import psycopg2
 
