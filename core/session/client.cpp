@@ -109,7 +109,8 @@ runtime::task<bool> client::wait_for(std::uint32_t event, clock::duration limit)
 
 void client::note(std::uint32_t happened)
 {
-    if (happened & event_end) is_ending = is_terminated = true;
+    if (happened & event_end) is_ending = true;
+    if (happened & event_stop) is_stopped = true;
     if (happened & event_finish) is_finishing = true;
     if (happened & event_cancel) wants_cancel = true;
     if (happened & event_deadline) deadline_has_passed = true;

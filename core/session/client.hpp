@@ -55,10 +55,10 @@ public:
 
     // What has happened.
     bool is_gone = false;
-    bool is_ending = false;      ///< The gate, or somebody else, wants the session to end.
-    bool is_terminated = false;  ///< By an administrator: what it runs is cancelled.
-    bool is_finishing = false;   ///< The session is to end after its transaction.
-    bool wants_cancel = false;   ///< A cancel request with its key has come.
+    bool is_ending = false;     ///< The gate, or somebody else, wants the session to end.
+    bool is_stopped = false;    ///< It ends because the process stops: what it runs is canceled.
+    bool is_finishing = false;  ///< The session is to end after its transaction.
+    bool wants_cancel = false;  ///< A cancel request with its key has come.
     bool deadline_has_passed = false;
     bool pause_has_passed = false;
     bool has_said_goodbye = false;  ///< It has had our last words.

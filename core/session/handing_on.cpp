@@ -217,7 +217,7 @@ task<> give_back_links(session_state& session)
             loop.arm(client.deadline, reset_limit);
         }
         co_await drain(session, link);
-        if (client.is_terminated && !lease.is_dead(link)) co_await cancel_and_wait(session, link);
+        if (client.is_stopped && !lease.is_dead(link)) co_await cancel_and_wait(session, link);
         if (!link.ledger.is_idle()) leave_writes(session, link);
         client.deadline.disarm();
         const bool is_wanted = client.settings->connection_cache && !link.was_challenged &&

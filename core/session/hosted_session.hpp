@@ -30,6 +30,7 @@ enum session_event : std::uint32_t {
     event_shared = 131072,
     event_finish = 262144,   // the session is to end after its transaction
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
+    event_stop = 1048576,    // with event_end: the process stops
 };
 
 /// What an administrator's command waits for at a node.

@@ -42,7 +42,7 @@ const protocol::pg_error shutting_down{
 const protocol::pg_error shutting_down_in_doubt{
     .sqlstate = "08007",
     .message = "terminating connection due to administrator command",
-    .detail = "The statement is being canceled, but may have been committed."};
+    .detail = "The statement may have been committed, or may still commit."};
 
 /// For the statistics, whoever has answered the unit.
 void count_query(session_state& session, clock::time_point began, bool was_in_transaction)

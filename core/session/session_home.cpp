@@ -170,7 +170,7 @@ void session_home::on_causal_sample()
 
 void session_home::end_sessions()
 {
-    for (auto& [id, session] : sessions_) session->wake(event_end);
+    for (auto& [id, session] : sessions_) session->wake(event_end | event_stop);
 }
 
 void session_home::finish_sessions()

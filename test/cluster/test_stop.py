@@ -71,10 +71,7 @@ def test_a_write_that_is_cut_short_is_cancelled_and_never_told_57p01(cluster):
         subprocess.run([gate.program, "-f", gate.conf, "-m", "fast", "stop"], check=True, capture_output=True,
                        timeout=harness.WAIT_LIMIT)
 
-    def by_kill(gate):
-        Console(gate).ask("KILL postgres")
-
-    for end, limit in ((by_limit, 1), (by_second_signal, PATIENT), (by_command, PATIENT), (by_kill, PATIENT)):
+    for end, limit in ((by_limit, 1), (by_second_signal, PATIENT), (by_command, PATIENT)):
         for form in (wire.query, wire.ask):
             number = next(numbers)
             with Gate(cluster, **USERS, shutdown_timeout=limit) as gate, cluster.primary.session() as holder:
@@ -84,9 +81,19 @@ def test_a_write_that_is_cut_short_is_cancelled_and_never_told_57p01(cluster):
                 assert client.answer().error["C"] == "08007", end.__name__
                 wait_until_nothing_runs(cluster)
                 holder.run("COMMIT")
-                if end is not by_kill:
-                    assert harness.wait_for_end(gate.process) == 0
+                assert harness.wait_for_end(gate.process) == 0
             assert rows_with(cluster, number) == 0
+
+
+def test_kill_does_not_claim_that_a_write_has_failed(cluster):
+    number = next(numbers)
+    with Gate(cluster, **USERS) as gate, cluster.primary.session() as holder:
+        client = gate.wire()
+        block(cluster, client, holder, wire.query(f"INSERT INTO t VALUES ({number})"))
+        Console(gate).ask("KILL postgres")
+        assert client.answer().error["C"] == "08007"
+        holder.run("COMMIT")
+        harness.wait_until(lambda: rows_with(cluster, number) == 1, "the write is committed")
 
 
 def test_reads_and_open_transactions_are_cancelled_and_told_57p01(cluster):
