@@ -164,7 +164,7 @@ def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(clus
     user.run(f"sed -i 's/^pcp_port.*/pcp_port = {harness.hold_port()}/; s/^rest_port.*/rest_port = 0/' pgpool.conf")
     apply, check, start, _ = commands_in(told)
     assert user.call(check).returncode == 1
-    user.run(apply)
+    user.run(apply, PGPASSFILE=str(user.home / ".pgpass"))  # libpq 13 does not look at HOME
     cluster.wait_for_replay()
     assert "0 errors, 0 warnings" in user.run(check)
     assert cluster.primary.one(roles)[:len(before)] == before
