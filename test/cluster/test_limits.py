@@ -239,11 +239,22 @@ def test_one_client_does_not_fill_the_memory_with_statements(cluster):
 
 
 def test_who_does_not_log_in_makes_room(cluster):
-    with Gate(cluster, max_client_connections=3) as gate:
-        silent = [gate.socket() for _ in range(110)]
-        harness.wait_until(lambda: can_log_in(gate), "they have gone")
-        ended = [each for each in silent if select.select([each], [], [], 0.01)[0]]
-        assert ended and ended[0].recv(1000) == b""
+    """With three client slots, 51 connections may be logging in, and 105 may be open. The kernel holds a connection
+    that sends nothing for a second (TCP_DEFER_ACCEPT), so a login proves something only after the first evictions."""
+    workers, login_limit = 2, 51
+    with Gate(cluster, max_client_connections=3, worker_threads=workers) as gate:
+        silent = []
+
+        def ended() -> list:
+            return select.select(silent, [], [], 0)[0]
+
+        for count in (100, 10):  # in one burst, those beyond 105 might be refused before others have been closed
+            silent += [gate.socket() for _ in range(count)]
+            # A worker evicts only connections of its own, so the first one of each may exceed the limit.
+            harness.wait_until(lambda: len(silent) - len(ended()) < login_limit + workers, "the surplus is closed")
+        assert can_log_in(gate)
+        assert {each.recv(1000) for each in ended()} == {b""}
+        assert len(ended()) < len(silent)
         assert "makes room for another one" in gate.log.since()
         for each in silent:
             each.close()

@@ -196,6 +196,9 @@ def test_the_oldest_of_too_many_logins_makes_room(cluster):
         silent = [gate.socket() for _ in range(12)]
         assert gate.one("SELECT 1") == 1
         harness.wait_until(lambda: sum(is_closed(each) for each in silent) >= 8, "the oldest are closed")
+        # The kernel has held the silent ones for a second (TCP_DEFER_ACCEPT): only this login finds no free slot.
+        assert gate.one("SELECT 1") == 1
+        harness.wait_until(lambda: sum(is_closed(each) for each in silent) == 9, "one more is closed")
         for each in silent:
             each.close()
 
