@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <re2/re2.h>
 
 #include <algorithm>
 #include <array>
@@ -12,11 +13,15 @@
 namespace pgtorii::config {
 namespace {
 
-/// A name in quotes, as pool_hba.conf has it.
+/// The token of pool_hba.conf that matches this name and no other. Even in quotes, a leading slash
+/// introduces a regular expression.
 std::string hba_name(std::string_view name)
 {
+    const auto token = name.starts_with('/')
+                           ? fmt::format("/^{}$", RE2::QuoteMeta({name.data(), name.size()}))
+                           : std::string{name};
     std::string made{'"'};
-    for (const char c : name) made += c == '"' ? std::string("\"\"") : std::string(1, c);
+    for (const char c : token) made += c == '"' ? std::string("\"\"") : std::string(1, c);
     return made + '"';
 }
 

@@ -157,17 +157,18 @@ def outcome(port: int, user: str, password: str, database: str) -> str | None:
 def test_an_import_lets_in_whom_pgbouncer_lets_in_and_nobody_else(cluster):
     for name in ("hr", "shop_v2"):
         cluster.primary.run(f"CREATE DATABASE {name}")
+    cluster.primary.run('CREATE ROLE "/b" LOGIN')  # as a regular expression of pool_hba.conf, it would match bob
     here = f"host=127.0.0.1 port={cluster.primary.port}"
     as_bob = f"user=bob password='{PASSWORDS['bob']}'"
     lines = (f"shop = {here} dbname=shop_v2\nforced = {here} dbname=shop {as_bob}\n",
              f"shop = {here}\nhr = host=127.0.0.1 port={harness.hold_port()}\n* = {here} {as_bob}\n")
     logins = [(user, password, database) for database in ("shop", "shop_v2", "hr", "forced", "postgres")
               for user, password in (("postgres", "listed"), ("postgres", "wrong"), ("alice", PASSWORDS["alice"]),
-                                     ("bob", PASSWORDS["bob"]))]
+                                     ("bob", PASSWORDS["bob"]), ("/b", "listed"))]
     for databases, auth_type in (*((lines[0], each) for each in ("trust", "md5", "plain", "any", "hba")),
                                  (lines[1], "trust")):
         directory, port = harness.make_directory(), harness.hold_port()
-        (directory / "users").write_text('"postgres" "listed"\n')
+        (directory / "users").write_text('"postgres" "listed"\n"/b" "listed"\n')
         (directory / "hba").write_text("host shop all 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 password\n")
         ini = directory / "pgbouncer.ini"
         ini.write_text(f"[databases]\n{databases}[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n"

@@ -225,6 +225,33 @@ TEST_CASE("Records of auth_hba_file allow no more than they did")
     CHECK(converted("hostnossl all all ::/0 md5", verified).starts_with("#"));
 }
 
+TEST_CASE("An imported name stands for itself, whatever pool_hba.conf would read into it")
+{
+    const auto is_accepted = [](const std::string& hba, std::string_view database,
+                                std::string_view user) {
+        const auto loaded = load_pool_hba_text("pool_hba.conf", hba, false);
+        hba_question asked;
+        asked.is_local = true;
+        asked.database = database;
+        asked.user = user;
+        const auto* const record = loaded.rules.match(asked).record;
+        return record != nullptr && record->method != hba_method::reject;
+    };
+    for (const std::string name : {"/", "/o", "/.*", "/(", "/a|o", "/[[.o.]]", "/\\b", "/ö", "+o",
+                                   "@o", "all", "o,p", "o#"}) {
+        INFO(name);
+        const auto hba = imported(with("app = host=db1\n", "auth_type = trust\n"), {},
+                                  {{"/etc/users", '"' + name + "\" \"secret\"\n"}})
+                             .hba;
+        CHECK(is_accepted(hba, "app", name));
+        for (const auto& other : {std::string{"o"}, "x" + name, name + "x", name + "\n"})
+            CHECK_FALSE(is_accepted(hba, "app", other));
+    }
+    const auto hba = imported(with("\"/a\" = auth_user=alice\napp =\n")).hba;
+    CHECK(is_accepted(hba, "/a", "eve"));
+    CHECK_FALSE(is_accepted(hba, "app", "eve"));
+}
+
 TEST_CASE("auth_query lets users into those databases only that had an auth_user")
 {
     CHECK(has(imported(with("a = auth_user=alice\nb =\n")).hba,
