@@ -1,7 +1,6 @@
 #include "admin/metrics.hpp"
 
 #include "admin/metrics_page.hpp"
-#include "admin/watchdog_views.hpp"
 #include "core/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
@@ -13,6 +12,27 @@
 namespace pgtorii::admin {
 
 namespace {
+
+void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
+{
+    if (!report.is_on) return;
+    const auto add = [&page](std::string_view name, std::string_view help, std::uint64_t value) {
+        page.begin(name, "gauge", help);
+        page.add({}, value);
+    };
+    const std::chrono::duration<double> left = report.lease_left(clock::now());
+    add("pgtorii_watchdog_leader", "Whether this member leads the watchdog.", left.count() > 0);
+    page.begin("pgtorii_watchdog_lease_seconds", "gauge",
+               "What is left of this member's lease; it is renewed all the time.");
+    page.add({}, left.count());
+    add("pgtorii_watchdog_term", "The number of the last election.", report.term);
+    add("pgtorii_watchdog_escalated", "Whether this member has the virtual IP address.",
+        report.is_escalated);
+    add("pgtorii_watchdog_votes_needed", "Members that must agree.", report.votes_needed);
+    page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a member takes part.");
+    for (const auto& each : report.members)
+        page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.trouble.empty()});
+}
 
 /// A server, and how its id stands in labels.
 struct labelled_node {

@@ -27,6 +27,9 @@ ha::outcome add_process_info(std::string& to, const admin_source& source, int pr
 ha::outcome add_health_check(std::string& to, const admin_source& source, int node);
 /// Ours: a row for each failover, as SHOW POOL_FAILOVERS has it.
 void add_failovers(std::string& to, const admin_source& source);
+/// What pcp_watchdog_info reads. `node`: -1 stands for all watchdog nodes.
+/// Source: Pgpool-II, src/watchdog/watchdog.c, get_node_list_json.
+ha::outcome add_watchdog_info(std::string& to, const ha::watchdog_report& report, int node);
 /// The rows of SHOW POOL_STATUS.
 void add_pool_status(std::string& to, const admin_source& source);
 

@@ -2,7 +2,6 @@
 
 #include "admin/pcp_answers.hpp"
 #include "admin/promotion.hpp"
-#include "admin/watchdog_views.hpp"
 #include "config/text.hpp"
 #include "protocol/pcp_packet.hpp"
 

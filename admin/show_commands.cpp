@@ -1,7 +1,6 @@
 #include "admin/show_commands.hpp"
 
 #include "admin/pool_tables.hpp"
-#include "admin/watchdog_views.hpp"
 #include "config/show.hpp"
 
 #include <fmt/format.h>

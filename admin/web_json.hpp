@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/json_text.hpp"
 #include "admin/web_message.hpp"
 #include "core/base/clock.hpp"
 #include "core/runtime/executor.hpp"
@@ -24,8 +25,6 @@ boost::json::value json_optional(bool is_there, Value&& value)
 {
     return is_there ? boost::json::value(std::forward<Value>(value)) : boost::json::value(nullptr);
 }
-/// Bytes that are no UTF-8 become U+FFFD.
-boost::json::string json_text(std::string_view text);
 web_answer json_answer(const boost::json::value& what);
 /// How a command went: 200, or 409 with the reason.
 web_answer answer_of(const ha::outcome& how);
@@ -39,7 +38,7 @@ runtime::awaitable<web_answer> attach_server(web_call& call);
 runtime::awaitable<web_answer> detach_server(web_call& call);
 runtime::awaitable<web_answer> promote_server(web_call& call);
 runtime::awaitable<web_answer> recover_server(web_call& call);
-// watchdog_views.cpp
+// web_watchdog.cpp
 runtime::awaitable<web_answer> get_watchdog(web_call& call);
 // web_sessions.cpp
 runtime::awaitable<web_answer> get_pools(web_call& call);

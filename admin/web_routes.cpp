@@ -120,23 +120,6 @@ boost::json::value json_time(std::chrono::system_clock::time_point when)
     return json_text(fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(seconds)));
 }
 
-boost::json::string json_text(std::string_view given)
-{
-    const auto text = config::without_passwords(given);
-    boost::json::string clean;
-    if (config::is_utf8(text)) {
-        clean.assign(text.data(), text.size());
-        return clean;
-    }
-    for (const char c : text) {
-        if (static_cast<unsigned char>(c) < 0x80)
-            clean.push_back(c);
-        else
-            clean.append("\xEF\xBF\xBD");
-    }
-    return clean;
-}
-
 web_answer json_answer(const boost::json::value& what)
 {
     return {.body = boost::json::serialize(what) + "\n"};
