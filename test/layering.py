@@ -7,32 +7,35 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 
-# A folder of ha may include those before it.
-HA = [f"ha/{name}" for name in ("view", "record", "client", "monitor", "causal", "recovery", "vip", "consensus",
-                                "peers", "watchdog", "patroni", "failover")]
-BELOW_CORE = {"config", "protocol", "core/runtime", *HA, "routing"}
-ROOMS_OF_CORE = {"core/state", "core/login", "core/links", "core/catalog", "core/cache", "core/session"}
-# Who may include whom; core/base is for all. A folder may include itself.
-ALLOWED = {
-    "core/base": set(),
-    "config": set(),
-    "protocol": set(),
-    "core/runtime": {"config"},
-    **{folder: {"config", "protocol", "core/runtime", *HA[:place]} for place, folder in enumerate(HA)},
-    "routing": {"config", "protocol"},
-    "core/state": BELOW_CORE,
-    "core/login": BELOW_CORE | {"core/state"},
-    "core/links": BELOW_CORE | {"core/state", "core/login"},
-    "core/catalog": BELOW_CORE | {"core/state", "core/login", "core/links"},
-    "core/cache": BELOW_CORE,
-    "core/session": BELOW_CORE | ROOMS_OF_CORE - {"core/session"},
-    "core": BELOW_CORE | ROOMS_OF_CORE,
-    "admin": BELOW_CORE | ROOMS_OF_CORE | {"core"},
-}
+
+def stack(top, names):
+    """The subfolders of `top`, in the order in which they may include each other."""
+    return [f"{top}/{name}" for name in names.split()]
+
+
+CONFIG = ["config"]
+HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni failover")
+SESSION = ["core/session"]
+CORE = [*stack("core", "state login links catalog cache"), *SESSION, "core"]
+ADMIN = ["admin"]
+BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, "routing"]
+# Each group, and what it may include besides core/base. Within a group a folder may include those before it.
+GROUPS = [
+    (["core/base"], []),
+    (CONFIG, []),
+    (["protocol"], []),
+    (["core/runtime"], CONFIG),
+    (HA, [*CONFIG, "protocol", "core/runtime"]),
+    (["routing"], [*CONFIG, "protocol"]),
+    (CORE, BELOW_CORE),
+    (ADMIN, [*BELOW_CORE, *CORE]),
+]
+ALLOWED = {folder: {*below, *group[:place]} for group, below in GROUPS for place, folder in enumerate(group)}
+ALLOWED["core/cache"] = set(BELOW_CORE)
 # Files with a wider view, by design.
-EXCEPTIONS = {("core/main.cpp", "admin")}
+EXCEPTIONS = {("core/main.cpp", folder) for folder in ADMIN}
 ROUTING_MAY = "ha/view/cluster_view.hpp"  # data only
-IO_FREE = ("config", "protocol", "routing")
+IO_FREE = (*CONFIG, "protocol", "routing")
 IO_HEADERS = re.compile(r"<(boost/asio|boost/beast|spdlog|openssl/ssl|sys/socket|sys/epoll)")
 
 
@@ -54,7 +57,11 @@ def circles(folder):
 
 
 def problems():
-    yield from circles("core/session")
+    for folder in SESSION:
+        yield from circles(folder)
+    for path in (ROOT / "test/unit").rglob("*_test.cpp"):
+        if (folder := str(path.parent.relative_to(ROOT / "test/unit"))) not in ALLOWED:
+            yield f"{path.relative_to(ROOT)}: test/unit mirrors the folders, and there is no {folder}"
     files = [path for top in sorted({folder.partition("/")[0] for folder in ALLOWED})
              for path in (ROOT / top).rglob("*.[hc]pp")]
     for path in files:
