@@ -1,8 +1,8 @@
 #include "admin/check_verb.hpp"
 
-#include "config/load.hpp"
-#include "config/pcp_conf.hpp"
-#include "config/unserved.hpp"
+#include "config/auth/pcp_conf.hpp"
+#include "config/load/load.hpp"
+#include "config/load/unserved.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/login_files_of.hpp"
 #include "core/runtime/tls_loading.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "core/command_line.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/runtime/tls_context.hpp"

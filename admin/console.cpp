@@ -1,7 +1,7 @@
 #include "admin/console.hpp"
 
-#include "config/database_names.hpp"
-#include "config/text.hpp"
+#include "config/parameters/database_names.hpp"
+#include "config/text/text.hpp"
 #include "core/runtime/log.hpp"
 #include "protocol/byte_reader.hpp"
 

@@ -1,9 +1,9 @@
 #include "admin/console_tables.hpp"
 
-#include "config/database_names.hpp"
-#include "config/parameter.hpp"
-#include "config/show.hpp"
-#include "config/text.hpp"
+#include "config/parameters/database_names.hpp"
+#include "config/parameters/parameter.hpp"
+#include "config/parameters/show.hpp"
+#include "config/text/text.hpp"
 #include "core/command_line.hpp"
 
 #include <fmt/chrono.h>

@@ -1,7 +1,7 @@
 #include "admin/doctor_cluster.hpp"
 
 #include "admin/doctor_words.hpp"
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/links/connection_budget.hpp"
 #include "ha/recovery/recovery_plan.hpp"
 

@@ -1,7 +1,7 @@
 #include "admin/doctor_commands.hpp"
 
 #include "admin/doctor_words.hpp"
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/runtime/pid_file.hpp"
 #include "ha/view/shell_word.hpp"
 

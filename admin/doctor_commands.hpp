@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/doctor_facts.hpp"
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 
 #include <cstdint>
 #include <filesystem>

@@ -1,8 +1,8 @@
 #include "admin/doctor_logins.hpp"
 
 #include "admin/doctor_words.hpp"
-#include "config/ip_address.hpp"
-#include "config/text.hpp"
+#include "config/auth/ip_address.hpp"
+#include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/tls_error.hpp"
 #include "ha/view/error.hpp"

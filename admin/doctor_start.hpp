@@ -2,7 +2,7 @@
 
 #include "admin/doctor_commands.hpp"
 #include "admin/doctor_facts.hpp"
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "core/command_line.hpp"
 
 #include <vector>

@@ -1,8 +1,8 @@
 #include "admin/doctor_visits.hpp"
 
 #include "admin/server_challenge.hpp"
-#include "config/database_names.hpp"
-#include "config/text.hpp"
+#include "config/parameters/database_names.hpp"
+#include "config/text/text.hpp"
 #include "core/cache/memcached_words.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/task_group.hpp"

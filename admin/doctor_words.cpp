@@ -1,6 +1,6 @@
 #include "admin/doctor_words.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/shell_word.hpp"
 

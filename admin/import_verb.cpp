@@ -1,9 +1,9 @@
 #include "admin/import_verb.hpp"
 
 #include "admin/verb_options.hpp"
-#include "config/pgbouncer_import.hpp"
-#include "config/secret_file.hpp"
-#include "config/text.hpp"
+#include "config/pgbouncer/pgbouncer_import.hpp"
+#include "config/text/secret_file.hpp"
+#include "config/text/text.hpp"
 #include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>

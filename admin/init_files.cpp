@@ -1,7 +1,7 @@
 #include "admin/init_files.hpp"
 
-#include "config/conf_writer.hpp"
-#include "config/password_cipher.hpp"
+#include "config/auth/password_cipher.hpp"
+#include "config/pgbouncer/conf_writer.hpp"
 #include "core/runtime/self_signed.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "protocol/pcp_packet.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/init_survey.hpp"
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 
 #include <array>
 #include <string>

@@ -2,7 +2,7 @@
 
 #include "admin/blocking.hpp"
 #include "admin/doctor_words.hpp"
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/sql_connection_io.hpp"

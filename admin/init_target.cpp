@@ -2,8 +2,8 @@
 
 #include "admin/own_account.hpp"
 #include "admin/pcp_client_password.hpp"
-#include "config/parameter.hpp"
-#include "config/text.hpp"
+#include "config/parameters/parameter.hpp"
+#include "config/text/text.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/view/number_text.hpp"
 

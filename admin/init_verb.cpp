@@ -3,7 +3,7 @@
 #include "admin/doctor_verb.hpp"
 #include "admin/init_files.hpp"
 #include "admin/verb_options.hpp"
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/listener.hpp"
 #include "core/runtime/descriptor.hpp"
 #include "ha/client/conninfo.hpp"

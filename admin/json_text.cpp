@@ -1,7 +1,7 @@
 #include "admin/json_text.hpp"
 
-#include "config/secret.hpp"
-#include "config/text.hpp"
+#include "config/text/secret.hpp"
+#include "config/text/text.hpp"
 
 namespace pgtorii::admin {
 

@@ -3,8 +3,8 @@
 #include "admin/init_verb.hpp"
 #include "admin/passwd_options.hpp"
 #include "admin/route_options.hpp"
-#include "config/parameter.hpp"
-#include "config/parameter_text.hpp"
+#include "config/parameters/parameter.hpp"
+#include "config/parameters/parameter_text.hpp"
 #include "core/command_line.hpp"
 #include "core/usage.hpp"
 

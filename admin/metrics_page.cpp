@@ -1,6 +1,6 @@
 #include "admin/metrics_page.hpp"
 
-#include "config/odd_character.hpp"
+#include "config/text/odd_character.hpp"
 
 #include <fmt/format.h>
 

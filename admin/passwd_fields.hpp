@@ -2,8 +2,8 @@
 
 #include "admin/passwd_options.hpp"
 #include "admin/secret_prompt.hpp"
-#include "config/pool_passwd.hpp"
-#include "config/secret.hpp"
+#include "config/auth/pool_passwd.hpp"
+#include "config/text/secret.hpp"
 
 #include <cstddef>
 #include <cstdint>

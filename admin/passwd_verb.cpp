@@ -2,7 +2,7 @@
 
 #include "admin/passwd_fields.hpp"
 #include "admin/passwd_options.hpp"
-#include "config/pool_passwd.hpp"
+#include "config/auth/pool_passwd.hpp"
 
 #include <fmt/format.h>
 

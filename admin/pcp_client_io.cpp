@@ -1,7 +1,7 @@
 #include "admin/pcp_client_io.hpp"
 
-#include "config/settings.hpp"
-#include "config/text.hpp"
+#include "config/parameters/settings.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 

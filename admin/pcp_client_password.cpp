@@ -1,8 +1,8 @@
 #include "admin/pcp_client_password.hpp"
 
 #include "admin/own_account.hpp"
-#include "config/secret_file.hpp"
-#include "config/text.hpp"
+#include "config/text/secret_file.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 

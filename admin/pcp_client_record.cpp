@@ -1,6 +1,6 @@
 #include "admin/pcp_client_record.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/base/always_assert.hpp"
 #include "protocol/pcp_packet.hpp"
 

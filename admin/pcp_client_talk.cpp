@@ -1,7 +1,7 @@
 #include "admin/pcp_client_talk.hpp"
 
 #include "admin/pcp_client_record.hpp"
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/pcp_client_programs.hpp"
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <cstdint>

@@ -2,7 +2,7 @@
 
 #include "admin/pcp_answers.hpp"
 #include "admin/promotion.hpp"
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <fmt/format.h>

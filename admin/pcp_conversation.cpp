@@ -1,6 +1,6 @@
 #include "admin/pcp_conversation.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/base/always_assert.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/byte_reader.hpp"

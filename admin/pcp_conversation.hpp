@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/pcp_conf.hpp"
+#include "config/auth/pcp_conf.hpp"
 #include "ha/view/refusal.hpp"
 
 #include <array>

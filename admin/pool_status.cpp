@@ -2,8 +2,8 @@
 
 #include "admin/local_time.hpp"
 #include "admin/node_words.hpp"
-#include "config/parameter.hpp"
-#include "config/secret.hpp"
+#include "config/parameters/parameter.hpp"
+#include "config/text/secret.hpp"
 #include "core/base/always_assert.hpp"
 #include "ha/view/cluster_config.hpp"
 

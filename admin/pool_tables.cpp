@@ -2,7 +2,7 @@
 
 #include "admin/local_time.hpp"
 #include "admin/node_words.hpp"
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 #include "core/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 

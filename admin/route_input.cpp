@@ -1,6 +1,6 @@
 #include "admin/route_input.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "routing/lexer.hpp"
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 
 #include "admin/route_catalog.hpp"
 #include "admin/route_input.hpp"
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/session/session_home.hpp"
 #include "core/state/own_settings.hpp"
 #include "ha/view/cluster_view.hpp"

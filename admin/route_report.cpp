@@ -1,6 +1,6 @@
 #include "admin/route_report.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "routing/literal_key.hpp"
 
 #include <fmt/format.h>

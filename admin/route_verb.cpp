@@ -5,8 +5,8 @@
 #include "admin/route_judge.hpp"
 #include "admin/route_options.hpp"
 #include "admin/route_report.hpp"
-#include "config/load.hpp"
-#include "config/unserved.hpp"
+#include "config/load/load.hpp"
+#include "config/load/unserved.hpp"
 
 #include <fmt/format.h>
 

@@ -2,7 +2,7 @@
 
 #include "admin/local_time.hpp"
 #include "admin/pool_tables.hpp"
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #include "admin/show_commands.hpp"
 
 #include "admin/pool_tables.hpp"
-#include "config/show.hpp"
+#include "config/parameters/show.hpp"
 
 #include <fmt/format.h>
 

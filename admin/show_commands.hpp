@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/result_table.hpp"
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/session/session_home.hpp"
 #include "core/state/node_counters.hpp"

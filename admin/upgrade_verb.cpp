@@ -1,9 +1,9 @@
 #include "admin/upgrade_verb.hpp"
 
-#include "config/load.hpp"
-#include "config/secret_file.hpp"
-#include "config/text.hpp"
-#include "config/upgrade.hpp"
+#include "config/load/load.hpp"
+#include "config/load/upgrade.hpp"
+#include "config/text/secret_file.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 
 #include <cstddef>
 #include <getopt.h>

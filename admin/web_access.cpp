@@ -1,6 +1,6 @@
 #include "admin/web_access.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/base64.hpp"
 #include "protocol/pcp_packet.hpp"

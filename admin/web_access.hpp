@@ -1,8 +1,8 @@
 #pragma once
 
 #include "admin/web_message.hpp"
-#include "config/pcp_conf.hpp"
-#include "config/settings.hpp"
+#include "config/auth/pcp_conf.hpp"
+#include "config/parameters/settings.hpp"
 
 #include <cstdint>
 #include <functional>

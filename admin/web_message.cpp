@@ -1,6 +1,6 @@
 #include "admin/web_message.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 
 #include <boost/asio/buffer.hpp>
 #include <boost/beast/http/error.hpp>

@@ -1,9 +1,9 @@
 #include "admin/web_routes.hpp"
 
 #include "admin/web_json.hpp"
-#include "config/odd_character.hpp"
-#include "config/secret.hpp"
-#include "config/text.hpp"
+#include "config/text/odd_character.hpp"
+#include "config/text/secret.hpp"
+#include "config/text/text.hpp"
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>

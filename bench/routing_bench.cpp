@@ -1,7 +1,7 @@
 // What routing costs a query: nanoseconds of CPU time, so that other work on the machine counts
 // little; the median of several rounds. `routing_bench`, no arguments.
-#include "config/pattern_list.hpp"
-#include "config/redirect_list.hpp"
+#include "config/parameters/pattern_list.hpp"
+#include "config/parameters/redirect_list.hpp"
 #include "routing/fact_cache.hpp"
 #include "routing/literal_key.hpp"
 #include "routing/rules.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/catalog/catalog_generations.hpp"
 #include "core/client_door.hpp"

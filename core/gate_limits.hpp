@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/links/link_pool.hpp"
 #include "routing/written_table_clock.hpp"
 

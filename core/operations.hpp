@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/command_line.hpp"
 #include "core/runtime/executor.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/member_door.hpp"
 #include "core/operations.hpp"
 #include "core/runtime/executor.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/pattern_list.hpp"
+#include "config/parameters/pattern_list.hpp"
 #include "routing/catalog_facts.hpp"
 #include "routing/statement_facts.hpp"
 

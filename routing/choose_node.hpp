@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/redirect_list.hpp"
+#include "config/parameters/redirect_list.hpp"
 #include "ha/view/cluster_view.hpp"
 
 namespace pgtorii::routing {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/pattern_list.hpp"
+#include "config/parameters/pattern_list.hpp"
 #include "routing/analyze.hpp"
 #include "routing/fact_table.hpp"
 #include "routing/text_shape.hpp"

@@ -1,8 +1,8 @@
 #pragma once
 
-#include "config/pattern_list.hpp"
-#include "config/redirect_list.hpp"
-#include "config/settings.hpp"
+#include "config/parameters/pattern_list.hpp"
+#include "config/parameters/redirect_list.hpp"
+#include "config/parameters/settings.hpp"
 #include "routing/decision.hpp"
 #include "routing/statement_facts.hpp"
 #include "routing/written_tables.hpp"

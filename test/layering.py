@@ -13,7 +13,7 @@ def stack(top, names):
     return [f"{top}/{name}" for name in names.split()]
 
 
-CONFIG = ["config"]
+CONFIG = stack("config", "text parameters load auth pgbouncer")
 HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni failover")
 SESSION = ["core/session"]
 CORE = [*stack("core", "state login links catalog cache"), *SESSION, "core"]

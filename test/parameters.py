@@ -7,9 +7,9 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 # What config/ does with a value is no effect, but for these functions, which the program calls.
-READERS_IN_CONFIG = ("settings.cpp", "database_names.cpp")
+READERS_IN_CONFIG = ("parameters/settings.cpp", "parameters/database_names.cpp")
 # Parameters whose effect is in the loading of the file.
-READ_AT_LOAD = {"replication_mode": "cross_checks.cpp", "heartbeat_port": "load.cpp"}
+READ_AT_LOAD = {"replication_mode": "load/cross_checks.cpp", "heartbeat_port": "load/load.cpp"}
 # They tell of parameters, and act on none.
 REPORTERS = re.compile(r"admin/(doctor_|init_|pool_status)")
 ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
@@ -41,7 +41,7 @@ def main():
     paths = [path for folder in ("core", "routing", "ha", "admin") for path in (ROOT / folder).rglob("*.[hc]pp")
              if not REPORTERS.search(str(path))] + [ROOT / "config" / name for name in READERS_IN_CONFIG]
     read = members_read_in("\n".join(path.read_text() for path in paths))
-    tables = "\n".join(path.read_text() for path in sorted((ROOT / "config").glob("parameters_*.cpp")))
+    tables = "\n".join(path.read_text() for path in sorted((ROOT / "config").rglob("parameters_*.cpp")))
     planted = ('    row<&settings::never_read>("never_read", "", ""),\n'
                '    row<&settings::max_pool>("max_pool", "", "").without_effect(""),\n};')
     if len(list(problems(planted, read))) != 2:

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/base/tally.hpp"
 #include "core/cache/result_store.hpp"
 #include "core/cache/table_versions.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/cache/memcached_words.hpp"
 #include "core/cache/sealed_result.hpp"
 #include "core/cache/write_leases.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <cstddef>

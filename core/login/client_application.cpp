@@ -1,6 +1,6 @@
 #include "core/login/client_application.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 

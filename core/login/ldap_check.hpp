@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/pool_hba.hpp"
+#include "config/auth/pool_hba.hpp"
 #include "core/login/password_verdict.hpp"
 
 #include <chrono>

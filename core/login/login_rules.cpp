@@ -1,8 +1,8 @@
 #include "core/login/login_rules.hpp"
 
-#include "config/password_cipher.hpp"
-#include "config/pool_passwd.hpp"
-#include "config/text.hpp"
+#include "config/auth/password_cipher.hpp"
+#include "config/auth/pool_passwd.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 #include <openssl/evp.h>

@@ -1,10 +1,10 @@
 #pragma once
 
-#include "config/ident_map.hpp"
-#include "config/pool_hba.hpp"
-#include "config/pool_passwd.hpp"
-#include "config/problem.hpp"
-#include "config/settings.hpp"
+#include "config/auth/ident_map.hpp"
+#include "config/auth/pool_hba.hpp"
+#include "config/auth/pool_passwd.hpp"
+#include "config/parameters/settings.hpp"
+#include "config/text/problem.hpp"
 #include "core/login/credential.hpp"
 #include "core/runtime/side_threads.hpp"
 #include "protocol/scram_keys.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/login/credential.hpp"
 #include "core/login/user_talk.hpp"
 #include "core/runtime/executor.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 #include "ha/client/server_talk.hpp"
 
 #include <cstddef>

@@ -1,6 +1,6 @@
 #include "core/runtime/log.hpp"
 
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 #include "core/runtime/log_file.hpp"
 #include "core/runtime/log_json.hpp"
 #include "core/runtime/log_repeats.hpp"

@@ -1,6 +1,6 @@
 #include "core/runtime/log_json.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 
 #include <fmt/format.h>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/links/pending_output.hpp"
 #include "core/links/server_link.hpp"

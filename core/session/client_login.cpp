@@ -2,7 +2,7 @@
 
 #include "core/session/client_login.hpp"
 
-#include "config/database_names.hpp"
+#include "config/parameters/database_names.hpp"
 #include "core/login/client_application.hpp"
 #include "core/login/peer_name.hpp"
 #include "protocol/login_errors.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "config/session_change.hpp"
-#include "config/settings.hpp"
+#include "config/parameters/session_change.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/catalog/catalog_generations.hpp"
 #include "core/links/cancel_registry.hpp"
 #include "core/links/link_home.hpp"

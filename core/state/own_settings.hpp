@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/session_change.hpp"
+#include "config/parameters/session_change.hpp"
 #include "core/state/shared_settings.hpp"
 
 namespace pgtorii::core {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "core/base/result.hpp"
 #include "protocol/message.hpp"
 #include "protocol/pg_error.hpp"

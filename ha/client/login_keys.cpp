@@ -1,6 +1,6 @@
 #include "ha/client/login_keys.hpp"
 
-#include "config/secret.hpp"
+#include "config/text/secret.hpp"
 
 #include <algorithm>
 #include <cstddef>

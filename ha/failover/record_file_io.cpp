@@ -1,6 +1,6 @@
 #include "ha/failover/record_file_io.hpp"
 
-#include "config/secret_file.hpp"
+#include "config/text/secret_file.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/consensus/consensus_file.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "config/problem.hpp"
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
+#include "config/text/problem.hpp"
 #include "core/runtime/errand.hpp"
 #include "core/runtime/executor.hpp"
 #include "ha/record/cluster_record.hpp"

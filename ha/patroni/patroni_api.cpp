@@ -1,6 +1,6 @@
 #include "ha/patroni/patroni_api.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <boost/json/parse.hpp>

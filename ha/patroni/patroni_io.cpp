@@ -1,6 +1,6 @@
 #include "ha/patroni/patroni_io.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/probe_io.hpp"
 #include "protocol/base64.hpp"

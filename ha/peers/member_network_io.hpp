@@ -1,7 +1,7 @@
 #pragma once
 
-#include "config/secret.hpp"
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
+#include "config/text/secret.hpp"
 #include "core/runtime/descriptor.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"

@@ -1,6 +1,6 @@
 #include "ha/peers/member_settings.hpp"
 
-#include "config/parameter.hpp"
+#include "config/parameters/parameter.hpp"
 #include "core/base/always_assert.hpp"
 #include "ha/view/cluster_config.hpp"
 

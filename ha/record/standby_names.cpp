@@ -1,6 +1,6 @@
 #include "ha/record/standby_names.hpp"
 
-#include "config/text.hpp"
+#include "config/text/text.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <algorithm>

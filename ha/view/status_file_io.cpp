@@ -1,6 +1,6 @@
 #include "ha/view/status_file_io.hpp"
 
-#include "config/secret_file.hpp"
+#include "config/text/secret_file.hpp"
 #include "core/runtime/descriptor.hpp"
 #include "core/runtime/errand.hpp"
 #include "core/runtime/log.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "config/ip_address.hpp"
-#include "config/settings.hpp"
+#include "config/auth/ip_address.hpp"
+#include "config/parameters/settings.hpp"
 #include "ha/vip/interface_address.hpp"
 
 #include <chrono>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/ip_address.hpp"
+#include "config/auth/ip_address.hpp"
 #include "core/base/result.hpp"
 
 #include <chrono>

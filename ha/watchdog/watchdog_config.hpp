@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/settings.hpp"
+#include "config/parameters/settings.hpp"
 #include "ha/consensus/consensus_config.hpp"
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 #include "ha/watchdog/watchdog_io.hpp"
 
-#include "config/secret_file.hpp"
+#include "config/text/secret_file.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/peers/member_settings.hpp"
 #include "ha/view/boot_clock.hpp"

@@ -1,7 +1,7 @@
 // Has the virtual address of a pgpool.conf, for tests: as a leader does whose lease of three
 // seconds is renewed twice a second. At SIGTERM it gives the lease up, and ends.
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/vip/address_io.hpp"
 

@@ -1,7 +1,7 @@
 // What a client may send after its login. The first byte chooses the pieces in which it arrives,
 // and the second one the options below.
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "core/state/client_stream.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/writer.hpp"

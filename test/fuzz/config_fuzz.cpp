@@ -1,6 +1,6 @@
-#include "config/load.hpp"
-#include "config/parameter.hpp"
-#include "config/show.hpp"
+#include "config/load/load.hpp"
+#include "config/parameters/parameter.hpp"
+#include "config/parameters/show.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,5 +1,5 @@
-#include "config/ident_map.hpp"
-#include "config/pool_hba.hpp"
+#include "config/auth/ident_map.hpp"
+#include "config/auth/pool_hba.hpp"
 #include "test/unit/config/memory_files.hpp"
 
 #include <cstddef>

@@ -1,5 +1,5 @@
-#include "config/password_cipher.hpp"
-#include "config/pool_passwd.hpp"
+#include "config/auth/password_cipher.hpp"
+#include "config/auth/pool_passwd.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #include "admin/doctor_cluster.hpp"
 #include "admin/doctor_logins.hpp"
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "ha/view/error.hpp"
 
 #include <catch2/catch.hpp>

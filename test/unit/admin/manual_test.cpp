@@ -1,6 +1,6 @@
 #include "admin/manual.hpp"
 
-#include "config/parameter.hpp"
+#include "config/parameters/parameter.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,7 +1,7 @@
 #include "admin/passwd_verb.hpp"
 
-#include "config/password_cipher.hpp"
-#include "config/pool_passwd.hpp"
+#include "config/auth/password_cipher.hpp"
+#include "config/auth/pool_passwd.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/scram_keys.hpp"
 #include "test/unit/temporary_directory.hpp"

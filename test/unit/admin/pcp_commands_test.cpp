@@ -1,6 +1,6 @@
 #include "admin/pcp_commands.hpp"
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <boost/asio/io_context.hpp>

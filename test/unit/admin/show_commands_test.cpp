@@ -1,6 +1,6 @@
 #include "admin/show_commands.hpp"
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "protocol/message.hpp"
 
 #include <catch2/catch.hpp>

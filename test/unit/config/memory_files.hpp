@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/auth_lines.hpp"
+#include "config/auth/auth_lines.hpp"
 
 #include <cerrno>
 #include <map>

@@ -1,6 +1,6 @@
 #include "core/state/client_stream.hpp"
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "protocol/writer.hpp"
 
 #include <catch2/catch.hpp>

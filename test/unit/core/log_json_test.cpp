@@ -1,6 +1,6 @@
 #include "core/runtime/log_json.hpp"
 
-#include "config/odd_character.hpp"
+#include "config/text/odd_character.hpp"
 
 #include <catch2/catch.hpp>
 

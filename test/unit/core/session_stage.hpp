@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 #include "core/session/client_session.hpp"
 #include "protocol/startup.hpp"
 #include "protocol/writer.hpp"

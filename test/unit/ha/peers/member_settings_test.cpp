@@ -1,6 +1,6 @@
 #include "ha/peers/member_settings.hpp"
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 
 #include <catch2/catch.hpp>
 #include <fmt/format.h>

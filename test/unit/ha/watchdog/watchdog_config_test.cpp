@@ -1,6 +1,6 @@
 #include "ha/watchdog/watchdog_config.hpp"
 
-#include "config/load.hpp"
+#include "config/load/load.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,0 +1,191 @@
+#include "config/load/cross_checks.hpp"
+
+#include "config/parameters/database_names.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+namespace pgtorii::config {
+namespace {
+
+using findings = std::vector<finding>;
+
+void check_modes(const settings& values, findings& found)
+{
+    const auto refuse_mode = [&](const char* mode) {
+        found.push_back(
+            {severity::error,
+             "backend_clustering_mode",
+             {fmt::format("backend_clustering_mode = {} is not supported: pgtorii does not copy "
+                          "writes to several servers itself",
+                          mode),
+              "Let PostgreSQL replicate, and use streaming_replication, logical_replication or "
+              "raw."}});
+    };
+    if (values.backend_clustering_mode == clustering_mode::native_replication)
+        refuse_mode("native_replication");
+    if (values.backend_clustering_mode == clustering_mode::snapshot_isolation)
+        refuse_mode("snapshot_isolation");
+    if (!values.replication_mode) return;
+    found.push_back(
+        {severity::error,
+         "replication_mode",
+         {"replication_mode = on was native replication: Pgpool-II up to 4.1 sent writes to all "
+          "servers, and pgtorii sends them to one",
+          "Let PostgreSQL replicate first. Then delete the line, and write "
+          "backend_clustering_mode = streaming_replication."}});
+}
+
+void check_backends(const settings& values, findings& found)
+{
+    for (std::size_t i = 0; i < values.backends.size(); ++i) {
+        const auto& node = values.backends[i];
+        if (!node.configured || !node.backend_data_directory.empty()) continue;
+        for (const auto& [name, command] :
+             {std::pair{"recovery_1st_stage_command", &values.recovery_1st_stage_command},
+              std::pair{"recovery_2nd_stage_command", &values.recovery_2nd_stage_command}}) {
+            if (command->empty()) continue;
+            found.push_back(
+                {severity::error,
+                 name,
+                 {fmt::format("{} is set, but backend_data_directory{} is not", name, i),
+                  "Online recovery needs the data directory of every backend."}});
+        }
+    }
+}
+
+void check_node_limits(const settings& values, findings& found)
+{
+    for (const auto& [node, count] : connection_limits(values.node_connection_limit_list)) {
+        std::size_t id = values.backends.size();
+        const auto read = std::from_chars(node.data(), node.data() + node.size(), id);
+        const bool is_node = read.ec == std::errc{} && read.ptr == node.data() + node.size() &&
+                             id < values.backends.size() && values.backends[id].configured;
+        if (is_node) continue;
+        found.push_back({severity::error,
+                         "node_connection_limit_list",
+                         {fmt::format("there is no node \"{}\"", node),
+                          "Name a backend by its number, as in 1:20."}});
+    }
+}
+
+/// Pgpool-II starts with it, too, and lets nobody in.
+void check_reserve(const settings& values, findings& found)
+{
+    if (values.reserved_connections < values.num_init_children) return;
+    found.push_back({severity::warning,
+                     "reserved_connections",
+                     {"reserved_connections is not below num_init_children: every client will be "
+                      "refused",
+                      "As many clients may connect as num_init_children is greater."}});
+}
+
+void check_logins(const settings& values, findings& found)
+{
+    if (values.enable_pool_hba || values.backend_ssl_cert.empty()) return;
+    found.push_back({severity::warning,
+                     "backend_ssl_cert",
+                     {"a server whose pg_hba.conf asks for a certificate gets ours, and with "
+                      "enable_pool_hba = off nobody asks the client for anything",
+                      "Set enable_pool_hba to on, and say in pool_hba.conf how clients prove "
+                      "themselves."}});
+}
+
+void check_database_names(const settings& values, findings& found)
+{
+    for (const std::string_view item : values.database_alias_list) {
+        const auto name = trimmed(item.substr(0, item.find(':')));
+        if (name == "*" || is_database_allowed(values, name)) continue;
+        found.push_back({severity::warning,
+                         "database_alias_list",
+                         {fmt::format("clients may not ask for the alias {}", in_quotes(name)),
+                          "See allowed_database_list and denied_database_list."}});
+    }
+}
+
+void check_watchdog(const settings& values, findings& found)
+{
+    const auto is_configured = [](const watchdog_node& node) { return node.configured; };
+    if (values.use_watchdog &&
+        std::none_of(values.watchdog_nodes.begin(), values.watchdog_nodes.end(), is_configured))
+        found.push_back({severity::error,
+                         "use_watchdog",
+                         {"use_watchdog is on, but no wd_port is set",
+                          "Set hostname0, wd_port0 and pgpool_port0, and so on for each node."}});
+    if (values.use_watchdog && values.wd_ssl &&
+        (values.ssl_cert.empty() || values.ssl_key.empty() || values.ssl_ca_cert.empty()))
+        found.push_back({severity::error,
+                         "wd_ssl",
+                         {"wd_ssl is on, but ssl_cert, ssl_key and ssl_ca_cert are not all set",
+                          "Name the certificate of this host, its key, and the authority that has "
+                          "signed the certificates of all members."}});
+    if (values.use_watchdog && values.wd_lifecheck_method == lifecheck::external)
+        found.push_back({severity::warning,
+                         "wd_lifecheck_method",
+                         {"wd_lifecheck_method = external has no effect: no outside tool can say "
+                          "which members are alive",
+                          "The members find out by themselves. Write heartbeat, or query to have "
+                          "their client ports tried, too."}});
+    if (values.wd_lifecheck_method != lifecheck::heartbeat) return;
+    for (std::size_t i = 0; i < values.heartbeats.size(); ++i) {
+        const auto& address = values.heartbeats[i];
+        if (!address.configured || !address.heartbeat_hostname.empty()) continue;
+        // Pgpool-II is as strict with the watchdog off, but from 4.7 on for the own node only.
+        found.push_back(
+            {values.use_watchdog ? severity::error : severity::warning,
+             fmt::format("heartbeat_port{}", i),
+             {fmt::format("heartbeat_port{0} is set, but heartbeat_hostname{0} is not", i),
+              fmt::format("Set heartbeat_hostname{} too.", i)}});
+    }
+}
+
+/// Watchdog nodes don't report writes to each other; only memcached carries invalidations.
+void check_watchdog_cache(const settings& values, findings& found)
+{
+    const auto node_count =
+        std::ranges::count(values.watchdog_nodes, true, &watchdog_node::configured);
+    if (!values.use_watchdog || node_count < 2 || !values.memory_cache_enabled ||
+        values.memqcache_method != cache_store::shmem || values.memqcache_expire.count() != 0)
+        return;
+    found.push_back({severity::warning,
+                     "memory_cache_enabled",
+                     {"each watchdog node has its own query cache, and memqcache_expire is 0: "
+                      "after a write through one node, the others return old results indefinitely",
+                      "Unless all clients connect to delegate_ip, set memqcache_method to "
+                      "memcached, or set memqcache_expire."}});
+}
+
+void check_sizes(const settings& values, findings& found)
+{
+    if (values.process_management_mode == management_mode::dynamic &&
+        (values.min_spare_children >= values.max_spare_children ||
+         values.max_spare_children > values.num_init_children))
+        found.push_back({severity::error,
+                         "process_management_mode",
+                         {"min_spare_children, max_spare_children and num_init_children do not "
+                          "ascend",
+                          "With process_management_mode = dynamic, min_spare_children is below "
+                          "max_spare_children, which is at most num_init_children."}});
+}
+
+}  // namespace
+
+std::vector<finding> cross_check(const settings& values)
+{
+    findings found;
+    check_modes(values, found);
+    check_backends(values, found);
+    check_node_limits(values, found);
+    check_reserve(values, found);
+    check_logins(values, found);
+    check_database_names(values, found);
+    check_watchdog(values, found);
+    check_watchdog_cache(values, found);
+    check_sizes(values, found);
+    return found;
+}
+
+}  // namespace pgtorii::config

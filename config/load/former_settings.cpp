@@ -1,0 +1,316 @@
+#include "config/load/former_settings.hpp"
+
+#include "config/load/written_value.hpp"
+#include "config/parameters/names.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+namespace pgtorii::config {
+namespace {
+
+enum class fate : std::uint8_t {
+    renamed,
+    numbered,  // the name of today has a number behind it
+    mode,      // a part of backend_clustering_mode
+    removed,
+    removed_unless_off,  // "on" can't be served
+};
+
+struct former_name {
+    std::string_view name;
+    fate what;
+    std::string_view today = {};  // its name; of a removed one a sentence, if there is more to say
+    bool is_indexed = false;      // it had a number itself: node 0 was the first of the others
+};
+
+constexpr former_name former_names[] = {
+    {"white_function_list", fate::renamed, "read_only_function_list"},
+    {"black_function_list", fate::renamed, "write_function_list"},
+    {"white_memqcache_table_list", fate::renamed, "cache_safe_memqcache_table_list"},
+    {"black_memqcache_table_list", fate::renamed, "cache_unsafe_memqcache_table_list"},
+    {"black_query_pattern_list", fate::renamed, "primary_routing_query_pattern_list"},
+    {"follow_master_command", fate::renamed, "follow_primary_command"},
+    {"ifconfig_path", fate::renamed, "if_cmd_path"},
+    // The samples of 3.7 to 4.2 had this name, which no version has read.
+    {"enable_multiple_failover_requests_from_node", fate::renamed,
+     "allow_multiple_failover_requests_from_node"},
+    {"wd_hostname", fate::numbered, "hostname"},
+    {"wd_port", fate::numbered, "wd_port"},
+    {"wd_heartbeat_port", fate::numbered, "heartbeat_port"},
+    {"other_pgpool_hostname", fate::numbered, "hostname", true},
+    {"other_pgpool_port", fate::numbered, "pgpool_port", true},
+    {"other_wd_port", fate::numbered, "wd_port", true},
+    {"heartbeat_destination_port", fate::numbered, "heartbeat_port", true},
+    {"heartbeat_destination", fate::numbered, "heartbeat_hostname", true},
+    {"master_slave_mode", fate::mode},
+    {"master_slave_sub_mode", fate::mode},
+    {"parallel_mode", fate::removed_unless_off,
+     "It spread the rows of a table over the servers. Bring them together in one PostgreSQL "
+     "first."},
+    {"enable_query_cache", fate::removed,
+     "Delete it: the query cache of today is memory_cache_enabled."},
+    {"print_timestamp", fate::removed,
+     "Delete it: log_line_prefix says what a log line begins with."},
+    {"print_user", fate::removed, "Delete it: log_line_prefix says what a log line begins with."},
+    {"debug_level", fate::removed,
+     "Delete it. For debug messages, write log_min_messages = debug1."},
+    {"allow_inet_domain_socket", fate::removed,
+     "Delete it: listen_addresses says where clients connect."},
+    {"backend_socket_dir", fate::removed},
+    {"pcp_timeout", fate::removed},
+    {"pgpool2_hostname", fate::removed},
+    {"system_db_hostname", fate::removed},
+    {"system_db_port", fate::removed},
+    {"system_db_dbname", fate::removed},
+    {"system_db_schema", fate::removed},
+    {"system_db_user", fate::removed},
+    {"system_db_password", fate::removed},
+};
+
+constexpr std::string_view mode_name = "backend_clustering_mode";
+
+const former_name* find_former(std::string_view name)
+{
+    const auto stem = without_digits(name);
+    const auto* const found = std::ranges::find_if(former_names, [&](const former_name& each) {
+        return each.is_indexed ? stem == each.name && stem.size() < name.size() : name == each.name;
+    });
+    return found == std::end(former_names) ? nullptr : found;
+}
+
+std::optional<bool> truth_of(std::string_view text)
+{
+    parameter any_switch;
+    any_switch.kind = kind::boolean;
+    const auto parsed = parse_value(any_switch, {}, text);
+    if (!parsed) return std::nullopt;
+    return std::get<bool>(*parsed);
+}
+
+/// The samples up to 4.1 named the functions of sequences. As write_function_list that would make
+/// reads of all other functions; an empty list leaves them to the catalog.
+bool is_old_default(std::string_view functions)
+{
+    constexpr std::array known{"currval", "lastval", "nextval", "setval"};
+    return std::ranges::all_of(split_list(functions, ','), [&](std::string_view each) {
+        constexpr std::string_view schema = "pg_catalog.";
+        if (each.starts_with(schema)) each.remove_prefix(schema.size());
+        return std::ranges::find(known, each) != known.end();
+    });
+}
+
+bool lacks_index(std::string_view name)
+{
+    const auto* const row = find_named(name).row;
+    return row != nullptr && row->slots == slots::backends && row->name == name;
+}
+
+/// This host was not in the list of the others: it gets the number 0 now, and they follow.
+std::string numbered_name(const former_name& former, std::string_view name)
+{
+    if (!former.is_indexed) return fmt::format("{}0", former.today);
+    const auto number = name.substr(former.name.size());
+    std::size_t index = 0;
+    const auto read = std::from_chars(number.data(), number.data() + number.size(), index);
+    constexpr std::size_t index_limit = 1'000'000;  // far above any that is valid
+    if (read.ec != std::errc{} || index >= index_limit) index = index_limit;
+    return fmt::format("{}{}", former.today, index + 1);
+}
+
+}  // namespace
+
+former_settings::former_settings(std::span<const file_entry> entries)
+{
+    for (const auto& each : entries) last_[each.name] = &each;
+}
+
+std::string_view former_settings::value_of(std::string_view name) const
+{
+    const auto found = last_.find(name);
+    return found == last_.end() ? std::string_view{} : found->second->value;
+}
+
+bool former_settings::is_on(std::string_view name) const
+{
+    return truth_of(value_of(name)).value_or(false);
+}
+
+std::optional<successor> former_settings::successor_of(const file_entry& entry) const
+{
+    const auto* const former = find_former(entry.name);
+    if (former == nullptr && lacks_index(entry.name))  // up to 3.5 it was the first one
+        return renamed(entry, fmt::format("{}0", entry.name), entry.value);
+    if (former == nullptr) return reworded(entry);
+    switch (former->what) {
+    case fate::renamed:
+        if (entry.name == "black_function_list" && is_old_default(entry.value))
+            return successor{.message =
+                                 "\"black_function_list\" has its old default, and is not needed",
+                             .settings = {},
+                             .hint = "Delete it: the catalog tells which functions write."};
+        return renamed(entry, std::string(former->today), entry.value);
+    case fate::numbered: {
+        auto made = renamed(entry, numbered_name(*former, entry.name), entry.value);
+        add_watchdog_parts(entry, made);
+        return made;
+    }
+    case fate::mode: return mode_of(entry);
+    case fate::removed_unless_off:
+        if (truth_of(entry.value).value_or(false))
+            return successor{.level = severity::error,
+                             .message = fmt::format("{} = on is not supported", entry.name),
+                             .settings = {},
+                             .hint = std::string(former->today)};
+        return of_removed(entry, {});
+    case fate::removed: break;
+    }
+    if (entry.name == "backend_socket_dir") return of_socket_directory(entry);
+    return of_removed(entry, former->today);
+}
+
+successor former_settings::renamed(const file_entry& entry, const std::string& name,
+                                   const std::string& value) const
+{
+    if (has(name))
+        return {.message = fmt::format("\"{}\" is an old name of \"{}\", which is set, too: it "
+                                       "does not count",
+                                       entry.name, name),
+                .settings = {},
+                .hint = {}};
+    successor made{.message = fmt::format("\"{}\" is called \"{}\" now", entry.name, name),
+                   .settings = {{name, value}},
+                   .hint = {}};
+    const auto* const row = find_named(name).row;
+    const bool is_text = row && (row->kind == kind::text || row->kind == kind::text_list);
+    if (value.empty() && !is_text) made.settings.clear();  // "other_pgpool_port0 ="
+    return made;
+}
+
+/// Old words of parameters that there still are.
+std::optional<successor> former_settings::reworded(const file_entry& entry)
+{
+    const auto found = former_word_in(entry.name, entry.value);
+    if (!found) return std::nullopt;
+    return successor{.message = fmt::format("{} is called {} now", found->old, found->today),
+                     .settings = {{entry.name, found->value}},
+                     .hint = {}};
+}
+
+/// Up to 4.1 three switches made the mode; both of the main ones off was what is called raw now.
+successor former_settings::mode_of(const file_entry& entry) const
+{
+    successor made{.message = fmt::format("\"{}\" is a part of \"{}\" now", entry.name, mode_name),
+                   .settings = {},
+                   .hint = {}};
+    const bool is_main = entry.name == "master_slave_mode";
+    const bool is_told_elsewhere = !is_main && has("master_slave_mode");
+    if (has(mode_name) || is_told_elsewhere || is_on("replication_mode")) return made;
+    const auto is_wanted = is_main ? truth_of(entry.value) : std::optional{true};
+    if (!is_wanted) {
+        made.level = severity::error;
+        made.message = fmt::format("invalid value for parameter \"{}\": {}", entry.name,
+                                   in_quotes(entry.value));
+        made.hint = "Write backend_clustering_mode = streaming_replication.";
+        return made;
+    }
+    const auto sub_mode = lower_case(value_of("master_slave_sub_mode"));
+    const bool is_logical = sub_mode == "logical" || sub_mode == "slony";
+    const char* const mode = !*is_wanted  ? "raw"
+                             : is_logical ? "logical_replication"
+                                          : "streaming_replication";
+    made.settings = {{std::string(mode_name), mode}};
+    if (*is_wanted && !has("load_balance_mode")) {
+        made.message += ", and load_balance_mode was off by default";  // up to 4.2
+        made.settings.emplace_back("load_balance_mode", "off");
+    }
+    return made;
+}
+
+/// Up to 3.4 it was the place of the sockets of all servers without a host name.
+successor former_settings::of_socket_directory(const file_entry& entry) const
+{
+    auto made = of_removed(entry, {});
+    for (std::size_t i = 0; i <= backend_index_max; ++i) {
+        const auto name = fmt::format("backend_hostname{}", i);
+        if (has(fmt::format("backend_port{}", i)) && value_of(name).empty())
+            made.settings.emplace_back(name, entry.value);
+    }
+    return made;
+}
+
+successor former_settings::of_removed(const file_entry& entry, std::string_view hint) const
+{
+    return {.message =
+                fmt::format("\"{}\" was removed from Pgpool-II, and has no effect", entry.name),
+            .settings = {},
+            .hint = std::string(hint)};
+}
+
+/// What the watchdog had from other parameters, and has from lines of its own now.
+void former_settings::add_watchdog_parts(const file_entry& entry, successor& made) const
+{
+    if (made.settings.empty()) return;
+    const auto add = [&](const char* name, std::string_view value) {
+        if (has(name) || value.empty()) return;
+        made.message += fmt::format(", and goes with \"{}\"", name);
+        made.settings.emplace_back(name, value);
+    };
+    // An address for heartbeats needs a host name, which samples left empty.
+    const bool has_host = has("heartbeat_hostname0") || !value_of("wd_hostname").empty();
+    if (entry.name == "wd_heartbeat_port" && !has_host && !is_on("use_watchdog")) {
+        made.settings.clear();
+        made.message =
+            fmt::format("\"{}\" belongs to heartbeat_hostname0 now, which is not set", entry.name);
+    }
+    const auto port = has("port") ? value_of("port") : "9999";
+    if (entry.name == "wd_port") add("pgpool_port0", port);
+    if (entry.name == "wd_heartbeat_port") add("heartbeat_hostname0", value_of("wd_hostname"));
+    if (entry.name != "wd_hostname" || entry.value.empty() || !is_on("use_watchdog")) return;
+    // Both ports had defaults.
+    if (!has("wd_port")) {
+        add("wd_port0", "9000");
+        add("pgpool_port0", port);
+    }
+    if (!has("wd_heartbeat_port") && has("heartbeat_destination0")) {
+        add("heartbeat_hostname0", entry.value);
+        add("heartbeat_port0", "9694");
+    }
+}
+
+std::optional<former_word> former_word_in(std::string_view name, std::string_view value)
+{
+    struct word {
+        std::string_view name;
+        std::string_view old;
+        std::string_view today;
+    };
+    constexpr std::array words{
+        word{"relcache_query_target", "master", "primary"},
+        word{mode_name, "slony", "logical_replication"},
+        word{mode_name, "logical", "logical_replication"},
+        word{mode_name, "stream", "streaming_replication"},
+        word{mode_name, "streaming", "streaming_replication"},
+    };
+    const auto lower = lower_case(value);
+    for (const auto& each : words) {
+        if (name == each.name && lower == each.old)
+            return former_word{each.old, each.today, std::string(each.today)};
+    }
+    constexpr std::string_view old_flag = "ALWAYS_MASTER";
+    constexpr std::string_view flag = "ALWAYS_PRIMARY";
+    const auto at = value.find(old_flag);
+    if (!name.starts_with("backend_flag") || at == value.npos) return std::nullopt;
+    return former_word{old_flag, flag, std::string(value).replace(at, old_flag.size(), flag)};
+}
+
+bool is_former_name(std::string_view name)
+{
+    return find_former(name) != nullptr;
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,129 @@
+#include "config/load/upgrade.hpp"
+
+#include "config/text/file_text.hpp"
+#include "config/text/lexer.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+namespace pgtorii::config {
+namespace {
+
+/// A line of the new file.
+struct written_line {
+    std::string text;
+    std::string old{};  ///< What stood there, if it has changed.
+    std::string why{};  ///< It has gone, or come with the line above: the reason.
+};
+
+class upgrader {
+public:
+    upgrader(const std::string& name, std::string_view bytes) : name_(name)
+    {
+        file_text text(bytes);
+        while (const auto line = text.next_line()) lines_.push_back({std::string(*line)});
+    }
+
+    upgraded_config run()
+    {
+        // A line may need several steps: first its quotes, then its name.
+        constexpr int rounds_max = 10;
+        auto outcome = load_text(name_, joined());
+        for (int round = 0; round < rounds_max && apply(outcome); ++round)
+            outcome = load_text(name_, joined());
+        upgraded_config made{joined(), std::move(outcome.diagnostics)};
+        if (made.has_errors()) made.text.clear();
+        return made;
+    }
+
+private:
+    /// Returns false if there was nothing to change.
+    bool apply(const load_outcome& outcome)
+    {
+        bool has_changed = false;
+        std::size_t last_line = 0;
+        // From the end, so that numbers of lines stay right. Of two remarks on a line, the other
+        // one comes again if it still holds.
+        for (const auto& remark : outcome.diagnostics | std::views::reverse) {
+            if (remark.file != name_ || remark.line == 0 || remark.line == last_line ||
+                !remark.instead)
+                continue;
+            last_line = remark.line;
+            replace(remark.line - 1, *remark.instead, remark.message);
+            has_changed = true;
+        }
+        return turn_off_bare_tls(outcome.values) || has_changed;
+    }
+
+    void replace(std::size_t index, const std::vector<std::string>& settings,
+                 const std::string& why)
+    {
+        const auto& before = lines_[index];
+        const auto old = printable(trimmed(before.old.empty() ? before.text : before.old));
+        std::vector<written_line> fresh;
+        for (const auto& each : settings) fresh.push_back({each, old, fresh.empty() ? "" : why});
+        if (fresh.empty()) fresh.push_back({{}, old, why});
+        const auto at = lines_.erase(lines_.begin() + static_cast<std::ptrdiff_t>(index));
+        lines_.insert(at, std::make_move_iterator(fresh.begin()),
+                      std::make_move_iterator(fresh.end()));
+    }
+
+    /// Pgpool-II serves clients in plain text then, and servers with TLS; pgtorii does not start.
+    bool turn_off_bare_tls(const settings& values)
+    {
+        if (!values.ssl || (!values.ssl_cert.empty() && !values.ssl_key.empty())) return false;
+        std::vector<std::string> settings{"ssl = off"};
+        if (values.backend_ssl_mode == server_tls::automatic)
+            settings.emplace_back("backend_ssl_mode = prefer");
+        const std::string why = "without a certificate, ssl = on meant TLS to servers only";
+        for (std::size_t i = lines_.size(); i > 0; --i) {
+            if (lexer(lines_[i - 1].text).next().text != "ssl") continue;
+            if (lines_[i - 1].text == settings.front()) break;
+            replace(i - 1, settings, why);
+            return true;
+        }
+        // An included file turns it on. The last line counts.
+        for (const auto& each : settings) lines_.push_back({each, each, why});
+        return true;
+    }
+
+    std::string joined() const
+    {
+        std::string text;
+        for (const auto& each : lines_) {
+            if (!each.why.empty() && each.text.empty())
+                text += fmt::format("#{}  # {}\n", each.old, each.why);
+            else if (!each.why.empty())
+                text += fmt::format("{}  # {}\n", each.text, each.why);
+            else if (!each.old.empty())
+                text += fmt::format("{}  # was: {}\n", each.text, each.old);
+            else
+                text += each.text + '\n';
+        }
+        return text;
+    }
+
+    const std::string& name_;
+    std::vector<written_line> lines_;
+};
+
+}  // namespace
+
+bool upgraded_config::has_errors() const
+{
+    return std::ranges::any_of(
+        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
+}
+
+upgraded_config upgrade_config(const std::string& name, std::string_view bytes)
+{
+    if (const auto refusal = file_text(bytes).refusal())
+        return {{}, {{severity::error, name, 0, refusal->message, refusal->hint}}};
+    return upgrader(name, bytes).run();
+}
+
+}  // namespace pgtorii::config

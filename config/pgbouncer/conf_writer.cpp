@@ -1,0 +1,85 @@
+#include "config/pgbouncer/conf_writer.hpp"
+
+#include "config/load/written_value.hpp"
+#include "config/text/lexer.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <tuple>
+
+namespace pgtorii::config {
+namespace {
+
+struct found_parameter {
+    const parameter* row = nullptr;
+    std::size_t index = 0;
+};
+
+found_parameter find(std::string_view name)
+{
+    if (const auto* const row = find_plain(name)) return {row, 0};
+    const auto digits = name.find_last_not_of("0123456789") + 1;
+    std::size_t index = 0;
+    std::from_chars(name.data() + digits, name.data() + name.size(), index);
+    return {find_indexed(name.substr(0, digits)), index};
+}
+
+/// Whether the line gives this value when it is read. A quote behind a backslash can't be written.
+bool is_read_again(const std::string& written, std::string_view value)
+{
+    lexer input(written);
+    input.next();
+    input.next();
+    return input.next().text == value && input.next().kind == token_kind::end;
+}
+
+}  // namespace
+
+std::optional<problem> conf_writer::set(const std::string& name, const std::string& value,
+                                        std::string remark)
+{
+    const auto [row, index] = find(name);
+    if (row == nullptr || index > index_max(*row))
+        return problem{fmt::format("there is no parameter {}", name), {}};
+    auto text = written_setting(name, value);
+    if (!is_read_again(text, value))
+        return problem{fmt::format("the value of {} has characters that can't be written", name),
+                       "Write it without a backslash."};
+    if (auto wrong = assign(values_, *row, index, name, value)) return wrong;
+    // A quote in the comment could end a value that has a backslash before its own.
+    std::erase(remark, '\'');
+    if (!remark.empty()) text += fmt::format("  # {}", printable(remark));
+    const auto same = std::ranges::find_if(
+        lines_, [&](const line& each) { return each.row == row && each.index == index; });
+    if (same == lines_.end())
+        lines_.push_back({row, index, std::move(text)});
+    else
+        same->text = std::move(text);
+    return std::nullopt;
+}
+
+std::string conf_writer::text() const
+{
+    std::string made;
+    for (const auto& part : sections()) made += text_of(part);
+    return made;
+}
+
+std::string conf_writer::text_of(const section& part) const
+{
+    std::vector<const line*> own;
+    for (const auto& each : lines_) {
+        if (each.row >= part.rows.data() && each.row < part.rows.data() + part.rows.size())
+            own.push_back(&each);
+    }
+    if (own.empty()) return {};
+    std::ranges::sort(own, {}, [](const line* each) { return std::tuple{each->index, each->row}; });
+    auto made = fmt::format("\n# {}\n", part.name);
+    for (const auto* const each : own) made += each->text + '\n';
+    return made;
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,41 @@
+#pragma once
+
+#include "config/parameters/parameter.hpp"
+#include "config/parameters/settings.hpp"
+#include "config/text/problem.hpp"
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::config {
+
+/// Makes the text of a new pgpool.conf, setting by setting. Its lines come in the order of the
+/// parameter table.
+class conf_writer {
+public:
+    /// Writes `name = value`, with `remark` as a comment behind it; a second line of the name takes
+    /// the place of the first. Returns what is wrong with the value; then nothing is written.
+    std::optional<problem> set(const std::string& name, const std::string& value,
+                               std::string remark = {});
+
+    /// What has been written so far.
+    const settings& values() const { return values_; }
+    std::string text() const;
+
+private:
+    struct line {
+        const parameter* row;
+        std::size_t index;
+        std::string text;
+    };
+
+    std::string text_of(const section& part) const;
+
+    settings values_;
+    std::vector<line> lines_;
+};
+
+}  // namespace pgtorii::config

@@ -1,0 +1,121 @@
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+
+#include "config/pgbouncer/pgbouncer_rows.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <charconv>
+#include <utility>
+
+namespace pgtorii::config {
+namespace {
+
+constexpr std::size_t remarks_max = 100;
+
+}  // namespace
+
+std::optional<std::int64_t> whole_number(std::string_view text)
+{
+    const bool is_negative = text.starts_with('-');
+    if (is_negative) text.remove_prefix(1);
+    int base = 10;
+    if (text.starts_with("0x") || text.starts_with("0X")) {
+        base = 16;
+        text.remove_prefix(2);
+    } else if (text.size() > 1 && text.starts_with('0')) {
+        base = 8;
+    }
+    std::int64_t made = 0;
+    const auto* const end = text.data() + text.size();
+    const auto read = std::from_chars(text.data(), end, made, base);
+    if (read.ec != std::errc{} || read.ptr != end || made < 0) return std::nullopt;
+    return is_negative ? -made : made;
+}
+
+pgbouncer_conversion::pgbouncer_conversion(const ini_file& file)
+{
+    for (const auto& each : file.entries) {
+        if (each.section == "pgbouncer") settings_[each.name] = &each;
+    }
+}
+
+const ini_entry* pgbouncer_conversion::find(std::string_view name) const
+{
+    const auto found = settings_.find(name);
+    return found == settings_.end() ? nullptr : found->second;
+}
+
+std::string_view pgbouncer_conversion::value(std::string_view name) const
+{
+    if (const auto* const entry = find(name)) return entry->value;
+    return find_pgbouncer_row(pgbouncer_section::pgbouncer, name)->default_text;
+}
+
+std::int64_t pgbouncer_conversion::number(std::string_view name) const
+{
+    return whole_number(value(name)).value_or(0);
+}
+
+void pgbouncer_conversion::put(std::string_view setting, const std::string& parameter)
+{
+    put(setting, parameter, std::string{value(setting)});
+}
+
+void pgbouncer_conversion::put(std::string_view setting, const std::string& parameter,
+                               const std::string& value)
+{
+    if (const auto* const entry = find(setting)) return put(*entry, parameter, value);
+    add(parameter, value, fmt::format("{}, by default", setting));
+}
+
+void pgbouncer_conversion::put(const ini_entry& from, const std::string& parameter,
+                               const std::string& value)
+{
+    const auto place = from.line > 0 ? fmt::format("line {}", from.line) : "by default";
+    const auto wrong = conf_.set(parameter, value, fmt::format("{}, {}", from.name, place));
+    if (wrong)
+        warn(from, fmt::format("{} is left out: {}", from.name, wrong->message), wrong->hint);
+}
+
+void pgbouncer_conversion::add(const std::string& parameter, const std::string& value,
+                               std::string remark)
+{
+    if (const auto wrong = conf_.set(parameter, value, std::move(remark)))
+        remarks_.push_back({severity::warning, "pgpool.conf", 0,
+                            fmt::format("{} is left out: {}", parameter, wrong->message),
+                            wrong->hint});
+}
+
+void pgbouncer_conversion::fail(const ini_entry& where, std::string message, std::string hint)
+{
+    report(severity::error, where, std::move(message), std::move(hint));
+}
+
+void pgbouncer_conversion::warn(const ini_entry& where, std::string message, std::string hint)
+{
+    report(severity::warning, where, std::move(message), std::move(hint));
+}
+
+void pgbouncer_conversion::note(const ini_entry& where, std::string message)
+{
+    report(severity::notice, where, std::move(message), {});
+}
+
+void pgbouncer_conversion::take(std::vector<diagnostic> remarks)
+{
+    for (auto& each : remarks) remarks_.push_back(std::move(each));
+}
+
+void pgbouncer_conversion::report(severity level, const ini_entry& where, std::string message,
+                                  std::string hint)
+{
+    if (remarks_.size() > remarks_max) return;
+    if (remarks_.size() == remarks_max) {
+        message = "there are too many remarks: the rest is left out";
+        hint.clear();
+    }
+    remarks_.push_back({level, where.file, where.line, std::move(message), std::move(hint)});
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,132 @@
+#include "config/pgbouncer/pgbouncer_databases.hpp"
+
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+namespace pgtorii::config {
+namespace {
+
+/// Collects the servers of a cluster, from one database to those that share a server or a name.
+class cluster_search {
+public:
+    explicit cluster_search(std::span<const pgbouncer_database> all) : all_(all)
+    {
+        for (const auto& each : all) {
+            for (const auto& server : each.servers) by_server_[server.key()].push_back(&each);
+            if (!each.is_fallback()) by_name_[each.name_at_servers()].push_back(&each);
+        }
+    }
+
+    void add(const pgbouncer_database& database)
+    {
+        for (const auto& each : database.servers) {
+            if (keys_.insert(each.key()).second) made_.servers.push_back(each);
+        }
+    }
+
+    void add_with_relatives(const pgbouncer_database& first)
+    {
+        std::vector<const pgbouncer_database*> ahead{&first};
+        std::set<const pgbouncer_database*> known{&first};
+        const auto meet = [&](const std::vector<const pgbouncer_database*>& more) {
+            for (const auto* const each : more) {
+                if (known.insert(each).second) ahead.push_back(each);
+            }
+        };
+        for (std::size_t at = 0; at < ahead.size(); ++at) {
+            const auto* const now = ahead[at];
+            const auto count = made_.servers.size();
+            add(*now);
+            if (at > 0 && count > 0 && made_.servers.size() > count && made_.link == nullptr)
+                made_.link = now;
+            for (const auto& server : now->servers) meet(take(by_server_, server.key()));
+            if (!now->is_fallback()) meet(take(by_name_, now->name_at_servers()));
+        }
+    }
+
+    pgbouncer_cluster finish()
+    {
+        for (const auto& each : all_) {
+            const bool is_here = std::ranges::any_of(
+                each.servers, [&](const server_address& one) { return keys_.contains(one.key()); });
+            (is_here ? made_.databases : made_.others).push_back(&each);
+        }
+        return std::move(made_);
+    }
+
+private:
+    /// Each list is looked at once: thousands of lines may share a server.
+    template <class Lists, class Key>
+    static std::vector<const pgbouncer_database*> take(Lists& lists, const Key& key)
+    {
+        const auto found = lists.find(key);
+        if (found == lists.end()) return {};
+        return std::exchange(found->second, {});
+    }
+
+    std::span<const pgbouncer_database> all_;
+    std::map<std::string, std::vector<const pgbouncer_database*>> by_server_;
+    std::map<std::string_view, std::vector<const pgbouncer_database*>> by_name_;
+    std::set<std::string> keys_;
+    pgbouncer_cluster made_;
+};
+
+}  // namespace
+
+std::string server_address::key() const
+{
+    const bool is_here =
+        host.starts_with('/') || host == "localhost" || host == "127.0.0.1" || host == "::1";
+    return fmt::format("{} {}", is_here ? "" : lower_case(host), port);
+}
+
+std::string server_address::text() const
+{
+    return fmt::format("{}:{}", printable(host), printable(port));
+}
+
+std::string_view pgbouncer_database::option(std::string_view name) const
+{
+    const auto found = options.find(name);
+    return found == options.end() ? std::string_view{} : found->second;
+}
+
+std::string_view pgbouncer_database::name_at_servers() const
+{
+    const auto given = option("dbname");
+    return given.empty() ? std::string_view{entry->name} : given;
+}
+
+pgbouncer_database database_of(const ini_entry& entry, std::vector<connection_option> options,
+                               const std::string& sockets)
+{
+    pgbouncer_database made;
+    made.entry = &entry;
+    for (auto& each : options) made.options[each.name] = std::move(each.value);
+    const std::string port{made.option("port").empty() ? "5432" : made.option("port")};
+    for (const auto host : split_list(made.option("host"), ','))
+        made.servers.push_back({std::string{host}, port});
+    if (made.servers.empty()) made.servers.push_back({sockets, port});
+    return made;
+}
+
+pgbouncer_cluster choose_cluster(std::span<const pgbouncer_database> all,
+                                 std::span<const std::string> wanted)
+{
+    cluster_search search(all);
+    if (wanted.empty()) {
+        if (!all.empty()) search.add_with_relatives(all.front());
+        return search.finish();
+    }
+    for (const auto& each : all) {
+        if (std::ranges::find(wanted, each.name()) != wanted.end()) search.add(each);
+    }
+    return search.finish();
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,261 @@
+#include "config/auth/ip_address.hpp"
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+#include "config/text/file_text.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <re2/re2.h>
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::config {
+namespace {
+
+/// The token of pool_hba.conf that matches this name and no other. Even in quotes, a leading slash
+/// introduces a regular expression.
+std::string hba_name(std::string_view name)
+{
+    const auto token = name.starts_with('/')
+                           ? fmt::format("/^{}$", RE2::QuoteMeta({name.data(), name.size()}))
+                           : std::string{name};
+    std::string made{'"'};
+    for (const char c : token) made += c == '"' ? std::string("\"\"") : std::string(1, c);
+    return made + '"';
+}
+
+/// The method that an auth_type is in pool_hba.conf.
+std::string method_of(std::string_view auth_type, std::string_view ldap_options)
+{
+    if (auth_type == "plain") return "password";
+    if (auth_type == "any") return "trust";
+    if (auth_type == "pam") return "pam pamservice=pgbouncer";
+    if (auth_type == "ldap") return fmt::format("ldap {}", ldap_options);
+    return std::string{auth_type};
+}
+
+/// The parts of `text` between separators that are in no quotes, up to a comment.
+std::vector<std::string> hba_parts(std::string_view text, std::string_view separators)
+{
+    std::vector<std::string> parts{""};
+    bool is_within = false;
+    for (const char c : text) {
+        if (c == '"') is_within = !is_within;
+        if (!is_within && c == '#') break;
+        // A list goes on behind a comma and a blank.
+        if (is_within || separators.find(c) == separators.npos)
+            parts.back() += c;
+        else if (!parts.back().ends_with(','))
+            parts.emplace_back();
+    }
+    std::erase(parts, "");
+    return parts;
+}
+
+bool is_hba_method(std::string_view field)
+{
+    constexpr std::array<std::string_view, 9> methods{
+        "trust", "reject", "md5", "password", "scram-sha-256", "peer", "cert", "ldap", "pam"};
+    return std::ranges::find(methods, field) != methods.end();
+}
+
+/// Whether PgBouncer matches clients by this address, with the mask behind it if there is one.
+bool is_plain_network(const std::string& field, const std::string& next)
+{
+    const auto slash = field.find('/');
+    const auto address = ip_address::parse(field.substr(0, slash));
+    if (!address) return false;
+    const auto bytes = address->bytes();
+    const auto mask = ip_address::parse(next);
+    const auto bits = slash == field.npos ? std::nullopt : whole_number(field.substr(slash + 1));
+    if (!bits && (!mask || mask->bytes().size() != bytes.size())) return false;
+    // With a bit beyond the mask it matches nobody there, and the whole network here.
+    for (std::size_t i = 0; i < bytes.size(); ++i) {
+        const auto kept = bits ? 0xff00 >> std::clamp(*bits - static_cast<std::int64_t>(8 * i),
+                                                      std::int64_t{0}, std::int64_t{8})
+                               : mask->bytes()[i];
+        if ((bytes[i] & ~kept) != 0) return false;
+    }
+    return true;
+}
+
+/// The part of a record that means more here than to PgBouncer 1.18. Empty: there is none.
+std::string unsupported_part(const std::vector<std::string>& fields, std::size_t method_at)
+{
+    for (const std::size_t at : {1U, 2U}) {
+        for (auto& name : hba_parts(fields[at], ",")) {
+            if (name.starts_with('+') || name.starts_with('/') || name.starts_with("\"/") ||
+                name == "samerole" || name == "samegroup")
+                return name;
+        }
+    }
+    if (fields[0] == "local") return {};
+    if (fields[0] != "host" && fields[0] != "hostssl" && fields[0] != "hostnossl") return fields[0];
+    return method_at > 3 && is_plain_network(fields[3], fields[4]) ? "" : fields[3];
+}
+
+class hba_converter {
+public:
+    hba_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+                  const std::vector<std::string>& users)
+        : made_(made),
+          databases_(cluster.databases),
+          users_(users),
+          lookup_(first_lookup(made, cluster)),
+          auth_type_(lower_case(made.value("auth_type")))
+    {
+        const auto tls = lower_case(made.value("client_tls_sslmode"));
+        demands_certificate_ = tls.starts_with("verify");
+        demands_tls_ = tls == "require" || demands_certificate_ || auth_type_ == "cert";
+    }
+
+    std::string of_auth_type()
+    {
+        const auto method = method_of(auth_type_, made_.value("auth_ldap_options"));
+        const auto is_limited = [&](const pgbouncer_database* each) {
+            return auth_type_ != "any" && needs_file_user(*each, method);
+        };
+        const auto fallback = std::ranges::find_if(databases_, &pgbouncer_database::is_fallback);
+        const bool is_rest_limited = fallback != databases_.end()
+                                         ? is_limited(*fallback)
+                                         : std::ranges::any_of(databases_, is_limited);
+        std::vector<std::string> others;
+        for (const auto* const each : databases_) {
+            if (is_limited(each) != is_rest_limited) others.push_back(hba_name(each->name()));
+        }
+        auto text = fmt::format("# auth_type = {}\n", printable(auth_type_));
+        if (!others.empty()) {
+            const auto names = fmt::format("{}", fmt::join(others, ","));
+            text += records(names, !is_rest_limited, method);
+            if (!is_rest_limited) text += records(names, false, "reject");
+        }
+        return text + records("all", is_rest_limited, method);
+    }
+
+    std::string of_file(const hba_source& rules)
+    {
+        auto text = fmt::format("# auth_hba_file = {}\n", printable(rules.path));
+        file_text lines(rules.text);
+        ini_entry place{{}, {}, {}, rules.path, 0};
+        while (const auto line = lines.next_line()) {
+            ++place.line;
+            text += converted_record(*line, place) + '\n';
+        }
+        return text;
+    }
+
+private:
+    bool has_auth_user(const pgbouncer_database& database) const
+    {
+        return !lookup_.user.empty() && lookup_of(made_, database) == lookup_;
+    }
+
+    /// Whether this method would let in users whom PgBouncer refuses, because neither auth_file nor
+    /// auth_query knows them. auth_query runs for all databases here, or for none.
+    bool needs_file_user(const pgbouncer_database& database, std::string_view method) const
+    {
+        if (method.starts_with("pam") || method.starts_with("ldap") || method == "reject")
+            return false;
+        const bool has_no_password = method == "trust" || method == "cert";
+        // With a server user, no server finds out that the client's user does not exist.
+        if (has_auth_user(database)) return has_no_password && !database.option("user").empty();
+        return has_no_password || method == "password" ||
+               std::ranges::any_of(databases_, [this](auto* each) { return has_auth_user(*each); });
+    }
+
+    /// Those users of auth_file that a field of auth_hba_file names.
+    std::string file_users_in(std::string_view field) const
+    {
+        const auto named = hba_parts(field, ",");
+        const auto has = [&named](const std::string& name) {
+            return std::ranges::find(named, name) != named.end();
+        };
+        std::vector<std::string> kept;
+        for (const auto& each : users_) {
+            if (has("all") || has(each) || has(hba_name(each))) kept.push_back(hba_name(each));
+        }
+        return fmt::format("{}", fmt::join(kept, ","));
+    }
+
+    std::string records(const std::string& databases, bool is_limited,
+                        const std::string& method) const
+    {
+        const auto users = is_limited ? file_users_in("all") : "all";
+        if (users.empty()) return "# auth_file has no users: nobody is let in.\n";
+        std::string text;
+        if (auth_type_ != "cert") text += fmt::format("local {} {} {}\n", databases, users, method);
+        const bool asks = demands_certificate_ && method != "reject";
+        return text + fmt::format("{} {} {} all {}{}\n", demands_tls_ ? "hostssl" : "host",
+                                  databases, users, method, asks ? " clientcert=verify-ca" : "");
+    }
+
+    std::string converted_record(std::string_view line, const ini_entry& place)
+    {
+        auto fields = hba_parts(line, " \t");
+        if (fields.empty()) return std::string{line};
+        if (line.find('@') != line.npos)
+            made_.warn(place, "the line may name another file, which is not copied",
+                       "Copy it beside pool_hba.conf.");
+        std::size_t at = 3;
+        while (at < fields.size() && !is_hba_method(fields[at])) ++at;
+        if (at >= fields.size()) {
+            made_.warn(place, "the line is no record that PgBouncer knows: it is left out");
+            return fmt::format("# {}", line);
+        }
+        if (const auto part = unsupported_part(fields, at);
+            !part.empty() && fields[at] != "reject") {
+            made_.warn(place,
+                       fmt::format("the line is left out: PgBouncer may ignore it, for {}",
+                                   in_quotes(part)),
+                       "If its clients are to get in, remove the # before it in pool_hba.conf.");
+            return fmt::format("# {}", line);
+        }
+        const auto joined = [&fields] { return fmt::format("{}", fmt::join(fields, " ")); };
+        const auto refusal = [&] {
+            return fmt::format("{} reject", fmt::join(std::span{fields}.first(at), " "));
+        };
+        if (fields[0] == "hostnossl" && demands_tls_)
+            return fmt::format("# TLS is required: {}", line);
+        if (fields[0] == "host" && demands_tls_) fields[0] = "hostssl";
+        if (fields[at] == "peer") {
+            made_.warn(place, "peer has no counterpart: these clients are refused",
+                       "To let them in by their passwords, write md5 in pool_hba.conf.");
+            return refusal() + "  # was: peer";
+        }
+        if (fields[0] == "hostssl" && demands_certificate_ && fields[at] != "reject" &&
+            fields[at] != "cert")
+            fields.emplace_back("clientcert=verify-ca");
+        const bool is_limited = std::ranges::any_of(
+            databases_, [&](auto* each) { return needs_file_user(*each, fields[at]); });
+        if (!is_limited) return joined();
+        if (std::ranges::any_of(databases_, [this](auto* each) { return has_auth_user(*each); }))
+            made_.warn(
+                place, "the record holds only for the users of auth_file",
+                "Add those of auth_query in pool_hba.conf, for the databases that had them.");
+        // The others must not go on to a later record.
+        auto others = refusal();
+        fields[2] = file_users_in(fields[2]);
+        return fields[2].empty() ? others : fmt::format("{}\n{}", joined(), others);
+    }
+
+    pgbouncer_conversion& made_;
+    const std::vector<const pgbouncer_database*>& databases_;
+    const std::vector<std::string>& users_;
+    user_lookup lookup_;
+    std::string auth_type_;
+    bool demands_tls_ = false;
+    bool demands_certificate_ = false;
+};
+
+}  // namespace
+
+std::string convert_hba(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+                        const std::vector<std::string>& users,
+                        const std::optional<hba_source>& own_rules)
+{
+    hba_converter converter{made, cluster, users};
+    return own_rules ? converter.of_file(*own_rules) : converter.of_auth_type();
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,370 @@
+#include "config/pgbouncer/pgbouncer_import.hpp"
+
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+#include "config/pgbouncer/pgbouncer_rows.hpp"
+#include "config/text/odd_character.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <filesystem>
+#include <map>
+#include <optional>
+#include <utility>
+
+namespace pgtorii::config {
+namespace {
+
+/// A name of SQL, in double quotes where it needs them.
+std::string sql_name(std::string_view name)
+{
+    const bool is_plain = !name.empty() && std::ranges::all_of(name, [](char c) {
+        return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
+    });
+    if (is_plain && (name.front() < '0' || name.front() > '9')) return std::string{name};
+    std::string made{'"'};
+    for (const char c : name) made += c == '"' ? std::string("\"\"") : std::string(1, c);
+    return made + '"';
+}
+
+std::string replaced(std::string text, std::string_view mark, const std::string& by)
+{
+    const auto at = text.find(mark);
+    return at == text.npos ? text : text.replace(at, mark.size(), by);
+}
+
+/// The seconds that `text` is to PgBouncer, which takes fractions, too.
+std::optional<double> seconds_of(std::string_view text)
+{
+    double made = 0;
+    const auto* const end = text.data() + text.size();
+    const auto read = std::from_chars(text.data(), end, made);
+    if (read.ec != std::errc{} || read.ptr != end || !(made >= 0 && made <= 1e9))
+        return std::nullopt;
+    return made;
+}
+
+class importer {
+public:
+    importer(const std::string& path, const pgbouncer_import_options& options,
+             const file_source& source)
+        : path_(path),
+          options_(options),
+          source_(source),
+          file_(read_ini(path, source)),
+          made_(file_)
+    {
+    }
+
+    pgbouncer_import run()
+    {
+        made_.take(std::move(file_.diagnostics));
+        for (const auto& each : file_.entries) carry_entry(each);
+        carry_defaults();
+        read_databases();
+        if (databases_.empty() && !has_errors())
+            made_.fail({{}, {}, {}, path_, 0}, "there is no database in it",
+                       "Add one to [databases], as in: app = host=db1");
+        pgbouncer_import made;
+        if (!has_errors()) {
+            const auto cluster = chosen_cluster();
+            for (const auto* const each : cluster.databases) remark_on_options(*each->entry);
+            for (const auto& each : file_.entries) {
+                if (each.section == "users") remark_on_options(each);
+            }
+            write_servers(cluster);
+            convert_names(made_, cluster);
+            auto logins = convert_logins(made_, path_, cluster, options_.pool_passwd, source_);
+            convert_tls(made_, path_);
+            convert_pools(made_, cluster, file_, logins.passwords);
+            write_files();
+            write_console();
+            made.hba = std::move(logins.hba);
+            made.passwords = std::move(logins.passwords);
+        }
+        if (!has_errors()) made.conf = text();
+        std::erase_if(made_.remarks(),
+                      [](const diagnostic& each) { return each.level == severity::notice; });
+        made.diagnostics = std::move(made_.remarks());
+        sort_by_place(made.diagnostics, path_);
+        return made;
+    }
+
+private:
+    bool has_errors()
+    {
+        return std::ranges::any_of(
+            made_.remarks(), [](const diagnostic& each) { return each.level == severity::error; });
+    }
+
+    void carry_entry(const ini_entry& entry)
+    {
+        if (entry.section == "pgbouncer") {
+            const auto* const row = find_pgbouncer_row(pgbouncer_section::pgbouncer, entry.name);
+            if (row == nullptr)
+                made_.warn(entry,
+                           fmt::format("{} is not known: it is left out", in_quotes(entry.name)));
+            else if (made_.find(entry.name) == &entry)  // the last line counts
+                carry(*row, entry);
+        } else if (entry.section == "databases" || entry.section == "users") {
+            check_options(entry);
+        } else if (entry.section != "peers") {  // one process needs none
+            made_.warn(entry, fmt::format("the section {} is not known: the line is left out",
+                                          in_quotes(entry.section)));
+        }
+    }
+
+    void check_options(const ini_entry& entry)
+    {
+        const auto options = parse_connection_string(entry.value);
+        if (!options)
+            return made_.fail(entry,
+                              fmt::format("{} is not a list of name=value", in_quotes(entry.name)),
+                              "A value with blanks stands in single quotes.");
+        for (const auto& [name, value] : *options) {
+            // What follows such a blank is read as a part of the value, as a user= or dbname= is.
+            const auto text =
+                name == "password" && value.find('=') == value.npos ? name : name + value;
+            const auto odd = name.ends_with("_query") ? std::nullopt : find_odd_character(text);
+            if (odd && odd->is_blank)
+                return made_.fail(entry,
+                                  fmt::format("{} has {} in it", in_quotes(entry.name), odd->name),
+                                  "Type a plain blank there.");
+        }
+    }
+
+    void carry(const pgbouncer_row& row, const ini_entry& entry)
+    {
+        const std::string parameter{row.parameter};
+        const auto put = [&](const std::string& value) {
+            if (!parameter.empty()) made_.put(entry, parameter, value);
+        };
+        switch (row.how) {
+        case carrying::text: return put(entry.value);
+        case carrying::number:
+            if (const auto number = whole_number(entry.value)) return put(std::to_string(*number));
+            return fail_value(entry, "a whole number");
+        case carrying::flag:
+            if (const auto number = whole_number(entry.value))
+                return put(*number != 0 ? "on" : "off");
+            return fail_value(entry, "0 or 1");
+        case carrying::seconds:
+        case carrying::milliseconds: return carry_time(row, entry);
+        case carrying::together:
+        case carrying::needless: return;
+        case carrying::missing:
+            if (entry.value != row.default_text) warn_of(row, entry, entry.name, entry.value);
+            return;
+        }
+    }
+
+    void carry_time(const pgbouncer_row& row, const ini_entry& entry)
+    {
+        const auto seconds = seconds_of(entry.value);
+        if (!seconds) return fail_value(entry, "a number of seconds");
+        constexpr double thousand = 1000;
+        // Not 0 for a moment: that would be no limit at all.
+        const auto value =
+            row.how == carrying::milliseconds
+                ? fmt::format("{:.0f}", std::ceil(*seconds * thousand))
+                : fmt::format("{:.0f}{}", std::ceil(*seconds), *seconds > 0 ? "s" : "");
+        made_.put(entry, std::string{row.parameter}, value);
+    }
+
+    /// PgBouncer does not load such a file.
+    void fail_value(const ini_entry& entry, std::string_view wanted)
+    {
+        made_.fail(entry, fmt::format("the value of {} is not {}", entry.name, wanted));
+    }
+
+    void warn_of(const pgbouncer_row& row, const ini_entry& entry, std::string_view what,
+                 const std::string& value)
+    {
+        const auto line = std::ranges::find(databases_, &entry, &pgbouncer_database::entry);
+        const auto name =
+            line == databases_.end() ? std::string_view{entry.name} : line->name_at_servers();
+        auto hint = replaced(std::string{row.note}, "{name}", sql_name(name));
+        hint = replaced(std::move(hint), "{value}", value);
+        made_.warn(entry, fmt::format("{} has no counterpart", what), printable(hint));
+    }
+
+    /// What has no counterpart in the connection string of a line.
+    void remark_on_options(const ini_entry& entry)
+    {
+        const bool is_database = entry.section == "databases";
+        const auto options = parse_connection_string(entry.value);
+        for (const auto& [name, value] : *options) {
+            const auto* const row = find_pgbouncer_row(
+                is_database ? pgbouncer_section::databases : pgbouncer_section::users, name);
+            const auto what = fmt::format("{} of {} {}", printable(name),
+                                          is_database ? "database" : "user", in_quotes(entry.name));
+            if (row == nullptr)
+                made_.warn(entry, fmt::format("{} is not known: it is left out", what));
+            else if (row->how == carrying::missing)
+                warn_of(*row, entry, what, value);
+        }
+    }
+
+    /// PgBouncer's defaults hold, where ours are others.
+    void carry_defaults()
+    {
+        for (const auto& row : pgbouncer_rows()) {
+            if (row.parameter.empty() || made_.find(row.name) != nullptr) continue;
+            if (find_plain(row.parameter)->default_text == row.default_text) continue;
+            const ini_entry entry{"pgbouncer", std::string{row.name}, std::string{row.default_text},
+                                  path_, 0};
+            carry(row, entry);
+        }
+    }
+
+    void read_databases()
+    {
+        std::string directory{made_.value("unix_socket_dir")};
+        if (!directory.starts_with('/')) directory = "/tmp";
+        std::map<std::string_view, std::size_t> places;
+        for (const auto& entry : file_.entries) {
+            if (entry.section != "databases") continue;
+            auto options = parse_connection_string(entry.value);
+            if (!options) continue;
+            auto database = database_of(entry, std::move(*options), directory);
+            const auto [place, is_new] = places.try_emplace(entry.name, databases_.size());
+            if (is_new)
+                databases_.push_back(std::move(database));
+            else
+                databases_[place->second] = std::move(database);  // the last line counts
+        }
+    }
+
+    pgbouncer_cluster chosen_cluster()
+    {
+        for (const auto& each : options_.databases) {
+            if (std::ranges::find(databases_, each, &pgbouncer_database::name) == databases_.end())
+                made_.fail({{}, {}, {}, path_, 0},
+                           fmt::format("there is no database {} in it", in_quotes(each)));
+        }
+        auto cluster = choose_cluster(databases_, options_.databases);
+        for (const auto* const each : cluster.others)
+            made_.warn(*each->entry,
+                       fmt::format("database {} is left out, and its clients are refused: {} is "
+                                   "not in the cluster of {}",
+                                   in_quotes(each->name()), each->servers.front().text(),
+                                   cluster.servers.empty() ? "" : cluster.servers[0].text()),
+                       "A pgtorii serves one cluster. Make a file for a second one with "
+                       "--database; where it is one cluster after all, name all its databases so.");
+        if (cluster.link != nullptr)
+            made_.warn(*cluster.link->entry,
+                       fmt::format("{} is taken for a server of the same cluster as {}, since both "
+                                   "have database {}",
+                                   cluster.link->servers.front().text(), cluster.servers[0].text(),
+                                   in_quotes(cluster.link->name_at_servers())),
+                       "If it is not, name the database to serve by --database.");
+        return cluster;
+    }
+
+    void write_servers(const pgbouncer_cluster& cluster)
+    {
+        for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
+            const auto& server = cluster.servers[i];
+            made_.add(fmt::format("backend_hostname{}", i), server.host, {});
+            made_.add(fmt::format("backend_port{}", i), server.port, {});
+            made_.add(fmt::format("backend_weight{}", i), "1", {});
+        }
+        if (cluster.servers.size() < 2) {
+            made_.add("backend_clustering_mode", "raw",
+                      "with a standby beside it: streaming_replication");
+            return;
+        }
+        made_.add("backend_clustering_mode", "streaming_replication",
+                  "finds the primary by itself");
+        made_.add("load_balance_mode", "on", "off: reads go to the primary, too");
+        made_.add("causal_reads", "global", "reads see what was written before");
+    }
+
+    /// Names of our own beside PgBouncer's files: it may run at the same time.
+    void write_files()
+    {
+        const std::string sockets{made_.value("unix_socket_dir")};
+        if (sockets.starts_with('@')) {
+            made_.warn(*made_.find("unix_socket_dir"), "an abstract Unix socket has no counterpart",
+                       "Name a directory.");
+        } else {
+            made_.put("unix_socket_dir", "unix_socket_directories");
+            if (!sockets.empty()) made_.put("unix_socket_dir", "pcp_socket_dir");
+        }
+        const auto directory_of = [&](std::string_view setting) {
+            return std::filesystem::path{path_beside(path_, made_.value(setting))}.parent_path();
+        };
+        if (!made_.value("pidfile").empty())
+            made_.put("pidfile", "pid_file_name", directory_of("pidfile") / "pgtorii.pid");
+        const bool has_file = !made_.value("logfile").empty();
+        if (has_file) {
+            made_.put("logfile", "logging_collector", "on");
+            made_.put("logfile", "log_directory", directory_of("logfile"));
+            made_.put("logfile", "log_filename", "pgtorii.log");
+            made_.put("logfile", "work_dir", directory_of("logfile"));
+        }
+        if (made_.number("syslog") != 0) {
+            made_.put("syslog", "log_destination", has_file ? "stderr,syslog" : "syslog");
+            std::string facility{made_.value("syslog_facility")};
+            std::ranges::transform(facility, facility.begin(), [](char c) {
+                return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+            });
+            if (made_.find("syslog_facility") != nullptr)
+                made_.put("syslog_facility", "syslog_facility", facility);
+        }
+        const auto size = made_.number("max_packet_size");
+        constexpr std::int64_t size_max = 1 << 30;
+        if (size > 0 && size < size_max)
+            made_.put("max_packet_size", "message_size_max", std::to_string(size));
+    }
+
+    void write_console()
+    {
+        const auto admins = made_.value("admin_users");
+        const auto readers = made_.value("stats_users");
+        if (admins.empty() && readers.empty()) return;
+        made_.add("console_database", "pgbouncer", "the console, as before");
+        if (!admins.empty()) made_.put("admin_users", "admin_users");
+        if (!readers.empty()) made_.put("stats_users", "stats_users");
+    }
+
+    std::string text()
+    {
+        std::string made = fmt::format("# Made of {} by: pgtorii import-pgbouncer\n"
+                                       "# pgtorii --print-sample-config shows all parameters.\n",
+                                       printable(path_));
+        made += made_.conf().text();
+        auto remarks = made_.remarks();
+        if (remarks.empty()) return made;
+        sort_by_place(remarks, path_);
+        made += "\n# What differs:\n";
+        for (const auto& each : remarks) made += fmt::format("# {}\n", to_text(each));
+        return made;
+    }
+
+    const std::string& path_;
+    const pgbouncer_import_options& options_;
+    const file_source& source_;
+    ini_file file_;
+    pgbouncer_conversion made_;
+    std::vector<pgbouncer_database> databases_;
+};
+
+}  // namespace
+
+bool pgbouncer_import::has_errors() const
+{
+    return std::ranges::any_of(
+        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
+}
+
+pgbouncer_import import_pgbouncer(const std::string& path, const pgbouncer_import_options& options,
+                                  const file_source& source)
+{
+    return importer{path, options, source}.run();
+}
+
+}  // namespace pgtorii::config

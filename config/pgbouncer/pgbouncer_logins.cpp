@@ -1,0 +1,236 @@
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+namespace pgtorii::config {
+namespace {
+
+constexpr std::size_t file_bytes_max = 4 << 20;
+
+class login_converter {
+public:
+    login_converter(pgbouncer_conversion& made, const std::string& main_file,
+                    const pgbouncer_cluster& cluster, const file_source& source)
+        : made_(made),
+          main_(main_file),
+          cluster_(cluster),
+          source_(source),
+          auth_type_(lower_case(made.value("auth_type")))
+    {
+    }
+
+    pgbouncer_logins run(const std::string& pool_passwd)
+    {
+        read_users();
+        add_server_passwords();
+        made_.put("auth_type", "enable_pool_hba", "on");
+        made_.put("auth_file", "pool_passwd", pool_passwd);
+        write_query();
+        write_check_user();
+        pgbouncer_logins logins;
+        logins.hba = hba_text();
+        logins.passwords = std::move(users_.entries);
+        return logins;
+    }
+
+private:
+    /// Reads a file that a setting names. Returns false with a warning if there is none.
+    bool read(std::string_view setting, std::string& path, std::string& bytes)
+    {
+        const auto* const entry = made_.find(setting);
+        if (entry == nullptr || entry->value.empty()) return false;
+        path = path_beside(main_, entry->value);
+        const int failure = source_.read(path, file_bytes_max, bytes);
+        if (failure != 0) {
+            made_.warn(*entry,
+                       fmt::format("could not read {} {}: {}", setting, in_quotes(path),
+                                   std::strerror(failure)),
+                       failure == EACCES ? "Run this as a user who may read it." : "");
+            return false;
+        }
+        return true;
+    }
+
+    void read_users()
+    {
+        std::string path;
+        std::string bytes;
+        if (!read("auth_file", path, bytes)) return;
+        users_ = read_userlist(path, bytes);
+        wipe(bytes);
+        made_.take(std::move(users_.diagnostics));
+        if (users_.names.empty() && auth_user().empty() && auth_type_ != "pam" &&
+            auth_type_ != "any" && auth_type_ != "ldap")
+            made_.warn(*made_.find("auth_file"), "auth_file has no users: nobody can log in",
+                       "Add each to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
+    }
+
+    /// The passwords in the lines of databases are for the servers, and let no client in.
+    void add_server_passwords()
+    {
+        for (const auto* const each : cluster_.databases) {
+            const auto password = each->option("password");
+            if (each->option("user").empty() || password.empty()) continue;
+            const auto name = fmt::format("{}{}", server_user_prefix, each->option("user"));
+            const bool is_hash = password_entry_of(password).kind == password_kind::md5;
+            secret field{fmt::format("{}{}", is_hash ? "" : "TEXT", password)};
+            const auto known = std::ranges::find(users_.entries, name, &password_change::user);
+            if (known == users_.entries.end())
+                users_.entries.push_back({name, std::move(field)});
+            else if (known->field.view() != field.view())
+                made_.warn(
+                    *each->entry,
+                    fmt::format("user {} has another password in an earlier line, which counts",
+                                in_quotes(each->option("user"))));
+        }
+    }
+
+    std::string_view option_of_first(std::string_view name) const
+    {
+        for (const auto* const each : cluster_.databases) {
+            if (!each->option(name).empty()) return each->option(name);
+        }
+        return {};
+    }
+
+    std::string auth_user() const { return first_lookup(made_, cluster_).user; }
+
+    /// One that is there for certain.
+    std::string known_database() const
+    {
+        for (const auto* const each : cluster_.databases) {
+            if (each->name_at_servers() != "*") return std::string{each->name_at_servers()};
+        }
+        return "postgres";
+    }
+
+    void write_query()
+    {
+        const auto taken = first_lookup(made_, cluster_);
+        if (taken.user.empty()) return;
+        made_.add("auth_query", taken.query, "auth_query");
+        made_.add("auth_user", taken.user, "its password is that of pool_passwd");
+        const bool is_named = !taken.database.empty() && taken.database != "*";
+        const auto place = is_named ? taken.database : known_database();
+        made_.add("auth_dbname", place, "where auth_query runs");
+        for (const auto* const each : cluster_.databases) {
+            const auto own = lookup_of(made_, *each);
+            if (own.user.empty() || (own == taken && own.database != "*")) continue;
+            made_.warn(
+                *each->entry,
+                fmt::format("auth_query runs as {} in database {} only{}", in_quotes(taken.user),
+                            in_quotes(place),
+                            own == taken ? ""
+                                         : fmt::format(": {} lets in only the users of auth_file",
+                                                       in_quotes(each->name()))),
+                "If that answer holds for all databases, set auth_dbname and one auth_user in "
+                "[pgbouncer], and import again.");
+        }
+    }
+
+    bool has_password(std::string_view user) const
+    {
+        return std::ranges::any_of(users_.entries, [&](const password_change& each) {
+            return (each.user == user ||
+                    each.user == fmt::format("{}{}", server_user_prefix, user)) &&
+                   password_entry_of(each.field.view()).kind != password_kind::scram;
+        });
+    }
+
+    bool is_of_console(std::string_view user) const
+    {
+        return std::ranges::any_of(std::array{"stats_users", "admin_users"}, [&](const char* list) {
+            const auto names = split_list(made_.value(list), ',');
+            return std::ranges::find(names, user) != names.end();
+        });
+    }
+
+    /// pgtorii asks servers for their role. Any user can, whose password is known.
+    void write_check_user()
+    {
+        std::vector<std::string> names{auth_user(), std::string{option_of_first("user")}};
+        names.insert(names.end(), users_.names.begin(), users_.names.end());
+        std::erase(names, "");
+        if (names.empty()) return;
+        const auto rank = [&](const std::string& each) {
+            // Users of the console may be unknown to the servers, which perhaps ask for no
+            // password.
+            return std::pair{!has_password(each), is_of_console(each)};
+        };
+        const auto& user = *std::ranges::min_element(names, {}, rank);
+        made_.add("sr_check_user", user, "asks servers whether they are the primary");
+        const bool has_verifier =
+            std::ranges::count(users_.entries, user, &password_change::user) > 0;
+        if (has_verifier && !has_password(user)) {
+            made_.warn(
+                *made_.find("auth_file"),
+                fmt::format("sr_check_user {} can't log in at the servers by a SCRAM verifier",
+                            in_quotes(user)),
+                "Store its password: pgtorii passwd -m -u NAME -f pgpool.conf");
+        }
+        made_.add("sr_check_database", known_database(), "where it logs in");
+    }
+
+    std::string hba_text()
+    {
+        if (auth_type_ != "hba") return convert_hba(made_, cluster_, users_.names, std::nullopt);
+        hba_source rules;
+        if (!read("auth_hba_file", rules.path, rules.text)) {
+            if (made_.value("auth_hba_file").empty())
+                made_.warn(*made_.find("auth_type"), "auth_type = hba needs an auth_hba_file");
+            return "# auth_hba_file could not be read: nobody is let in.\n";
+        }
+        if (made_.find("auth_ident_file") != nullptr)
+            made_.warn(*made_.find("auth_ident_file"), "auth_ident_file is not copied",
+                       "Copy it to pool_ident.conf, beside pool_hba.conf.");
+        return convert_hba(made_, cluster_, users_.names, rules);
+    }
+
+    pgbouncer_conversion& made_;
+    const std::string& main_;
+    const pgbouncer_cluster& cluster_;
+    const file_source& source_;
+    std::string auth_type_;
+    userlist users_;
+};
+
+}  // namespace
+
+user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database)
+{
+    const auto value = [&](std::string_view name) {
+        const auto own = database.option(name);
+        return std::string{own.empty() ? made.value(name) : own};
+    };
+    user_lookup found{value("auth_user"), value("auth_query"), value("auth_dbname")};
+    if (found.user.empty()) return {};
+    const auto query = lower_case(found.query);
+    const bool reads_roles =
+        query.find("pg_authid") != query.npos || query.find("pg_shadow") != query.npos;
+    if (found.database.empty() && !reads_roles) found.database = database.name_at_servers();
+    return found;
+}
+
+user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
+{
+    for (const auto* const each : cluster.databases) {
+        if (auto found = lookup_of(made, *each); !found.user.empty()) return found;
+    }
+    return {};
+}
+
+pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,
+                                const pgbouncer_cluster& cluster, const std::string& pool_passwd,
+                                const file_source& source)
+{
+    return login_converter{made, main_file, cluster, source}.run(pool_passwd);
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,117 @@
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+namespace pgtorii::config {
+namespace {
+
+class name_converter {
+public:
+    name_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
+        : made_(made),
+          cluster_(cluster)
+    {
+    }
+
+    void run()
+    {
+        std::vector<const pgbouncer_database*> served;
+        auto refused = cluster_.others;
+        for (const auto* const each : cluster_.databases)
+            (is_usable(*each) ? served : refused).push_back(each);
+        const auto fallback = std::ranges::find_if(served, &pgbouncer_database::is_fallback);
+        const bool has_fallback = fallback != served.end();
+        if (served.empty() && !cluster_.databases.empty())
+            made_.fail(*cluster_.databases.front()->entry, "no database lets a client in");
+        // A line of its own keeps a name from the fallback, also where it is left out.
+        std::vector<std::string> names;
+        for (const auto* const each : has_fallback ? refused : served)
+            names.push_back(checked(*each, each->name()));
+        write(has_fallback ? "denied_database_list" : "allowed_database_list", names,
+              has_fallback ? "lines of [databases] that are left out" : "the lines of [databases]");
+        const auto* const rest = has_fallback ? *fallback : nullptr;
+        write("database_alias_list", pairs_of("dbname", served, rest), "dbname in [databases]");
+        write("server_user_list", pairs_of("user", served, rest), "user in [databases]");
+        warn_of_standby_lines(served);
+    }
+
+private:
+    bool is_usable(const pgbouncer_database& database)
+    {
+        if (lower_case(made_.value("auth_type")) != "any" || !database.option("user").empty())
+            return true;
+        made_.warn(*database.entry,
+                   fmt::format("database {} is left out: with auth_type = any it needs a user",
+                               in_quotes(database.name())));
+        return false;
+    }
+
+    /// A name that a list would read as another one could open a database that was closed.
+    std::string checked(const pgbouncer_database& of, std::string_view name)
+    {
+        if (name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
+            made_.fail(*of.entry, fmt::format("pgpool.conf can't name {}", in_quotes(name)),
+                       "Take the line out: a name may have no comma, colon, quote or backslash.");
+        }
+        return std::string{name};
+    }
+
+    /// "name:value" for each line that has this option, or that lacks what the fallback has.
+    std::vector<std::string> pairs_of(std::string_view option,
+                                      const std::vector<const pgbouncer_database*>& served,
+                                      const pgbouncer_database* fallback)
+    {
+        const bool has_default = fallback && !fallback->option(option).empty();
+        std::vector<std::string> pairs;
+        for (const auto* const each : served) {
+            auto value = each->option(option);
+            if (value == "*") made_.fail(*each->entry, fmt::format("{} can't be *", option));
+            if (option == "dbname" && value == each->name()) value = {};
+            if (value.empty() && !has_default) continue;
+            pairs.push_back(fmt::format("{}:{}", checked(*each, each->name()),
+                                        value.empty() ? "*" : checked(*each, value)));
+        }
+        return pairs;
+    }
+
+    void write(const std::string& parameter, const std::vector<std::string>& items,
+               std::string remark)
+    {
+        if (items.empty()) return;
+        const auto count = made_.remarks().size();
+        made_.add(parameter, fmt::format("{}", fmt::join(items, ",")), std::move(remark));
+        if (made_.remarks().size() > count) made_.remarks().back().level = severity::error;
+    }
+
+    /// Lines that led to a primary and to its standby are alike behind pgtorii. Which is which, the
+    /// file does not say.
+    void warn_of_standby_lines(const std::vector<const pgbouncer_database*>& served)
+    {
+        if (cluster_.servers.size() < 2) return;
+        std::set<std::string> told;
+        for (const auto* const each : served) {
+            if (!told.insert(each->servers.front().key()).second) continue;
+            made_.warn(*each->entry,
+                       fmt::format("writes of {} go to the primary, even if {} is a standby",
+                                   in_quotes(each->name()), each->servers.front().text()),
+                       "If its clients must only read, revoke their right to write in PostgreSQL.");
+        }
+    }
+
+    pgbouncer_conversion& made_;
+    const pgbouncer_cluster& cluster_;
+};
+
+}  // namespace
+
+void convert_names(pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
+{
+    name_converter{made, cluster}.run();
+}
+
+}  // namespace pgtorii::config

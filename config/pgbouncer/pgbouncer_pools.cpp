@@ -1,0 +1,184 @@
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+namespace pgtorii::config {
+namespace {
+
+/// What a server with max_connections = 100 has for clients: three are kept for superusers, and
+/// pgtorii takes up to four.
+constexpr std::int64_t connections_usual = 93;
+
+/// "name:value" pairs, as the parameters that end in _list have them.
+class pair_list {
+public:
+    pair_list(pgbouncer_conversion& made, std::string_view parameter)
+        : made_(made),
+          parameter_(parameter)
+    {
+    }
+
+    /// The first pair of a name counts.
+    void add(const ini_entry& from, std::string_view name, std::string_view value)
+    {
+        if (name.empty() || name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
+            made_.warn(from, fmt::format("{} can't name {}", parameter_, in_quotes(name)));
+        } else if (names_.insert(std::string{name}).second) {
+            text_ += fmt::format("{}{}:{}", text_.empty() ? "" : ",", name, value);
+        }
+    }
+
+    void write(const std::string& remark)
+    {
+        if (!text_.empty()) made_.add(parameter_, text_, remark);
+    }
+
+private:
+    pgbouncer_conversion& made_;
+    std::string parameter_;
+    std::set<std::string> names_;
+    std::string text_;
+};
+
+class pool_converter {
+public:
+    pool_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster) : made_(made)
+    {
+        // Of two lines for one database, the one that has its name counts.
+        for (const bool has_other_name : {false, true}) {
+            for (const auto* const each : cluster.databases) {
+                if (each->is_fallback())
+                    fallback_ = each;
+                else if ((each->name() != each->name_at_servers()) == has_other_name)
+                    databases_.push_back(each);
+            }
+        }
+    }
+
+    void write_modes()
+    {
+        const std::string usual{made_.value("pool_mode")};
+        const auto of_fallback = fallback_ ? fallback_->option("pool_mode") : std::string_view{};
+        const std::string rest{of_fallback.empty() ? std::string_view{usual} : of_fallback};
+        if (of_fallback.empty())
+            made_.put("pool_mode", "pool_mode", lower_case(rest));
+        else
+            made_.put(*fallback_->entry, "pool_mode", lower_case(rest));
+        pair_list modes(made_, "database_pool_mode_list");
+        for (const auto* const each : databases_) {
+            const auto own = each->option("pool_mode");
+            const std::string mode{own.empty() ? std::string_view{usual} : own};
+            if (mode != rest) modes.add(*each->entry, each->name(), lower_case(mode));
+        }
+        modes.write("pool_mode of databases");
+    }
+
+    void write_sizes()
+    {
+        std::int64_t most = 0;
+        for (const auto* const each : databases_) most = std::max(most, pool_size_of(*each));
+        if (fallback_) most = std::max(most, pool_size_of(*fallback_));
+        // PgBouncer takes 0 for any number.
+        if (most <= 0) most = connections_usual;
+        const auto pools = std::clamp<std::int64_t>(connections_usual / most, 1, 4);
+        made_.add("num_init_children", std::to_string(most),
+                  "the largest pool_size, with its reserve");
+        made_.add("max_pool", std::to_string(pools),
+                  fmt::format("{} * {} = {} connections to a server at most, of all users and "
+                              "databases: keep that below its max_connections",
+                              most, pools, most * pools));
+        pair_list limits(made_, "database_connection_limit_list");
+        for (const auto* const each : databases_) {
+            const auto limit = limit_of(*each, most);
+            if (limit > 0) limits.add(*each->entry, each->name_at_servers(), std::to_string(limit));
+        }
+        limits.write("max_db_connections and pool_size of databases; all users together");
+        if (fallback_ && made_.number("max_db_connections") > 0)
+            made_.warn(*made_.find("max_db_connections"),
+                       "max_db_connections holds only for databases that have a line",
+                       "Add others to database_connection_limit_list, as name:number.");
+    }
+
+private:
+    static std::int64_t number_of(const pgbouncer_database& database, std::string_view name)
+    {
+        return whole_number(database.option(name)).value_or(0);
+    }
+
+    /// With its reserve: connections are made only when clients wait.
+    std::int64_t pool_size_of(const pgbouncer_database& database) const
+    {
+        const auto own = number_of(database, "pool_size");
+        const auto reserve =
+            std::max(number_of(database, "reserve_pool"), number_of(database, "reserve_pool_size"));
+        return (own > 0 ? own : made_.number("default_pool_size")) +
+               (reserve > 0 ? reserve : made_.number("reserve_pool_size"));
+    }
+
+    /// 0: none.
+    std::int64_t limit_of(const pgbouncer_database& database, std::int64_t most) const
+    {
+        const auto own = number_of(database, "max_db_connections");
+        const auto limit = own > 0 ? own : made_.number("max_db_connections");
+        if (limit > 0) return limit;
+        const auto size = pool_size_of(database);
+        return number_of(database, "pool_size") > 0 && size < most ? size : 0;
+    }
+
+    pgbouncer_conversion& made_;
+    std::vector<const pgbouncer_database*> databases_;
+    const pgbouncer_database* fallback_ = nullptr;
+};
+
+void convert_users(pgbouncer_conversion& made, const ini_file& file,
+                   const std::vector<password_change>& users)
+{
+    pair_list modes(made, "user_pool_mode_list");
+    pair_list limits(made, "user_connection_limit_list");
+    for (const auto& entry : file.entries) {
+        if (entry.section != "users") continue;
+        const auto options = parse_connection_string(entry.value);
+        if (!options) continue;
+        for (const auto& [name, value] : *options) {
+            if (name == "pool_mode") modes.add(entry, entry.name, lower_case(value));
+            const auto limit = whole_number(value).value_or(0);
+            if (name == "max_user_connections" && limit > 0)
+                limits.add(entry, entry.name, std::to_string(limit));
+        }
+    }
+    const auto* const general = made.find("max_user_connections");
+    const auto limit = made.number("max_user_connections");
+    if (general != nullptr && limit > 0) {
+        for (const auto& each : users) {
+            std::string_view name = each.user;
+            if (name.starts_with(server_user_prefix)) name.remove_prefix(server_user_prefix.size());
+            limits.add(*general, name, std::to_string(limit));
+        }
+        made.warn(*general, "max_user_connections holds only for users of auth_file and [users]",
+                  "Add others to user_connection_limit_list, as name:number.");
+    }
+    modes.write("pool_mode of users");
+    limits.write("max_user_connections");
+}
+
+}  // namespace
+
+void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+                   const ini_file& file, const std::vector<password_change>& users)
+{
+    pool_converter pools(made, cluster);
+    pools.write_modes();
+    pools.write_sizes();
+    convert_users(made, file, users);
+    const std::string reset{made.value("server_reset_query")};
+    made.put("server_reset_query", "reset_query_list", reset.empty() ? "ABORT" : "ABORT;" + reset);
+    made.add("child_life_time", "0", "connection_life_time alone closes idle connections");
+    if (whole_number(made.value("server_lifetime")) == 0)
+        made.put("server_lifetime", "connection_cache", "off");
+}
+
+}  // namespace pgtorii::config

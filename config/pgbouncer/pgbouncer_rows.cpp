@@ -1,0 +1,211 @@
+#include "config/pgbouncer/pgbouncer_rows.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::config {
+namespace {
+
+using enum carrying;
+constexpr auto pgbouncer = pgbouncer_section::pgbouncer;
+constexpr auto databases = pgbouncer_section::databases;
+constexpr auto users = pgbouncer_section::users;
+
+constexpr std::string_view for_one_pool = "It holds for all databases: set it in [pgbouncer].";
+constexpr std::string_view for_all_clients =
+    "Limit all clients by max_client_connections, or users in PostgreSQL: ALTER ROLE ... "
+    "CONNECTION LIMIT.";
+
+constexpr pgbouncer_row rows[] = {
+    // Where clients connect.
+    {pgbouncer, "listen_addr", text, "", "listen_addresses"},
+    {pgbouncer, "listen_port", number, "6432", "port"},
+    {pgbouncer, "unix_socket_dir", together, "/tmp"},
+    {pgbouncer, "unix_socket_mode", text, "0777", "unix_socket_permissions"},
+    {pgbouncer, "unix_socket_group", text, "", "unix_socket_group"},
+    {pgbouncer, "max_client_conn", number, "100", "max_client_connections"},
+    {pgbouncer, "max_db_client_connections", missing, "0", "", for_all_clients},
+    {pgbouncer, "max_user_client_connections", missing, "0", "", for_all_clients},
+    {pgbouncer, "listen_backlog", needless},
+    {pgbouncer, "so_reuseport", needless},  // one process uses all cores
+    {pgbouncer, "tcp_defer_accept", needless},
+    {pgbouncer, "peer_id", needless},  // a cancel request finds its session
+
+    // Pools.
+    {pgbouncer, "pool_mode", together, "session"},
+    {pgbouncer, "default_pool_size", number, "20"},
+    {pgbouncer, "reserve_pool_size", number, "0"},
+    {pgbouncer, "reserve_pool_timeout", needless},
+    {pgbouncer, "min_pool_size", number, "0", "min_pool_size"},
+    {pgbouncer, "max_db_connections", number, "0"},
+    {pgbouncer, "max_user_connections", number, "0"},
+    {pgbouncer, "server_reset_query", together, "DISCARD ALL"},
+    {pgbouncer, "server_reset_query_always", missing, "0", "",
+     "With pool_mode = transaction, what a session has set goes with it, and no other session sees "
+     "it."},
+    {pgbouncer, "server_idle_timeout", seconds, "600", "connection_life_time"},
+    {pgbouncer, "server_lifetime", seconds, "3600", "server_lifetime"},
+    {pgbouncer, "server_connect_timeout", milliseconds, "15", "connect_timeout"},
+    {pgbouncer, "server_check_delay", needless},
+    {pgbouncer, "server_check_query", needless},
+    {pgbouncer, "server_fast_close", needless},
+    {pgbouncer, "server_login_retry", needless},
+    {pgbouncer, "server_round_robin", needless},
+    {pgbouncer, "pool_idle_timeout", needless},
+    {pgbouncer, "autodb_idle_timeout", needless},
+    {pgbouncer, "max_prepared_statements", needless},    // they always work
+    {pgbouncer, "ignore_startup_parameters", needless},  // servers get all of them
+    {pgbouncer, "track_extra_parameters", needless},
+    {pgbouncer, "disable_pqexec", missing, "0", "",
+     "Programs must keep values apart from statements: pass them as parameters."},
+
+    // Time limits.
+    {pgbouncer, "query_wait_timeout", seconds, "120", "query_wait_timeout"},
+    {pgbouncer, "client_idle_timeout", seconds, "0", "client_idle_limit"},
+    {pgbouncer, "idle_transaction_timeout", seconds, "0", "idle_in_transaction_timeout"},
+    {pgbouncer, "client_login_timeout", seconds, "60", "authentication_timeout"},
+    {pgbouncer, "query_timeout", missing, "0", "",
+     "Set it in PostgreSQL, for a database or a role: ALTER DATABASE ... SET statement_timeout = "
+     "'{value}s'."},
+    {pgbouncer, "transaction_timeout", missing, "0", "",
+     "Set it in PostgreSQL 17 or later, for a database or a role: ALTER DATABASE ... SET "
+     "transaction_timeout = '{value}s'."},
+    {pgbouncer, "query_wait_notify", needless},  // they always get a NOTICE
+    {pgbouncer, "cancel_wait_timeout", needless},
+    {pgbouncer, "suspend_timeout", needless},
+
+    // Who gets in.
+    {pgbouncer, "auth_type", together, "md5"},
+    {pgbouncer, "auth_file", together, ""},
+    {pgbouncer, "auth_hba_file", together, ""},
+    {pgbouncer, "auth_ident_file", together, ""},
+    {pgbouncer, "auth_ldap_options", together, ""},
+    {pgbouncer, "auth_user", together, ""},
+    {pgbouncer, "auth_dbname", together, ""},
+    {pgbouncer, "auth_query", together,
+     "SELECT rolname, CASE WHEN rolvaliduntil < now() THEN NULL ELSE rolpassword END FROM "
+     "pg_authid "
+     "WHERE rolname=$1 AND rolcanlogin"},
+    {pgbouncer, "scram_iterations", needless},
+    {pgbouncer, "admin_users", together, ""},
+    {pgbouncer, "stats_users", together, ""},
+    {pgbouncer, "login_notify_message", missing, "", "", "Tell users in another way."},
+
+    // TLS.
+    {pgbouncer, "client_tls_sslmode", together, "disable"},
+    {pgbouncer, "client_tls_key_file", together, ""},
+    {pgbouncer, "client_tls_cert_file", together, ""},
+    {pgbouncer, "client_tls_ca_file", together, ""},
+    {pgbouncer, "client_tls_protocols", together, "secure"},
+    {pgbouncer, "client_tls_ciphers", together, ""},
+    {pgbouncer, "client_tls_ecdhcurve", together, ""},
+    {pgbouncer, "client_tls_dheparams", needless},
+    {pgbouncer, "client_tls13_ciphers", missing, "", "",
+     "OpenSSL's own list holds: set Ciphersuites in openssl.cnf."},
+    {pgbouncer, "server_tls_sslmode", together, "prefer"},
+    {pgbouncer, "server_tls_key_file", together, ""},
+    {pgbouncer, "server_tls_cert_file", together, ""},
+    {pgbouncer, "server_tls_ca_file", together, ""},
+    {pgbouncer, "server_tls_protocols", together, "secure"},
+    {pgbouncer, "server_tls_ciphers", needless},  // the servers have a list of their own
+    {pgbouncer, "server_tls13_ciphers", needless},
+
+    // The log and the process.
+    {pgbouncer, "logfile", together, ""},
+    {pgbouncer, "pidfile", together, ""},
+    {pgbouncer, "syslog", number, "0"},
+    {pgbouncer, "syslog_facility", together, "daemon"},
+    {pgbouncer, "syslog_ident", needless},  // two programs of one name can't be told apart
+    {pgbouncer, "log_connections", flag, "1", "log_connections"},
+    {pgbouncer, "log_disconnections", flag, "1", "log_disconnections"},
+    {pgbouncer, "log_pooler_errors", needless},
+    {pgbouncer, "log_stats", needless},  // the status page and metrics have them
+    {pgbouncer, "stats_period", needless},
+    {pgbouncer, "verbose", needless},
+    {pgbouncer, "application_name_add_host", flag, "0", "application_name_add_host"},
+    {pgbouncer, "user", missing, "", "",
+     "Start pgtorii as that user: the unit of systemd names it (User=)."},
+    {pgbouncer, "conffile", needless},
+    {pgbouncer, "job_name", needless},
+    {pgbouncer, "service_name", needless},
+
+    // The network.
+    {pgbouncer, "dns_max_ttl", needless},
+    {pgbouncer, "dns_nxdomain_ttl", needless},
+    {pgbouncer, "dns_zone_check_period", needless},
+    {pgbouncer, "resolv_conf", missing, "", "", "The system's /etc/resolv.conf holds."},
+    {pgbouncer, "max_packet_size", number, "2147483647"},
+    {pgbouncer, "pkt_buf", needless},
+    {pgbouncer, "sbuf_loopcnt", needless},
+    {pgbouncer, "tcp_socket_buffer", needless},
+    {pgbouncer, "tcp_keepalive", needless},  // always on
+    {pgbouncer, "tcp_keepcnt", number, "0", "tcp_keepalives_count"},
+    {pgbouncer, "tcp_keepidle", number, "0", "tcp_keepalives_idle"},
+    {pgbouncer, "tcp_keepintvl", number, "0", "tcp_keepalives_interval"},
+    {pgbouncer, "tcp_user_timeout", number, "0", "tcp_user_timeout"},
+
+    // In the connection strings of [databases].
+    {databases, "host", together},
+    {databases, "port", together, "5432"},
+    {databases, "dbname", together},
+    {databases, "user", together},
+    {databases, "password", together},
+    {databases, "auth_user", together},
+    {databases, "auth_dbname", together},
+    {databases, "auth_query", together},
+    {databases, "pool_mode", together},
+    {databases, "pool_size", together},
+    {databases, "reserve_pool", together},
+    {databases, "reserve_pool_size", together},
+    {databases, "max_db_connections", together},
+    {databases, "min_pool_size", missing, "", "", for_one_pool},
+    {databases, "query_wait_timeout", missing, "", "", for_one_pool},
+    {databases, "server_lifetime", missing, "", "", for_one_pool},
+    {databases, "max_db_client_connections", missing, "", "",
+     "Limit them in PostgreSQL: ALTER DATABASE {name} CONNECTION LIMIT {value}."},
+    {databases, "load_balance_hosts", needless},
+    {databases, "connect_query", missing, "", "",
+     "Set in PostgreSQL what it sets: ALTER DATABASE {name} SET ..."},
+    {databases, "client_encoding", missing, "", "",
+     "Set it in PostgreSQL: ALTER DATABASE {name} SET client_encoding = '{value}'."},
+    {databases, "datestyle", missing, "", "",
+     "Set it in PostgreSQL: ALTER DATABASE {name} SET datestyle = '{value}'."},
+    {databases, "timezone", missing, "", "",
+     "Set it in PostgreSQL: ALTER DATABASE {name} SET timezone = '{value}'."},
+    {databases, "application_name", missing, "", "",
+     "Servers see the name that the client gives: set PGAPPNAME there."},
+
+    // In those of [users].
+    {users, "pool_mode", together},
+    {users, "max_user_connections", together},
+    {users, "pool_size", missing, "", "", "Write it as max_user_connections."},
+    {users, "reserve_pool_size", needless},
+    {users, "query_timeout", missing, "", "",
+     "Set it in PostgreSQL: ALTER ROLE {name} SET statement_timeout = '{value}s'."},
+    {users, "transaction_timeout", missing, "", "",
+     "Set it in PostgreSQL 17 or later: ALTER ROLE {name} SET transaction_timeout = '{value}s'."},
+    {users, "idle_transaction_timeout", missing, "", "",
+     "Set it in PostgreSQL: ALTER ROLE {name} SET idle_in_transaction_session_timeout = "
+     "'{value}s'."},
+    {users, "query_wait_timeout", missing, "", "",
+     "It holds for all users: set it in [pgbouncer]."},
+    {users, "client_idle_timeout", missing, "", "",
+     "It holds for all users: set it in [pgbouncer]."},
+    {users, "max_user_client_connections", missing, "", "",
+     "Limit them in PostgreSQL: ALTER ROLE {name} CONNECTION LIMIT {value}."},
+};
+
+}  // namespace
+
+std::span<const pgbouncer_row> pgbouncer_rows()
+{
+    return rows;
+}
+
+const pgbouncer_row* find_pgbouncer_row(pgbouncer_section section, std::string_view name)
+{
+    const auto* const found = std::ranges::find_if(
+        rows, [&](const pgbouncer_row& row) { return row.section == section && row.name == name; });
+    return found == std::end(rows) ? nullptr : found;
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,139 @@
+#include "config/pgbouncer/pgbouncer_conversion.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::config {
+namespace {
+
+struct version_word {
+    std::string_view theirs;
+    std::string_view ours;
+};
+
+/// From the oldest one on.
+constexpr std::array versions{
+    version_word{"tlsv1.0", "TLSv1"},
+    version_word{"tlsv1.1", "TLSv1.1"},
+    version_word{"tlsv1.2", "TLSv1.2"},
+    version_word{"tlsv1.3", "TLSv1.3"},
+};
+
+/// The index of the oldest version in a list like "tlsv1.2,tlsv1.3".
+std::size_t oldest_version(std::string_view list)
+{
+    constexpr std::size_t secure = 2;
+    const auto lower = lower_case(list);
+    if (lower == "all" || lower == "legacy") return 0;
+    std::size_t found = versions.size();
+    for (const auto item : split_list(lower, ',')) {
+        const auto* const at = std::ranges::find(versions, item, &version_word::theirs);
+        found = std::min(found, static_cast<std::size_t>(at - versions.begin()));
+    }
+    return found == versions.size() ? secure : found;
+}
+
+/// Words for lists of ciphers, which OpenSSL doesn't know.
+bool is_shortcut(std::string_view ciphers)
+{
+    constexpr std::array<std::string_view, 8> words{"default",  "secure", "compat", "legacy",
+                                                    "insecure", "all",    "normal", "fast"};
+    return ciphers.empty() || std::ranges::find(words, lower_case(ciphers)) != words.end();
+}
+
+class tls_converter {
+public:
+    tls_converter(pgbouncer_conversion& made, const std::string& main_file)
+        : made_(made),
+          main_(main_file)
+    {
+    }
+
+    /// Returns whether clients may use TLS.
+    bool write_clients()
+    {
+        const auto mode = lower_case(made_.value("client_tls_sslmode"));
+        if (mode == "disable") return false;
+        const auto* const where = made_.find("client_tls_sslmode");
+        if (made_.value("client_tls_cert_file").empty() ||
+            made_.value("client_tls_key_file").empty()) {
+            made_.fail(*where, "client_tls_sslmode needs a certificate and a key",
+                       "Set client_tls_cert_file and client_tls_key_file.");
+            return false;
+        }
+        made_.put("client_tls_sslmode", "ssl", "on");
+        put_file("client_tls_cert_file", "ssl_cert");
+        put_file("client_tls_key_file", "ssl_key");
+        const auto auth = lower_case(made_.value("auth_type"));
+        // Where it is set, a client's certificate has to be good.
+        if (mode.starts_with("verify") || auth == "cert" || auth == "hba")
+            put_file("client_tls_ca_file", "ssl_ca_cert");
+        if (!is_shortcut(made_.value("client_tls_ciphers")))
+            made_.put("client_tls_ciphers", "ssl_ciphers");
+        const auto curve = made_.value("client_tls_ecdhcurve");
+        if (!curve.empty() && curve != "auto" && curve != "none")
+            made_.put("client_tls_ecdhcurve", "ssl_ecdh_curve");
+        return true;
+    }
+
+    /// Returns whether servers may use TLS.
+    bool write_servers()
+    {
+        auto mode = lower_case(made_.value("server_tls_sslmode"));
+        if (mode == "allow") mode = "prefer";
+        made_.put("server_tls_sslmode", "backend_ssl_mode", mode);
+        if (mode == "disable") return false;
+        // Where an authority is set, pgtorii verifies in every mode.
+        if (mode.starts_with("verify")) {
+            if (made_.value("server_tls_ca_file").empty())
+                made_.add("backend_ssl_ca_cert", "system", "server_tls_ca_file is not set");
+            put_file("server_tls_ca_file", "backend_ssl_ca_cert");
+        }
+        put_file("server_tls_cert_file", "backend_ssl_cert");
+        put_file("server_tls_key_file", "backend_ssl_key");
+        return true;
+    }
+
+    /// pgtorii has one setting for both sides.
+    void write_version(bool has_clients, bool has_servers)
+    {
+        constexpr std::string_view names[] = {"client_tls_protocols", "server_tls_protocols"};
+        const bool is_used[] = {has_clients, has_servers};
+        const ini_entry* from = nullptr;
+        std::size_t oldest = versions.size();
+        for (std::size_t side = 0; side < 2; ++side) {
+            if (!is_used[side]) continue;
+            const auto version = oldest_version(made_.value(names[side]));
+            if (version >= oldest) continue;
+            oldest = version;
+            from = made_.find(names[side]);
+        }
+        if (from != nullptr)
+            made_.put(*from, "ssl_min_protocol_version", std::string{versions[oldest].ours});
+    }
+
+private:
+    void put_file(std::string_view setting, const std::string& parameter)
+    {
+        const auto name = made_.value(setting);
+        if (!name.empty()) made_.put(setting, parameter, path_beside(main_, name));
+    }
+
+    pgbouncer_conversion& made_;
+    const std::string& main_;
+};
+
+}  // namespace
+
+void convert_tls(pgbouncer_conversion& made, const std::string& main_file)
+{
+    tls_converter tls(made, main_file);
+    const bool has_clients = tls.write_clients();
+    const bool has_servers = tls.write_servers();
+    tls.write_version(has_clients, has_servers);
+}
+
+}  // namespace pgtorii::config

@@ -1,0 +1,96 @@
+#include "config/text/file_text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::config {
+namespace {
+
+constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
+
+struct foreign_format {
+    std::string_view head;
+    std::string_view name;
+    std::string_view advice;
+};
+
+constexpr std::string_view save_as_text = "Save it as plain text, in UTF-8.";
+constexpr std::string_view save_as_utf8 = "Save it as UTF-8.";
+constexpr std::string_view unpack = "Unpack it first.";
+
+// UTF-32 stands before UTF-16, whose mark it begins with.
+constexpr std::array foreign_formats{
+    foreign_format{{"\xff\xfe\0\0", 4}, "in UTF-32", save_as_utf8},
+    foreign_format{{"\0\0\xfe\xff", 4}, "in UTF-32", save_as_utf8},
+    foreign_format{"\xff\xfe", "in UTF-16", save_as_utf8},
+    foreign_format{"\xfe\xff", "in UTF-16", save_as_utf8},
+    foreign_format{"\x1f\x8b", "compressed (gzip)", unpack},
+    foreign_format{"BZh91AY&SY", "compressed (bzip2)", unpack},
+    foreign_format{"\xfd\x37zXZ", "compressed (xz)", unpack},
+    foreign_format{"PK\x03\x04", "a ZIP archive or a word processor's document", save_as_text},
+    foreign_format{"\xd0\xcf\x11\xe0", "a word processor's document", save_as_text},
+    foreign_format{"{\\rtf", "a word processor's document (RTF)", save_as_text},
+    foreign_format{"%PDF-", "a PDF document", save_as_text},
+    foreign_format{"<!DOCTYPE", "a web page", "Download the file itself."},
+    foreign_format{"<!doctype", "a web page", "Download the file itself."},
+    foreign_format{"<html", "a web page", "Download the file itself."},
+};
+
+/// Without a mark, UTF-16 shows by its zero bytes: nearly every second one of an ASCII text.
+bool looks_like_utf16(std::string_view bytes)
+{
+    constexpr std::size_t sample_bytes = 512;
+    constexpr std::size_t zeros_min = 4;
+    const auto sample = bytes.substr(0, sample_bytes);
+    std::array<std::size_t, 2> zeros{};
+    for (std::size_t i = 0; i < sample.size(); ++i) zeros[i % 2] += sample[i] == '\0' ? 1 : 0;
+    const auto [least, most] = std::minmax(zeros[0], zeros[1]);
+    return least == 0 && most >= zeros_min && most * 3 >= sample.size();
+}
+
+/// Some programs write one more each time.
+std::string_view without_mark(std::string_view bytes)
+{
+    while (bytes.starts_with(byte_order_mark)) bytes.remove_prefix(byte_order_mark.size());
+    return bytes;
+}
+
+std::optional<problem> refusal_of(std::string_view bytes)
+{
+    bytes = without_mark(bytes);  // an editor may have put it before anything
+    const auto refuse = [](std::string_view name, std::string_view advice) {
+        return problem{fmt::format("the file is {}", name), std::string(advice)};
+    };
+    for (const auto& each : foreign_formats) {
+        if (bytes.starts_with(each.head)) return refuse(each.name, each.advice);
+    }
+    if (looks_like_utf16(bytes)) return refuse("in UTF-16", save_as_utf8);
+    return std::nullopt;
+}
+
+}  // namespace
+
+file_text::file_text(std::string_view bytes) : rest_(bytes), refusal_(refusal_of(bytes))
+{
+    if (refusal_) rest_ = {};
+    rest_ = without_mark(rest_);
+    if (rest_.find('\n') == rest_.npos && rest_.find('\r') != rest_.npos) line_end_ = '\r';
+    // Editors of DOS end a text with Ctrl-Z.
+    constexpr char text_end = '\x1a';
+    if (rest_.size() > 1 && rest_.back() == text_end && rest_[rest_.size() - 2] == line_end_)
+        rest_.remove_suffix(1);
+}
+
+std::optional<std::string_view> file_text::next_line()
+{
+    if (rest_.empty()) return std::nullopt;
+    const auto end = rest_.find(line_end_);
+    auto line = rest_.substr(0, end);
+    rest_.remove_prefix(end == rest_.npos ? rest_.size() : end + 1);
+    while (line.ends_with('\r')) line.remove_suffix(1);  // two, where it was converted twice
+    return line;
+}
+
+}  // namespace pgtorii::config
