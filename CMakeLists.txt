@@ -120,10 +120,11 @@ pgtorii_library(admin admin pgtorii_core pgtorii_config pgtorii_protocol pgtorii
   PRIVATE simdjson::simdjson)
 
 # The status page and the document of REST are part of the program.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS admin/status_page.html admin/openapi.json)
-file(READ admin/status_page.html status_page)
-file(READ admin/openapi.json api_document)
-configure_file(admin/embedded_files.cpp.in ${CMAKE_BINARY_DIR}/embedded_files.cpp @ONLY)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
+  admin/rest/status_page.html admin/rest/openapi.json)
+file(READ admin/rest/status_page.html status_page)
+file(READ admin/rest/openapi.json api_document)
+configure_file(admin/rest/embedded_files.cpp.in ${CMAKE_BINARY_DIR}/embedded_files.cpp @ONLY)
 target_sources(pgtorii_admin PRIVATE ${CMAKE_BINARY_DIR}/embedded_files.cpp)
 
 foreach(name config ha admin)
@@ -135,7 +136,7 @@ if(CMAKE_UNITY_BUILD)
   endforeach()
 endif()
 # It opens the namespace "route", whose names others of the folder have too.
-set_source_files_properties(admin/route_verb.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(admin/route/route_verb.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 foreach(name config protocol routing)
   target_precompile_headers(pgtorii_${name} PRIVATE core/base/precompiled.hpp)

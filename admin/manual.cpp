@@ -1,8 +1,8 @@
 #include "admin/manual.hpp"
 
-#include "admin/init_verb.hpp"
-#include "admin/passwd_options.hpp"
-#include "admin/route_options.hpp"
+#include "admin/cli/passwd_options.hpp"
+#include "admin/init/init_subcommand.hpp"
+#include "admin/route/route_options.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/parameter_text.hpp"
 #include "core/command_line.hpp"

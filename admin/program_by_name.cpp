@@ -1,7 +1,7 @@
 #include "admin/program_by_name.hpp"
 
-#include "admin/passwd_programs.hpp"
-#include "admin/pcp_client.hpp"
+#include "admin/cli/passwd_programs.hpp"
+#include "admin/pcp_client/pcp_client.hpp"
 #include "core/command_line.hpp"
 
 #include <filesystem>

@@ -11,7 +11,7 @@ READERS_IN_CONFIG = ("parameters/settings.cpp", "parameters/database_names.cpp")
 # Parameters whose effect is in the loading of the file.
 READ_AT_LOAD = {"replication_mode": "load/cross_checks.cpp", "heartbeat_port": "load/load.cpp"}
 # They tell of parameters, and act on none.
-REPORTERS = re.compile(r"admin/(doctor_|init_|pool_status)")
+REPORTERS = re.compile(r"admin/(check/|init/|show/pool_status)")
 ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
 
 

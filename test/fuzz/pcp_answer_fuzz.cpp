@@ -1,6 +1,6 @@
 // What a PCP server may answer to the programs pcp_*. The first byte chooses the program.
 
-#include "admin/pcp_client_talk.hpp"
+#include "admin/pcp_client/pcp_client_conversation.hpp"
 
 #include <array>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "admin/pcp_conversation.hpp"
+#include "admin/pcp/pcp_conversation.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "admin/route_input.hpp"
+#include "admin/route/route_input.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
-#include "admin/web_access.hpp"
-#include "admin/web_message.hpp"
-#include "admin/web_routes.hpp"
+#include "admin/rest/web_access.hpp"
+#include "admin/rest/web_message.hpp"
+#include "admin/rest/web_routes.hpp"
 
 #include <boost/json/parse.hpp>
 

@@ -1,0 +1,319 @@
+#include "admin/check/check_cluster.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "config/text/text.hpp"
+#include "core/links/connection_budget.hpp"
+#include "ha/recovery/recovery_plan.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <iterator>
+#include <map>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::admin::doctor {
+
+namespace {
+
+using config::diagnostic;
+using config::severity;
+
+/// The highest num_init_children for which the server has connections enough; 0: there is none.
+int children_that_fit(config::settings values, const ha::node_view& node)
+{
+    int fits = 0;
+    int too_many = values.num_init_children;
+    while (fits + 1 < too_many) {
+        values.num_init_children = fits + (too_many - fits) / 2;
+        if (core::find_budget_shortage(values, node))
+            too_many = values.num_init_children;
+        else
+            fits = values.num_init_children;
+    }
+    return fits;
+}
+
+/// Judges the servers that answer, in streaming replication.
+class cluster_judge {
+public:
+    cluster_judge(const configuration& of, const cluster_facts& facts) : of_(of)
+    {
+        for (const auto& each : facts.servers) {
+            if (each.look.seen.verdict == ha::verdict::answered) servers_.push_back(&each);
+        }
+        is_whole_ = servers_.size() == facts.servers.size();
+    }
+
+    std::vector<diagnostic> take()
+    {
+        judge_budgets();
+        const bool is_streaming =
+            of_.values.backend_clustering_mode == config::clustering_mode::streaming_replication;
+        if (!is_streaming || servers_.empty()) return std::move(found_);
+        drop_foreign();
+        drop_repeated();
+        judge_roles();
+        judge_rights();
+        for (const auto* each : servers_) judge_standby(*each);
+        return std::move(found_);
+    }
+
+private:
+    using server = const server_facts*;
+
+    static const ha::server_facts& told_by(server which) { return which->look.seen.facts; }
+
+    void say(severity level, std::string place, std::string_view message, std::string_view hint)
+    {
+        found_.push_back(finding(level, std::move(place), message, hint));
+    }
+    void say(severity level, server on, std::string_view message, std::string_view hint)
+    {
+        say(level, place_of(of_.node(on->node)), message, hint);
+    }
+
+    void judge_budgets()
+    {
+        for (const auto* each : servers_) {
+            ha::node_view node;
+            node.id = each->node;
+            node.connection_count_max = told_by(each).connection_count_max;
+            const auto shortage = core::find_budget_shortage(of_.values, node);
+            if (!shortage) continue;
+            auto why = shortage->detail;
+            if (why.ends_with('.')) why.pop_back();
+            const bool is_listed = !of_.values.node_connection_limit_list.empty();
+            const int fitting = is_listed ? 0 : children_that_fit(of_.values, node);
+            const auto advice =
+                fitting > 0 ? fmt::format("Write num_init_children = {}. Or: ", fitting) : "";
+            say(severity::warning, each, fmt::format("{}: {}", shortage->message, why),
+                advice + shortage->hint);
+        }
+    }
+
+    /// Servers of another cluster than most are.
+    void drop_foreign()
+    {
+        std::map<std::uint64_t, std::size_t> counts;
+        for (const auto* each : servers_) ++counts[told_by(each).system_identifier];
+        counts.erase(0);  // not told
+        if (counts.size() < 2) return;
+        const auto most = std::ranges::max_element(servers_, {}, [&](server each) {
+            const auto count = counts.find(told_by(each).system_identifier);
+            return count == counts.end() ? 0 : count->second;
+        });
+        const auto* const model = *most;
+        const auto system = told_by(model).system_identifier;
+        std::erase_if(servers_, [&](server each) {
+            const auto own = told_by(each).system_identifier;
+            if (own == 0 || own == system) return false;
+            say(severity::error, each,
+                fmt::format("it belongs to another cluster than node {}: its system identifier is "
+                            "{}, and not {}",
+                            model->node, own, system),
+                fmt::format("Make it anew as a copy of node {0} with pg_basebackup, or correct "
+                            "backend_hostname{1} and backend_port{1}.",
+                            model->node, each->node));
+            return true;
+        });
+    }
+
+    /// One server under two ids.
+    void drop_repeated()
+    {
+        std::map<std::string, int> known;
+        std::erase_if(servers_, [&](server each) {
+            const auto& facts = told_by(each);
+            if (facts.start_time.empty() || facts.system_identifier == 0) return false;
+            const auto [first, is_new] = known.emplace(facts.start_time, each->node);
+            if (is_new) return false;
+            say(severity::error, each,
+                fmt::format("it is the same server as node {}", first->second),
+                fmt::format("Correct backend_hostname{0} and backend_port{0}.", each->node));
+            return true;
+        });
+    }
+
+    void judge_roles()
+    {
+        std::vector<int> primaries;
+        for (const auto* each : servers_) {
+            if (told_by(each).in_recovery) continue;
+            primaries.push_back(each->node);
+            if (!primary_) primary_ = each;
+        }
+        const bool is_fixed =
+            std::ranges::any_of(of_.cluster.nodes, &ha::node_config::always_primary);
+        if (is_fixed) return;
+        if (primaries.size() > 1) {
+            say(severity::error, of_.file,
+                fmt::format("nodes {} are primaries, each with writes of its own",
+                            fmt::join(primaries, " and ")),
+                "Make a standby of the one with the wrong data: stop PostgreSQL there, and run "
+                "pcp_recovery_node, pg_rewind or pg_basebackup.");
+        }
+        // One that does not answer may be it, and has a line already.
+        if (primaries.empty() && is_whole_) {
+            say(severity::error, of_.file, "there is no primary: all servers are standbys",
+                "Run SELECT pg_promote() on the one that is to be it.");
+        }
+    }
+
+    /// Roles are the same on all servers of a cluster: one line is enough.
+    void judge_rights()
+    {
+        const auto* const asked = primary_ ? primary_ : servers_.front();
+        if (!asked->rights) return;
+        const auto& user = asked->look.by.as.user;
+        const auto& failover = of_.cluster.failover;
+        if (failover.is_managed && failover.auto_promote && !asked->rights->is_superuser) {
+            say(severity::error, asked,
+                fmt::format("auto_promote can promote no server: sr_check_user {} is no superuser",
+                            config::in_quotes(user)),
+                fmt::format("Run on the primary ALTER ROLE {} SUPERUSER, or write another "
+                            "sr_check_user.",
+                            sql_name(user)));
+        } else if (!asked->rights->sees_statistics && of_.cluster.nodes.size() > 1) {
+            say(severity::warning, asked,
+                fmt::format("sr_check_user {} may not see the state and delay of standbys",
+                            config::in_quotes(user)),
+                fmt::format("Run on the primary GRANT pg_monitor TO {}.", sql_name(user)));
+        }
+    }
+
+    void judge_standby(const server_facts& standby)
+    {
+        const auto& facts = told_by(&standby);
+        if (!facts.in_recovery) return;
+        if (facts.lsn == 0 && standby.look.seen.unsupported != 0) {
+            return say(severity::warning, &standby,
+                       "it reports no WAL position: its lag is unknown, and it serves neither "
+                       "causal reads nor the query cache",
+                       "That is normal on Amazon Aurora. Elsewhere, let sr_check_user call the WAL "
+                       "functions.");
+        }
+        if (standby.look.seen.unsupported != 0) return;
+        // Else it doesn't tell whether it streams.
+        const bool is_open = standby.rights && standby.rights->sees_statistics;
+        if (is_open && !facts.is_receiving) {
+            const auto lead = primary_ ? fmt::format("must lead to {}, port {}",
+                                                     of_.node(primary_->node).hostname,
+                                                     of_.node(primary_->node).port)
+                                       : "must lead to the primary";
+            return say(
+                severity::error, &standby,
+                "it is a standby that does not stream from the primary: its data grows old",
+                fmt::format("Its primary_conninfo {}; PostgreSQL's log there says what is in "
+                            "the way.",
+                            lead));
+        }
+        if (primary_) judge_name(standby);
+    }
+
+    void judge_name(const server_facts& standby)
+    {
+        const auto& name = of_.node(standby.node).application_name;
+        const auto& rows = told_by(primary_).receivers;
+        // It may stream from another standby.
+        const bool is_there = std::ranges::any_of(servers_, [&](server each) {
+            return std::ranges::find(told_by(each).receivers, name,
+                                     &ha::replication_row::application_name) !=
+                   told_by(each).receivers.end();
+        });
+        if (name.empty() || is_there) return;
+        constexpr std::size_t told_max = 10;
+        std::vector<std::string> there;
+        std::vector<std::string> free;  // of no node's configuration
+        for (const auto& row : rows) {
+            if (there.size() < told_max) there.push_back(config::in_quotes(row.application_name));
+            const bool is_taken = std::ranges::any_of(of_.cluster.nodes, [&](const auto& node) {
+                return node.application_name == row.application_name;
+            });
+            if (!is_taken) free.push_back(row.application_name);
+        }
+        const auto parameter = fmt::format("backend_application_name{}", standby.node);
+        const auto other_way = fmt::format("set application_name={} in primary_conninfo of node {}",
+                                           name, standby.node);
+        say(severity::warning, of_.file,
+            fmt::format("{} = '{}' is no standby's name: pg_stat_replication of node {} has {}",
+                        parameter, name, primary_->node,
+                        there.empty() ? "no rows" : fmt::format("{}", fmt::join(there, ", "))),
+            free.size() == 1
+                ? fmt::format("Write {} = '{}', or {}.", parameter, free.front(), other_way)
+                : fmt::format("Write the right one of these, or {}.", other_way));
+    }
+
+    const configuration& of_;
+    std::vector<server> servers_;  // that answer
+    bool is_whole_ = true;         // All do.
+    server primary_ = nullptr;
+    std::vector<diagnostic> found_;
+};
+
+}  // namespace
+
+std::vector<diagnostic> judge_cluster(const configuration& of, const cluster_facts& facts)
+{
+    return cluster_judge{of, facts}.take();
+}
+
+std::vector<diagnostic> judge_cache(const configuration& of, const cluster_facts& facts)
+{
+    if (facts.memcached_failure.empty()) return {};
+    return {finding(
+        severity::warning, of.file,
+        fmt::format("could not connect to memcached on \"{}:{}\", so no result is cached: {}",
+                    of.values.memqcache_memcached_host, of.values.memqcache_memcached_port,
+                    facts.memcached_failure),
+        "Start it, or correct memqcache_memcached_host and memqcache_memcached_port.")};
+}
+
+std::vector<diagnostic> judge_pooling(const configuration& of, const cluster_facts& facts)
+{
+    if (facts.login_trigger_databases.empty()) return {};
+    return {finding(severity::warning, place_of(of.node(facts.asked_node)),
+                    fmt::format("connections are not pooled, and results are not cached, in "
+                                "databases with a login event trigger: {}",
+                                shortened(facts.login_trigger_databases)),
+                    "Let num_init_children allow for all their clients, or replace the trigger by "
+                    "ALTER ROLE ... SET.")};
+}
+
+std::vector<diagnostic> judge_recovery(const configuration& of, const cluster_facts& facts)
+{
+    std::vector<diagnostic> found;
+    if (!facts.recovery) return found;
+    const auto& node = of.node(facts.asked_node);
+    const auto& told = *facts.recovery;
+    const auto user = ha::login_of_recovery(of.values);
+    const auto say = [&](std::string_view message, std::string_view hint) {
+        found.push_back(finding(severity::error, place_of(node), message, hint));
+    };
+    if (told.is_superuser == false) {
+        say(fmt::format("online recovery will fail: recovery_user {} is no superuser",
+                        config::in_quotes(user.user)),
+            fmt::format("Run there ALTER ROLE {} SUPERUSER.", sql_name(user.user)));
+    }
+    if (told.has_functions == false) {
+        say(fmt::format("online recovery will fail: database {} lacks the function pgpool_recovery "
+                        "or pgpool_remote_start",
+                        config::in_quotes(user.database)),
+            fmt::format("Run there, in that database, CREATE EXTENSION pgpool_recovery (ALTER "
+                        "EXTENSION pgpool_recovery UPDATE, if it has an older one)."));
+    }
+    const auto judge_script = [&](std::optional<bool> is_there, std::string_view name) {
+        if (is_there != false) return;
+        say(fmt::format("online recovery will fail: the data directory has no script {}",
+                        config::in_quotes(name)),
+            "Put it there, executable for the user that runs PostgreSQL.");
+    };
+    judge_script(told.has_first_stage, of.values.recovery_1st_stage_command);
+    judge_script(told.has_remote_start, "pgpool_remote_start");
+    return found;
+}
+
+}  // namespace pgtorii::admin::doctor

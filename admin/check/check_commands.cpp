@@ -1,0 +1,314 @@
+#include "admin/check/check_commands.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "config/text/text.hpp"
+#include "core/runtime/pid_file.hpp"
+#include "ha/view/shell_word.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <fcntl.h>
+#include <fstream>
+#include <linux/capability.h>
+#include <pwd.h>
+#include <sstream>
+#include <sys/stat.h>
+#include <system_error>
+#include <unistd.h>
+
+namespace pgtorii::admin::doctor {
+
+namespace {
+
+using config::severity;
+namespace fs = std::filesystem;
+
+/// Words that no file stands behind.
+constexpr std::array<std::string_view, 36> shell_words{
+    "!",    "(",      ".",    ":",      "[",      "alias",  "break", "case", "cd",
+    "do",   "echo",   "eval", "exec",   "exit",   "export", "false", "for",  "if",
+    "kill", "printf", "pwd",  "read",   "return", "set",    "shift", "test", "times",
+    "trap", "true",   "type", "ulimit", "umask",  "unset",  "until", "wait", "while"};
+
+bool is_assignment(std::string_view word)
+{
+    const auto name = word.substr(0, word.find('='));
+    return name.size() < word.size() && !name.empty() &&
+           std::ranges::all_of(
+               name,
+               [](char each) {
+                   return each == '_' || (each >= '0' && each <= '9') ||
+                          (each >= 'a' && each <= 'z') || (each >= 'A' && each <= 'Z');
+               });
+}
+
+/// A word of a shell command, and how many bytes of the command it takes.
+struct shell_text {
+    std::string word;
+    std::size_t size = 0;
+};
+
+/// Nothing: the shell would put something in its place.
+std::optional<shell_text> first_word(std::string_view text)
+{
+    shell_text read;
+    char quote = '\0';
+    for (; read.size < text.size(); ++read.size) {
+        const char each = text[read.size];
+        const bool ends =
+            quote == '\0' && std::string_view{" \t\n;&|<>()"}.find(each) != std::string_view::npos;
+        if (ends) break;
+        if (quote == '\0' && (each == '\'' || each == '"')) {
+            quote = each;
+        } else if (quote != '\0' && each == quote) {
+            quote = '\0';
+        } else if (quote != '\'' &&
+                   std::string_view{"$`\\%*?~#{}"}.find(each) != std::string_view::npos) {
+            return std::nullopt;
+        } else {
+            read.word += each;
+        }
+    }
+    return read;
+}
+
+/// Whether the user has this right: x of a file, or of a directory to enter.
+bool may_execute(const fs::path& path, const runner& who)
+{
+    if (who.is_self) return ::faccessat(AT_FDCWD, path.c_str(), X_OK, AT_EACCESS) == 0;
+    struct stat found{};
+    if (::stat(path.c_str(), &found) != 0) return true;  // whoever asks may not know
+    if (who.user == 0) return S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
+    if (found.st_uid == who.user) return (found.st_mode & S_IXUSR) != 0;
+    const bool is_of_group = std::ranges::find(who.groups, found.st_gid) != who.groups.end();
+    return (found.st_mode & (is_of_group ? S_IXGRP : S_IXOTH)) != 0;
+}
+
+program_facts look_at_first_line(const fs::path& path)
+{
+    constexpr std::size_t line_max = 256;  // the kernel reads no more
+    std::string line(line_max, '\0');
+    std::ifstream file{path, std::ios::binary};
+    file.read(line.data(), static_cast<std::streamsize>(line.size()));
+    line.resize(static_cast<std::size_t>(file.gcount()));
+    if (!line.starts_with("#!")) return {};
+    line = line.substr(2, line.find('\n') - 2);
+    if (line.ends_with('\r')) return {program_fault::windows_lines, path};
+    const auto trimmed = config::trimmed(line);
+    const std::string interpreter{trimmed.substr(0, trimmed.find_first_of(" \t"))};
+    std::error_code failure;
+    const bool is_absent = fs::status(interpreter, failure).type() == fs::file_type::not_found;
+    if (interpreter.starts_with('/') && is_absent)
+        return {program_fault::no_interpreter, interpreter};
+    return {};
+}
+
+program_facts look_at_path(const fs::path& path, const runner& who)
+{
+    fs::path way;
+    for (const auto& part : path.parent_path()) {
+        way /= part;
+        std::error_code failure;
+        if (fs::is_directory(way, failure) && !may_execute(way, who))
+            return {program_fault::unreachable, way};
+    }
+    std::error_code failure;
+    const auto what = fs::status(path, failure).type();
+    if (what == fs::file_type::not_found) return {program_fault::absent, path};
+    if (what == fs::file_type::directory) return {program_fault::directory, path};
+    if (!may_execute(path, who)) return {program_fault::not_executable, path};
+    return look_at_first_line(path);
+}
+
+/// What a line "Uid:\t0\t0\t0\t0" of /proc/PID/status says: real, effective and so on.
+std::vector<unsigned> numbers_of(const std::string& status, std::string_view name)
+{
+    const auto begin = status.find(fmt::format("\n{}:", name));
+    if (begin == std::string::npos) return {};
+    std::istringstream line{status.substr(begin + 1, status.find('\n', begin + 1) - begin - 1)};
+    std::string skipped;
+    line >> skipped;
+    std::vector<unsigned> found;
+    for (unsigned each = 0; line >> each;) found.push_back(each);
+    return found;
+}
+
+/// Returns /proc/PID/status, or an empty text if there is no such process.
+std::string status_of_process(pid_t pid)
+{
+    std::ifstream file{fmt::format("/proc/{}/status", pid)};
+    std::stringstream status;
+    status << file.rdbuf();
+    return status.str();
+}
+
+privileges privileges_of(const std::string& status)
+{
+    constexpr std::string_view name = "\nCapEff:";
+    const auto at = status.find(name);
+    const auto held =
+        at == std::string::npos ? 0 : std::strtoull(&status[at + name.size()], nullptr, 16);
+    unsigned first = 1;
+    unsigned last = 0;
+    std::ifstream{"/proc/sys/net/ipv4/ping_group_range"} >> first >> last;
+    const auto may_ping = [&](unsigned group) { return group >= first && group <= last; };
+    return {.has_net_admin = (held & CAP_TO_MASK(CAP_NET_ADMIN)) != 0,
+            .has_net_raw = (held & CAP_TO_MASK(CAP_NET_RAW)) != 0,
+            .can_gain = numbers_of(status, "NoNewPrivs") != std::vector{1U},
+            .can_ping = std::ranges::any_of(numbers_of(status, "Gid"), may_ping) ||
+                        std::ranges::any_of(numbers_of(status, "Groups"), may_ping)};
+}
+
+std::string name_of_user(uid_t id)
+{
+    const auto* const known = ::getpwuid(id);
+    return known ? std::string{known->pw_name} : std::to_string(id);
+}
+
+}  // namespace
+
+bool has_service()
+{
+    std::error_code failure;
+    const auto prefix = fs::read_symlink("/proc/self/exe", failure).parent_path().parent_path();
+    return fs::exists(prefix / "lib/systemd/system/pgtorii.service", failure) &&
+           fs::exists("/run/systemd/system", failure);
+}
+
+std::vector<command> commands_of(const config::settings& values)
+{
+    std::vector<command> found{
+        {"failover_command", values.failover_command},
+        {"failback_command", values.failback_command},
+        {"follow_primary_command", values.follow_primary_command},
+        {"fence_command", values.fence_command},
+        {"replication_delay_source_cmd", values.replication_delay_source_cmd},
+        {"ssl_passphrase_command", values.ssl_passphrase_command},
+    };
+    std::erase_if(found, [](const command& each) { return config::trimmed(each.text).empty(); });
+    return found;
+}
+
+std::optional<std::string> program_of(std::string_view text)
+{
+    while (true) {
+        text = config::trimmed(text);
+        auto read = first_word(text);
+        if (!read || read->word.empty()) return std::nullopt;
+        text.remove_prefix(read->size);
+        if (is_assignment(read->word) || read->word == "exec") continue;
+        if (std::ranges::find(shell_words, read->word) != shell_words.end()) return std::nullopt;
+        return std::move(read->word);
+    }
+}
+
+runner find_runner(const fs::path& pid_file)
+{
+    const auto own = ::geteuid();
+    runner who{.name = name_of_user(own), .user = own, .groups = {}, .is_self = true};
+    const auto running = runtime::read_pid_file(pid_file);
+    const auto status = running ? status_of_process(*running) : std::string{};
+    if (status.empty()) {
+        who.rights = privileges_of(status_of_process(::getpid()));
+        if (who.rights.can_gain && has_service())
+            who.rights.has_net_admin = who.rights.has_net_raw = true;
+        return who;
+    }
+    who.rights = privileges_of(status);
+    who.is_running = true;
+    const auto ids = numbers_of(status, "Uid");
+    const bool is_other = ids.size() > 1 && ids[1] != own;
+    if (!is_other) return who;
+    who = {.name = name_of_user(ids[1]),
+           .user = ids[1],
+           .groups = numbers_of(status, "Groups"),
+           .is_self = false,
+           .rights = who.rights,
+           .is_running = true};
+    const auto groups = numbers_of(status, "Gid");
+    if (groups.size() > 1) who.groups.push_back(groups[1]);
+    return who;
+}
+
+program_facts look_at_program(const std::string& program, const runner& who)
+{
+    if (program.starts_with('/')) return look_at_path(program, who);
+    if (program.find('/') != std::string::npos) return {program_fault::relative, program};
+    const char* const path = std::getenv("PATH");
+    for (const auto each : config::split_list(path ? path : "/usr/bin:/bin", ':')) {
+        const auto candidate = fs::path{each} / program;
+        std::error_code failure;
+        if (fs::is_regular_file(candidate, failure) && may_execute(candidate, who)) return {};
+    }
+    return {program_fault::unknown, program};
+}
+
+std::optional<config::diagnostic> judge_program(const std::string& file, std::string_view parameter,
+                                                const program_facts& told, const runner& who)
+{
+    const auto say = [&](std::string_view why, std::string_view hint) {
+        return finding(severity::error, file, fmt::format("{} can't be run: {}", parameter, why),
+                       hint);
+    };
+    const auto& where = told.where;
+    const auto word = ha::shell_word(where);
+    switch (told.fault) {
+    case program_fault::none: return std::nullopt;
+    case program_fault::unknown:
+        return say(fmt::format("no directory of PATH has the program {}", where),
+                   "Write its whole path, or install it.");
+    case program_fault::absent:
+        return say(fmt::format("there is no file {}", where), "Correct the path, or put it there.");
+    case program_fault::relative:
+        return finding(severity::warning, file,
+                       fmt::format("{} depends on the directory in which pgtorii was started: {}",
+                                   parameter, where),
+                       "Write the whole path.");
+    case program_fault::directory:
+        return say(fmt::format("{} is a directory", where), "Write the path of a program in it.");
+    case program_fault::not_executable:
+        return say(fmt::format("{} is not executable for user {}", where, who.name),
+                   fmt::format("Run chmod +x {}", word));
+    case program_fault::unreachable:
+        return say(fmt::format("user {} may not enter {}", who.name, where),
+                   fmt::format("Put it elsewhere, or run chmod o+x {}", word));
+    case program_fault::no_interpreter:
+        return say(fmt::format("there is no {}, which its first line names", where),
+                   "Correct the first line.");
+    case program_fault::windows_lines:
+        return say(fmt::format("the lines of {} end as on Windows", where),
+                   fmt::format("Run sed -i 's/\\r$//' {}", word));
+    }
+    return std::nullopt;
+}
+
+std::optional<config::diagnostic> judge_command(const std::string& file, const command& what,
+                                                const runner& who)
+{
+    const auto program = program_of(what.text);
+    if (!program) return std::nullopt;
+    if (auto wrong = judge_program(file, what.parameter, look_at_program(*program, who), who))
+        return wrong;
+    if (who.user == 0 || who.rights.can_gain) return std::nullopt;
+    const auto name = fs::path{*program}.filename().string();
+    const bool can_ping = who.rights.has_net_raw || who.rights.can_ping;
+    if (name != "sudo" && (name != "ping" || can_ping)) return std::nullopt;
+    return finding(severity::error, file,
+                   fmt::format("{} can't be run: {} gains no privileges under no_new_privs",
+                               what.parameter, name),
+                   "Remove NoNewPrivileges, and the settings that imply it, from the service.");
+}
+
+std::vector<config::diagnostic> judge_commands(const configuration& of, const runner& who)
+{
+    std::vector<config::diagnostic> found;
+    for (const auto& each : commands_of(of.values)) {
+        if (auto wrong = judge_command(of.file, each, who)) found.push_back(std::move(*wrong));
+    }
+    return found;
+}
+
+}  // namespace pgtorii::admin::doctor

@@ -1,0 +1,89 @@
+#include "admin/check/check_failover.hpp"
+
+#include "ha/record/replication.hpp"
+#include "ha/record/standby_names.hpp"
+#include "ha/record/synchronous.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::doctor {
+namespace {
+
+using config::severity;
+
+ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts)
+{
+    ha::cluster_evidence seen;
+    for (const auto& node : of.cluster.nodes) seen.servers.push_back({.config = node});
+    for (const auto& each : facts.servers) {
+        auto& server = seen.servers.at(static_cast<std::size_t>(each.node));
+        server.facts = each.look.seen.facts;
+        server.answers = server.has_facts = each.look.seen.verdict == ha::verdict::answered;
+    }
+    return seen;
+}
+
+void judge_candidate(const ha::cluster_evidence& seen, const ha::server_evidence& primary,
+                     const ha::server_evidence& standby, std::vector<config::diagnostic>& found)
+{
+    const auto setting = standby.facts.synchronous_names.value_or("");
+    const auto listed = ha::parse_standby_names(setting);
+    const auto count = std::ranges::count_if(seen.servers, [&](const ha::server_evidence& each) {
+        const auto name = ha::standby_name_of({}, each);
+        return each.config.is_configured && &each != &primary && &each != &standby &&
+               (name.empty() || listed.matches(name));
+    });
+    if (count < listed.count) {
+        found.push_back(
+            finding(severity::warning, place_of(standby.config),
+                    fmt::format("after a failover to it, commits will wait: too few of the "
+                                "remaining standbys match its synchronous_standby_names = '{}'",
+                                setting),
+                    "List the other standbys there, or add a standby."));
+    }
+    if (standby.facts.failover_slot_count < primary.facts.failover_slot_count) {
+        found.push_back(finding(severity::warning, place_of(standby.config),
+                                "a failover to it will lose logical failover slots of the primary",
+                                "Set sync_replication_slots = on there."));
+    }
+}
+
+}  // namespace
+
+std::vector<config::diagnostic> judge_failover(const configuration& of, const cluster_facts& facts)
+{
+    std::vector<config::diagnostic> found;
+    for (const auto& failure : facts.patroni_failures)
+        found.push_back(finding(severity::error, of.file, "Patroni does not answer: " + failure,
+                                "Correct patroni_urls."));
+    const auto& rules = of.cluster.failover;
+    const auto seen = evidence_of(of, facts);
+    const auto primary = std::ranges::find_if(seen.servers, &ha::server_evidence::is_writable);
+    if (!rules.promotes() || primary == seen.servers.end()) return found;
+    for (const auto& each : facts.servers) {
+        if (rules.moves_standbys() && each.rights && each.rights->is_alter_system_off) {
+            found.push_back(
+                finding(severity::error, place_of(of.node(each.node)),
+                        "auto_promote can't point it at a new primary: allow_alter_system is off",
+                        "Set allow_alter_system = on there, or set follow_primary_command."));
+        }
+    }
+    ha::cluster_record record;
+    ha::track_synchronous_set(record, seen, *primary);
+    if (std::ssize(record.sync.externals) >= std::max(record.sync.count, 1)) {
+        found.push_back(finding(severity::warning, place_of(primary->config),
+                                fmt::format("no standby will be promoted automatically: the "
+                                            "synchronous standby \"{}\" is not a backend",
+                                            record.sync.externals.front().name),
+                                "Set backend_application_nameN to the name of each standby, or "
+                                "change synchronous_standby_names."));
+    }
+    for (const auto& each : seen.servers) {
+        if (each.is_standby()) judge_candidate(seen, *primary, each, found);
+    }
+    return found;
+}
+
+}  // namespace pgtorii::admin::doctor

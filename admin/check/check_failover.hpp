@@ -1,0 +1,13 @@
+#pragma once
+
+#include "admin/check/check_facts.hpp"
+#include "admin/check/check_findings.hpp"
+
+#include <vector>
+
+namespace pgtorii::admin::doctor {
+
+/// Finds what would block a failover, or stop commits after it.
+std::vector<config::diagnostic> judge_failover(const configuration& of, const cluster_facts& facts);
+
+}  // namespace pgtorii::admin::doctor

@@ -1,0 +1,381 @@
+#include "admin/check/check_probes.hpp"
+
+#include "admin/cli/server_challenge.hpp"
+#include "config/parameters/database_names.hpp"
+#include "config/text/text.hpp"
+#include "core/cache/memcached_words.hpp"
+#include "core/login/user_directory.hpp"
+#include "core/runtime/task_group.hpp"
+#include "ha/client/address_source_io.hpp"
+#include "ha/client/conninfo.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/client/sql_connection_io.hpp"
+#include "ha/patroni/patroni_io.hpp"
+#include "ha/recovery/recovery_plan.hpp"
+#include "protocol/authentication.hpp"
+
+#include <boost/asio/io_context.hpp>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+
+namespace pgtorii::admin::doctor {
+
+namespace {
+
+using runtime::awaitable;
+
+constexpr std::chrono::seconds usual_limit{10};    // where the configuration has none
+constexpr std::chrono::seconds secrets_limit{20};  // for all of them
+constexpr std::chrono::seconds memcached_limit{2};
+constexpr std::size_t secret_count_max = 200;
+
+std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column)
+{
+    const auto& row = visit.row();
+    if (!visit.cause().empty() || column >= row.size()) return std::nullopt;
+    if (row[column] == "t") return true;
+    if (row[column] == "f") return false;
+    return std::nullopt;
+}
+
+/// auth_query for one user, counted: his secret stays there.
+std::string directory_question(std::string_view query, std::string_view user)
+{
+    auto text = std::string{config::trimmed(query)};
+    while (text.ends_with(';') || text.ends_with(' ')) text.pop_back();
+    for (auto at = text.find("$1"); at != std::string::npos; at = text.find("$1", at)) {
+        const auto value = ha::sql_text(user);
+        text.replace(at, 2, value);
+        at += value.size();
+    }
+    return fmt::format("START TRANSACTION READ ONLY; SELECT pg_catalog.count(*) FROM (\n{}\n) AS "
+                       "asked (name, secret); ROLLBACK",
+                       text);
+}
+
+bool has_server_user_everywhere(const config::settings& values)
+{
+    const auto has_one = [&](std::string_view name) {
+        return config::server_user_of(values, name).has_value();
+    };
+    const auto left_has_one = [&](std::string_view item) {
+        return has_one(config::trimmed(item.substr(0, item.find(':'))));
+    };
+    if (!values.allowed_database_list.empty() && !values.allowed_database_list.contains("*"))
+        return std::ranges::all_of(values.allowed_database_list, has_one);
+    return has_one("*") && std::ranges::all_of(values.server_user_list, left_has_one);
+}
+
+class round {
+public:
+    round(const configuration& of, const core::login_rules_ptr& users, runtime::tls_contexts tls)
+        : of_(of),
+          users_(users),
+          tls_(tls.servers),
+          patroni_tls_(tls.patroni),
+          home_(loop_.get_executor()),
+          visits_(home_),
+          whole_(home_)
+    {
+    }
+
+    cluster_facts run()
+    {
+        whole_.spawn([this] { return ask_all(); });
+        loop_.run();
+        return std::move(facts_);
+    }
+
+private:
+    awaitable<void> ask_all()
+    {
+        for (const auto& node : of_.cluster.nodes) {
+            if (!node.is_configured) continue;
+            auto& server = facts_.servers.emplace_back();
+            server.node = node.id;
+        }
+        for (auto& server : facts_.servers) visits_.spawn([this, &server] { return ask(server); });
+        co_await visits_.join();
+        for (const auto& url : of_.values.patroni_urls) {
+            const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
+            if (!answer.failure.empty()) facts_.patroni_failures.push_back(answer.failure);
+        }
+        if (of_.values.memory_cache_enabled &&
+            of_.values.memqcache_method == config::cache_store::memcached)
+            facts_.memcached_failure = co_await ask_memcached();
+        choose_server();
+        if (facts_.asked_node < 0) co_return;
+        co_await ask_about_recovery();
+        co_await ask_about_login_triggers();
+        co_await ask_directory();
+        if (const auto& as = asked_server().look.by.as; !as.password.empty())
+            facts_.wants_passwords = (co_await challenge_of(as)).wants_password;
+        co_await try_secrets();
+    }
+
+    /// Returns why memcached does not answer a `get`; empty if it does.
+    awaitable<std::string> ask_memcached()
+    {
+        const auto& host = of_.values.memqcache_memcached_host;
+        const auto until = clock::now() + memcached_limit;
+        ha::address_source names(home_, host, of_.values.memqcache_memcached_port);
+        const auto found = co_await names.resolve(until);
+        if (!found) co_return "the host name does not resolve";
+        const auto with = std::make_shared<ha::probe_connection>(home_);
+        auto failure = co_await ha::connect(*with, *found, host, nullptr, memcached_limit, until);
+        constexpr std::string_view question = "get pgtorii:check\r\n";
+        if (!failure) failure = co_await with->send(std::as_bytes(std::span{question}));
+        core::memcached_answer answer;
+        std::string input;
+        while (!failure && !answer.take(input)) {
+            if (answer.is_broken()) co_return "the answer is not in memcached's text protocol";
+            std::array<char, 256> buffer;
+            const auto got = co_await with->receive(std::as_writable_bytes(std::span{buffer}));
+            if (got)
+                input.append(buffer.data(), *got);
+            else
+                failure = got.error();
+        }
+        if (with->is_late()) co_return "it does not answer";
+        co_return failure ? failure.message() : std::string{};
+    }
+
+    /// The configured server, with a limit to everything.
+    ha::node_config node_of(int id, const ha::check_login& as) const
+    {
+        auto node = of_.node(id);
+        if (node.connect_timeout.count() == 0) node.connect_timeout = usual_limit;
+        node.check_timeout = node.connect_timeout;
+        node.login = as;
+        node.health_login = as;
+        return node;
+    }
+
+    awaitable<ha::observation> look(int id, const ha::check_login& as, ha::look_for what)
+    {
+        const auto node = node_of(id, as);
+        ha::address_source names(home_, node.hostname, node.port);
+        auto looked = co_await ha::look_at(home_, node, what, names, tls_);
+        if (looked.connection) looked.connection->close();
+        co_return std::move(looked.seen);
+    }
+
+    awaitable<server_challenge> challenge_of(const ha::check_login& as)
+    {
+        return ask_for_challenge(home_, node_of(facts_.asked_node, as), tls_);
+    }
+
+    awaitable<void> ask(server_facts& server)
+    {
+        const auto logins = logins_at(of_, of_.node(server.node));
+        server.look.by = logins.front();
+        server.look.seen = co_await look(server.node, logins.front().as, ha::look_for::role);
+        if (server.look.seen.verdict == ha::verdict::absent) co_return;
+        if (server.look.seen.verdict == ha::verdict::answered) co_await ask_rights(server);
+        for (std::size_t i = 1; i < logins.size(); ++i) {
+            attempt tried;
+            tried.by = logins[i];
+            tried.seen = co_await look(server.node, tried.by.as, ha::look_for::life);
+            const bool is_gone = tried.seen.verdict == ha::verdict::absent;
+            server.others.push_back(std::move(tried));
+            if (is_gone) co_return;
+        }
+    }
+
+    awaitable<void> ask_rights(server_facts& server)
+    {
+        const auto node = node_of(server.node, server.look.by.as);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        // pg_read_all_stats is there since PostgreSQL 10.
+        const std::string question =
+            "SELECT u.rolsuper, u.rolsuper OR EXISTS (SELECT 1 FROM pg_catalog.pg_roles r WHERE"
+            " r.rolname = 'pg_read_all_stats' AND pg_catalog.pg_has_role(r.oid, 'USAGE'))"
+            " FROM pg_catalog.pg_roles u WHERE u.rolname = current_user";
+        co_await visit.ask(question);
+        const auto is_superuser = truth_in(visit, 0);
+        const auto sees_statistics = truth_in(visit, 1);
+        if (is_superuser && sees_statistics)
+            server.rights = user_rights{*is_superuser, *sees_statistics,
+                                        *is_superuser && !server.look.seen.facts.may_alter_system};
+    }
+
+    void choose_server()
+    {
+        for (const auto& each : facts_.servers) {
+            const auto& seen = each.look.seen;
+            if (seen.verdict != ha::verdict::answered) continue;
+            if (facts_.asked_node < 0) facts_.asked_node = each.node;
+            if (seen.facts.in_recovery) continue;
+            facts_.asked_node = each.node;
+            return;
+        }
+    }
+
+    const server_facts& asked_server() const
+    {
+        return *std::ranges::find(facts_.servers, facts_.asked_node, &server_facts::node);
+    }
+
+    awaitable<void> ask_about_recovery()
+    {
+        const bool is_primary = !asked_server().look.seen.facts.in_recovery;
+        if (!recovers(of_.values) || !is_primary) co_return;
+        auto as = ha::login_of_recovery(of_.values);
+        as.application_name = application_name;
+        const auto node = node_of(facts_.asked_node, as);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        const std::string functions =
+            "SELECT rolsuper, pg_catalog.to_regprocedure('pgpool_recovery(text, text, text, text,"
+            " integer, text, text)') IS NOT NULL AND"
+            " pg_catalog.to_regprocedure('pgpool_remote_start(text, text)') IS NOT NULL"
+            " FROM pg_catalog.pg_roles WHERE rolname = current_user";
+        co_await visit.ask(functions);
+        recovery_facts told;
+        told.is_superuser = truth_in(visit, 0);
+        told.has_functions = truth_in(visit, 1);
+        if (told.is_superuser == true) {
+            const auto& script = of_.values.recovery_1st_stage_command;
+            const auto scripts = fmt::format(
+                "SELECT {} OR (pg_catalog.pg_stat_file({}, true)).size IS NOT NULL,"
+                " (pg_catalog.pg_stat_file('pgpool_remote_start', true)).size IS NOT NULL",
+                script.empty(), ha::sql_text(script));
+            co_await visit.ask(scripts);
+            told.has_first_stage = truth_in(visit, 0);
+            told.has_remote_start = truth_in(visit, 1);
+        }
+        facts_.recovery = told;
+    }
+
+    awaitable<void> ask_about_login_triggers()
+    {
+        const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        // The column is there since PostgreSQL 17.
+        const std::string question =
+            "SELECT pg_catalog.string_agg(pg_catalog.quote_ident(datname), ', ' ORDER BY datname)"
+            " FROM pg_catalog.pg_database d WHERE pg_catalog.to_json(d) ->> 'dathasloginevt' = "
+            "'true'";
+        facts_.login_trigger_databases = co_await visit.ask(question);
+    }
+
+    awaitable<void> ask_directory()
+    {
+        const bool is_elsewhere =
+            of_.values.auth_query_node >= 0 && of_.values.auth_query_node != facts_.asked_node;
+        if (of_.values.auth_query.empty() || is_elsewhere) co_return;
+        auto as = core::login_of_directory(of_.values);
+        as.application_name = application_name;
+        const bool is_shut_out = std::ranges::any_of(asked_server().others, [&](const auto& each) {
+            return each.by.as == as && each.seen.verdict != ha::verdict::answered;
+        });
+        if (is_shut_out) co_return;  // that is told already
+        const auto node = node_of(facts_.asked_node, as);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        const auto question = directory_question(of_.values.auth_query, as.user);
+        co_await visit.ask(question);
+        facts_.directory_refusal = visit.cause();
+        if (visit.cause().empty() && of_.values.auth_query.find("$1") == std::string::npos)
+            facts_.directory_refusal = "it has no $1 for the name of the user";
+    }
+
+    awaitable<void> try_secrets()
+    {
+        if (!users_) co_return;
+        std::map<std::string, core::credential_ptr> sorted{users_->credentials.begin(),
+                                                           users_->credentials.end()};
+        // With a server user for every database, no server sees the secrets of clients.
+        if (has_server_user_everywhere(of_.values)) sorted.clear();
+        for (const auto& [user, known] : users_->server_credentials) sorted[user] = known;
+        const auto deadline = clock::now() + secrets_limit;
+        for (const auto& [user, known] : sorted) {
+            const bool goes_on = clock::now() < deadline &&
+                                 facts_.secrets.size() < secret_count_max &&
+                                 (facts_.secrets.empty() ||
+                                  facts_.secrets.back().seen.verdict != ha::verdict::absent);
+            if (!goes_on) break;
+            auto tried = co_await try_secret(user, *known);
+            tried.is_for_servers = users_->server_credentials.contains(user);
+            facts_.secrets.push_back(std::move(tried));
+        }
+        facts_.untried_secret_count = sorted.size() - facts_.secrets.size();
+    }
+
+    awaitable<secret_facts> try_secret(const std::string& user, const core::credential& known)
+    {
+        using kind = core::credential::kind;
+        secret_facts tried;
+        tried.user = user;
+        tried.kind = known.what();
+        ha::check_login as;
+        as.user = user;
+        as.database = asked_server().look.by.as.database;
+        as.application_name = application_name;
+        if (tried.kind == kind::password) as.password = known.password();
+        if (tried.kind == kind::md5) as.password = known.md5_verifier(user);
+        tried.seen = co_await look(facts_.asked_node, as, ha::look_for::life);
+        // A verifier alone logs in nowhere: it has to be the server's own.
+        const auto own = known.verifier();
+        if (tried.kind != kind::verifier || tried.seen.verdict != ha::verdict::refused || !own)
+            co_return tried;
+        if (asked_server().rights && asked_server().rights->is_superuser) {
+            tried.is_same_verifier = co_await compare_verifier(user, known);
+            co_return tried;
+        }
+        // Anybody is told the salt, and each change of a password draws a new one.
+        const auto asked = co_await challenge_of(as);
+        if (asked.scram &&
+            own->salt != std::string(asked.scram->salt.begin(), asked.scram->salt.end()))
+            tried.is_same_verifier = false;
+        co_return tried;
+    }
+
+    /// By a hash that the server makes: its secret stays there, and ours is in no log of
+    /// statements.
+    awaitable<std::optional<bool>> compare_verifier(const std::string& user,
+                                                    const core::credential& known)
+    {
+        const auto own = known.verifier();
+        const auto hash =
+            own ? protocol::md5_verifier({}, own->to_text()) : result<std::string>{error_code{}};
+        std::optional<bool> is_same;
+        if (!own || !hash) co_return is_same;
+        const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
+        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        const auto question =
+            fmt::format("SELECT pg_catalog.md5(rolpassword) FROM pg_catalog.pg_authid WHERE"
+                        " rolname = {}",
+                        ha::sql_text(user));
+        const auto there = co_await visit.ask(question);
+        // Without a row or a password in it nobody logs in, either.
+        if (visit.cause().empty()) is_same = "md5" + there == *hash;
+        co_return is_same;
+    }
+
+    const configuration& of_;
+    const core::login_rules_ptr& users_;
+    runtime::tls_context_ptr tls_;
+    runtime::tls_context_ptr patroni_tls_;
+    boost::asio::io_context loop_{1};
+    runtime::executor home_;
+    runtime::task_group visits_;
+    runtime::task_group whole_;
+    cluster_facts facts_;
+};
+
+}  // namespace
+
+cluster_facts ask_servers(const configuration& of, const core::login_rules_ptr& users,
+                          runtime::tls_contexts tls)
+{
+    return round{of, users, std::move(tls)}.run();
+}
+
+}  // namespace pgtorii::admin::doctor

@@ -1,0 +1,15 @@
+#pragma once
+
+#include "admin/check/check_facts.hpp"
+#include "core/login/login_rules.hpp"
+#include "core/runtime/tls_context.hpp"
+
+namespace pgtorii::admin::doctor {
+
+/// Asks all servers side by side, then one of them about recovery, auth_query and the secrets of
+/// pool_passwd. Changes nothing there; a server that stops answering is asked nothing more.
+/// `users`: null if there are none.
+cluster_facts ask_servers(const configuration& of, const core::login_rules_ptr& users,
+                          runtime::tls_contexts tls);
+
+}  // namespace pgtorii::admin::doctor

@@ -1,0 +1,172 @@
+#include "admin/check/check_start.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "core/listener.hpp"
+#include "core/runtime/pid_file.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
+
+#include <fmt/format.h>
+
+#include <cerrno>
+#include <cstring>
+#include <fcntl.h>
+#include <filesystem>
+#include <string>
+#include <system_error>
+#include <unistd.h>
+
+namespace pgtorii::admin::doctor {
+
+namespace {
+
+/// Why this process can't write the file, or create it. Empty: it can.
+std::string write_failure(const std::filesystem::path& path)
+{
+    const auto may = [](const std::filesystem::path& of, int right) {
+        return ::faccessat(AT_FDCWD, of.c_str(), right, AT_EACCESS) == 0;
+    };
+    std::error_code ignored;
+    if (std::filesystem::is_directory(path, ignored)) return std::strerror(EISDIR);
+    if (may(path, W_OK) || (errno == ENOENT && may(path.parent_path() / ".", W_OK | X_OK)))
+        return {};
+    return std::strerror(errno);
+}
+
+class start_judge {
+public:
+    start_judge(const configuration& of, const runner& who) : of_(of), who_(who) {}
+
+    void judge_files()
+    {
+        const auto& values = of_.values;
+        const auto pid_file = runtime::pid_file_path(values.pid_file_name, of_.file);
+        if (!is_made_by_service(pid_file.parent_path()))
+            need(config::severity::error, "pid_file_name", pid_file, "'pgtorii.pid'");
+        const auto state = std::filesystem::absolute(values.work_dir) / "pgpool_status";
+        need(config::severity::warning, "work_dir", state, own_directory());
+        if (!values.logging_collector) return;
+        // A start creates the directory, but not its parent.
+        auto log = std::filesystem::absolute(values.log_directory);
+        if (!log.has_filename()) log = log.parent_path();
+        std::error_code ignored;
+        if (std::filesystem::exists(log, ignored)) log /= values.log_filename;
+        need(config::severity::error, "log_directory", log, own_directory());
+    }
+
+    void judge_client_sockets()
+    {
+        const auto& values = of_.values;
+        if (values.listen_addresses.empty() && values.unix_socket_directories.empty()) {
+            fail("no socket would be created for listening",
+                 "Set listen_addresses or unix_socket_directories.");
+        }
+        for (const auto& directory : values.unix_socket_directories) {
+            if (is_made_by_service(directory)) continue;
+            const auto lock = fmt::format("{}/.s.PGSQL.{}.lock", directory, values.port);
+            if (!need(config::severity::error, "unix_socket_directories", lock, "'/tmp'")) continue;
+            if (const auto wrong = core::listening_socket::find_unix_obstacle(
+                    directory, values.port, values.unix_socket_group))
+                fail(wrong->what(), wrong->hint);
+        }
+        std::error_code ignored;
+        const bool is_given =
+            std::filesystem::is_symlink("/run/systemd/units/invocation:pgtorii.socket", ignored);
+        if (!is_given) need_port(values.listen_addresses.items, values.port, "port");
+    }
+
+    /// A start goes on without them.
+    void judge_admin_ports()
+    {
+        const auto& values = of_.values;
+        const auto look = [&](const config::string_list& hosts, int port, std::string_view name) {
+            if (port == values.port && !hosts.empty()) {
+                found_.push_back(finding(config::severity::warning, of_.file,
+                                         fmt::format("{} is the same as port", name),
+                                         fmt::format("Write another {}.", name)));
+            } else if (port != 0) {
+                need_port(hosts.items, port, name, config::severity::warning);
+            }
+        };
+        look(values.pcp_listen_addresses, values.pcp_port, "pcp_port");
+        look(values.rest_listen_addresses, values.rest_port, "rest_port");
+    }
+
+    void judge_member()
+    {
+        try {
+            const auto member = ha::read_watchdog_config(of_.values, of_.file);
+            if (!who_.is_running)
+                need_port(member.listen_addresses, member.listen_port, "wd_portN");
+        } catch (const ha::watchdog_refusal& wrong) {
+            fail(wrong.what(), wrong.hint);
+        }
+    }
+
+    void fail(std::string_view message, std::string_view hint)
+    {
+        found_.push_back(finding(config::severity::error, of_.file, message, hint));
+    }
+
+    std::vector<config::diagnostic> take() { return std::move(found_); }
+
+private:
+    /// RuntimeDirectory exists only while the service runs.
+    static bool is_made_by_service(const std::filesystem::path& directory)
+    {
+        return directory == "/run/pgtorii" && has_service();
+    }
+
+    std::string own_directory() const
+    {
+        return fmt::format("'{}'", std::filesystem::path{of_.file}.parent_path().string());
+    }
+
+    bool need(config::severity level, std::string_view parameter, const std::filesystem::path& path,
+              std::string_view proposal)
+    {
+        const auto why = write_failure(path);
+        if (why.empty()) return true;
+        found_.push_back(
+            finding(level, of_.file,
+                    fmt::format("user {} can't write {} for {}: {}", who_.name, path.string(),
+                                parameter, why),
+                    fmt::format("Write {} = {}, or run pgtorii as a user who may write there.",
+                                parameter, proposal)));
+        return false;
+    }
+
+    void need_port(const std::vector<std::string>& hosts, int port, std::string_view parameter,
+                   config::severity level = config::severity::error)
+    {
+        const auto tried = core::listening_socket::open_tcp(hosts, port, 0);
+        if (!tried.opened.empty() || tried.failures.empty()) return;
+        found_.push_back(
+            finding(level, of_.file, tried.failures.front().what(),
+                    fmt::format("Correct the address, stop what uses port {}, or write another {}.",
+                                port, parameter)));
+    }
+
+    const configuration& of_;
+    const runner& who_;
+    std::vector<config::diagnostic> found_;
+};
+
+}  // namespace
+
+std::vector<config::diagnostic> judge_start(const configuration& of, const core::command_line& call,
+                                            const runner& who)
+{
+    start_judge judge{of, who};
+    if (!who.is_running) {
+        judge.judge_files();
+        if (!call.is_witness) judge.judge_client_sockets();
+        judge.judge_admin_ports();
+    }
+    if (of.values.use_watchdog)
+        judge.judge_member();
+    else if (call.is_witness)
+        judge.fail("a witness needs a watchdog, and use_watchdog is off", {});
+    return judge.take();
+}
+
+}  // namespace pgtorii::admin::doctor

@@ -1,0 +1,17 @@
+#pragma once
+
+#include "admin/check/check_commands.hpp"
+#include "admin/check/check_facts.hpp"
+#include "config/load/load.hpp"
+#include "core/command_line.hpp"
+
+#include <vector>
+
+namespace pgtorii::admin::doctor {
+
+/// What a start by this user would fail for on this host: files that it can't create, ports that
+/// are taken, the watchdog's node id. Creates nothing, and listens nowhere.
+std::vector<config::diagnostic> judge_start(const configuration& of, const core::command_line& call,
+                                            const runner& who);
+
+}  // namespace pgtorii::admin::doctor

@@ -1,0 +1,81 @@
+#include "admin/check/check_subcommand.hpp"
+
+#include "admin/check/check_cluster.hpp"
+#include "admin/check/check_commands.hpp"
+#include "admin/check/check_failover.hpp"
+#include "admin/check/check_logins.hpp"
+#include "admin/check/check_probes.hpp"
+#include "admin/check/check_start.hpp"
+#include "admin/check/check_watchdog.hpp"
+#include "admin/cli/check_config.hpp"
+#include "core/login_files_of.hpp"
+#include "core/runtime/pid_file.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <iterator>
+#include <ostream>
+#include <utility>
+
+namespace pgtorii::admin {
+
+namespace {
+
+doctor::configuration configuration_of(const core::command_line& call,
+                                       const config::settings& written)
+{
+    const auto files = core::login_files_of(call);
+    auto values = written;
+    core::fill_in_check_passwords(values, files);
+    auto cluster = ha::cluster_config_of(values);
+    return {.file = call.config_file,
+            .passwd_file = std::filesystem::path{files.directory} / written.pool_passwd,
+            .written = written,
+            .values = std::move(values),
+            .cluster = std::move(cluster)};
+}
+
+}  // namespace
+
+int run_doctor(const core::command_line& call, std::ostream& out)
+{
+    auto read = check_files(call);
+    auto& outcome = read.configuration;
+    const auto add = [&](std::vector<config::diagnostic> more) {
+        std::ranges::move(more, std::back_inserter(outcome.diagnostics));
+    };
+    if (outcome.has_errors()) {
+        add({{config::severity::notice,
+              call.config_file,
+              0,
+              "the servers were not asked: the files come first",
+              {}}});
+    } else {
+        const auto of = configuration_of(call, outcome.values);
+        const auto facts = doctor::ask_servers(of, read.login, read.tls);
+        const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
+        const auto who = doctor::find_runner(pid_file);
+        add(doctor::judge_start(of, call, who));
+        add(doctor::judge_commands(of, who));
+        if (!call.is_witness) add(doctor::judge_watchdog(of, who));
+        add(doctor::judge_secrets(of, facts));
+        add(doctor::judge_cluster(of, facts));
+        add(doctor::judge_cache(of, facts));
+        add(doctor::judge_pooling(of, facts));
+        add(doctor::judge_unknown_passwords(of, facts, *read.login));
+        add(doctor::judge_failover(of, facts));
+        add(doctor::judge_logins(of, facts));
+        add(doctor::judge_recovery(of, facts));
+        config::sort_by_place(outcome.diagnostics, call.config_file);
+    }
+    auto files = core::rule_files_in_use(call, outcome.values);
+    files.push_back(call.config_file);
+    const auto report = config::report_of(outcome, fmt::format("{}", fmt::join(files, ", ")));
+    out << report.text;
+    return report.exit_status;
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,80 @@
+#include "admin/check/check_watchdog.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "ha/vip/address_config.hpp"
+
+#include <fmt/format.h>
+
+#include <net/if.h>
+
+namespace pgtorii::admin::doctor {
+namespace {
+
+using config::severity;
+
+/// Checks a command that pgtorii runs because it lacks `capability`, or can't replace the command.
+std::optional<config::diagnostic> judge_privileged(const std::string& file, const command& what,
+                                                   const runner& who, std::string_view capability,
+                                                   bool has_it)
+{
+    const auto wrong = judge_command(file, what, who);
+    if (has_it) return wrong;
+    const auto program = std::filesystem::path{program_of(what.text).value_or("")};
+    const auto name = program.filename();
+    if (name != "sudo" && name != "ip" && name != "arping") return wrong;
+    // arping comes with a file capability. ip has none, but old recipes use a setuid copy.
+    using std::filesystem::perms;
+    std::error_code failure;
+    const bool is_setuid = (status(program, failure).permissions() & perms::set_uid) != perms::none;
+    if (!wrong && who.rights.can_gain && (name != "ip" || is_setuid)) return std::nullopt;
+    return finding(
+        severity::error, file,
+        fmt::format("pgtorii lacks {} for the virtual IP, and {}", capability,
+                    wrong ? wrong->message : fmt::format("{} does not gain it", what.parameter)),
+        "Run pgtorii with AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW, as pgtorii.service does.");
+}
+
+}  // namespace
+
+std::vector<config::diagnostic> judge_watchdog(const configuration& of, const runner& who)
+{
+    std::vector<config::diagnostic> found;
+    const auto& values = of.values;
+    if (!values.use_watchdog) return found;
+    const auto add = [&found](std::optional<config::diagnostic> wrong) {
+        if (wrong) found.push_back(std::move(*wrong));
+    };
+    add(judge_command(of.file, {"wd_escalation_command", values.wd_escalation_command}, who));
+    add(judge_command(of.file, {"wd_de_escalation_command", values.wd_de_escalation_command}, who));
+    if (!values.trusted_servers.empty())
+        add(judge_command(of.file, {"trusted_server_command", values.trusted_server_command}, who));
+    if (values.work_dir == "/tmp" || values.work_dir == "/tmp/" ||
+        values.work_dir.starts_with("/run/") || values.work_dir.starts_with("/var/run/")) {
+        add(finding(
+            severity::warning, of.file,
+            fmt::format("work_dir is {}: the watchdog's votes are lost when the host restarts",
+                        values.work_dir),
+            "Set work_dir to a permanent directory, such as /var/lib/pgtorii."));
+    }
+
+    const auto address = ha::address_config_of(values);
+    if (address.place && ::if_nametoindex(address.place->device.c_str()) == 0) {
+        add(finding(severity::error, of.file,
+                    fmt::format("if_up_cmd names the interface {}, which this host does not have",
+                                address.place->device),
+                    "Correct it in if_up_cmd, if_down_cmd and arping_cmd."));
+    }
+    const bool sets_it_itself = address.place && who.rights.has_net_admin;
+    if (!sets_it_itself) {
+        for (const auto& each : {command{"if_up_cmd", address.up_command},
+                                 command{"if_down_cmd", address.down_command}})
+            add(judge_privileged(of.file, each, who, "CAP_NET_ADMIN", who.rights.has_net_admin));
+    }
+    if (!sets_it_itself || !who.rights.has_net_raw || !address.is_arping) {
+        add(judge_privileged(of.file, {"arping_cmd", address.announce_command}, who, "CAP_NET_RAW",
+                             who.rights.has_net_raw));
+    }
+    return found;
+}
+
+}  // namespace pgtorii::admin::doctor

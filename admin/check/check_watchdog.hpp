@@ -1,0 +1,13 @@
+#pragma once
+
+#include "admin/check/check_commands.hpp"
+
+#include <vector>
+
+namespace pgtorii::admin::doctor {
+
+/// Checks whether this host can lead the watchdog: the virtual IP, the commands around it,
+/// trusted_servers and work_dir. Runs no command and changes no address.
+std::vector<config::diagnostic> judge_watchdog(const configuration& of, const runner& who);
+
+}  // namespace pgtorii::admin::doctor

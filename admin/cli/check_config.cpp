@@ -1,0 +1,101 @@
+#include "admin/cli/check_config.hpp"
+
+#include "config/auth/pcp_conf.hpp"
+#include "config/load/load.hpp"
+#include "config/load/unserved.hpp"
+#include "core/login/login_rules.hpp"
+#include "core/login_files_of.hpp"
+#include "core/runtime/tls_loading.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <iterator>
+#include <memory>
+#include <ostream>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::admin {
+
+namespace {
+
+using config::diagnostic;
+using config::severity;
+
+/// Whether a file is there for certain. Where that can't be told, reading it tells why.
+bool is_absent(const std::filesystem::path& path)
+{
+    std::error_code failure;
+    return std::filesystem::status(path, failure).type() == std::filesystem::file_type::not_found;
+}
+
+void append(std::vector<diagnostic> more, std::vector<diagnostic>& remarks)
+{
+    std::ranges::move(more, std::back_inserter(remarks));
+}
+
+/// Only who reads them all knows whether certificates and keys belong together.
+runtime::tls_contexts check_certificates(const config::settings& values, const std::string& file,
+                                         std::vector<diagnostic>& remarks)
+{
+    try {
+        return runtime::load_tls_now(std::make_shared<const config::settings>(values));
+    } catch (const runtime::tls_failure& wrong) {
+        remarks.push_back({severity::error, file, 0, wrong.what(), wrong.hint});
+    }
+    return {};
+}
+
+/// A start goes on without it, as Pgpool-II's does.
+void check_pcp_users(const std::string& file, std::vector<diagnostic>& remarks)
+{
+    if (is_absent(file)) {
+        remarks.push_back(
+            {severity::notice, file, 0, "there is no such file: it names the users of PCP", {}});
+        return;
+    }
+    auto found = config::load_pcp_conf(file);
+    for (auto& each : found.diagnostics) each.level = std::min(each.level, severity::warning);
+    append(std::move(found.diagnostics), remarks);
+}
+
+}  // namespace
+
+checked_files check_files(const core::command_line& call)
+{
+    const std::string file = call.config_file;
+    checked_files read{.configuration = config::load_file(file), .login = nullptr, .tls = {}};
+    auto& outcome = read.configuration;
+    auto& remarks = outcome.diagnostics;
+    // At a start a missing file is Pgpool-II's warning; who asks for a check wants that file.
+    if (is_absent(call.config_file))
+        remarks = {{severity::error, file, 0, "there is no such file", "Name it with -f."}};
+    // Without it, nobody knows which other files count.
+    const bool is_read = std::ranges::none_of(remarks, [](const diagnostic& each) {
+        return each.level == severity::error && each.line == 0;
+    });
+    if (!outcome.has_errors()) {
+        append(config::find_unserved(outcome.values, file), remarks);
+        read.tls = check_certificates(outcome.values, file, remarks);
+    }
+    if (is_read) {
+        auto login = core::load_login_rules(outcome.values, core::login_files_of(call));
+        read.login = std::move(login.rules);
+        append(std::move(login.diagnostics), remarks);
+        append(core::find_unused_rule_files(call, outcome.values), remarks);
+        check_pcp_users(call.pcp_file, remarks);
+    }
+    config::sort_by_place(remarks, file);
+    return read;
+}
+
+int check_config(const core::command_line& call, std::ostream& out)
+{
+    const auto read = check_files(call);
+    const auto report = config::report_of(read.configuration, call.config_file);
+    out << report.text;
+    return report.exit_status;
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,245 @@
+#include "admin/cli/passwd_fields.hpp"
+
+#include "admin/cli/blocking.hpp"
+#include "admin/cli/server_challenge.hpp"
+#include "config/auth/password_cipher.hpp"
+#include "config/load/load.hpp"
+#include "config/text/file_text.hpp"
+#include "config/text/secret_file.hpp"
+#include "config/text/text.hpp"
+#include "core/login/login_rules.hpp"
+#include "core/runtime/tls_loading.hpp"
+#include "ha/client/probe_io.hpp"
+#include "protocol/authentication.hpp"
+#include "protocol/pcp_packet.hpp"
+#include "protocol/scram_keys.hpp"
+
+#include <fmt/format.h>
+
+#include <cstring>
+#include <filesystem>
+#include <ostream>
+#include <system_error>
+
+namespace pgtorii::admin::passwd {
+
+namespace {
+
+using config::secret;
+
+constexpr std::size_t input_bytes_max = 16 << 20;
+
+secret key_of(const options& asked, const secret_prompt& ask, std::ostream& terminal)
+{
+    if (asked.asks_for_key) {
+        auto typed = ask("encryption key: ");
+        if (!typed || typed->empty()) throw refused{"encryption key not provided"};
+        return std::move(*typed);
+    }
+    if (asked.key) return asked.key->copy();
+    if (asked.key_file.empty()) throw refused{"encryption key not provided"};
+    auto read = config::read_pool_key(asked.key_file);
+    for (const auto& each : read.diagnostics) terminal << config::to_text(each) << '\n';
+    if (!read.key)
+        throw refused{fmt::format("encryption key not provided: there is none in {}; write a line "
+                                  "of random text there, or name the key file with -k",
+                                  config::in_quotes(asked.key_file))};
+    return std::move(*read.key);
+}
+
+config::settings settings_in(const std::string& config_file)
+{
+    std::error_code unknown;  // then reading it tells why
+    if (!std::filesystem::exists(config_file, unknown) && !unknown)
+        throw refused{fmt::format("there is no file {}; name pgpool.conf with -f",
+                                  config::in_quotes(config_file))};
+    auto outcome = config::load_file(config_file);
+    for (const auto& each : outcome.diagnostics) {
+        if (each.level == config::severity::error) throw refused{config::to_text(each)};
+    }
+    if (outcome.values.pool_passwd.empty())
+        throw refused{
+            fmt::format("pool_passwd is switched off in {}", config::in_quotes(config_file))};
+    return std::move(outcome.values);
+}
+
+std::string pool_passwd_path(const std::string& config_file)
+{
+    return std::filesystem::path{config_file}.parent_path() / settings_in(config_file).pool_passwd;
+}
+
+void refuse_if_failed(const std::optional<config::problem>& failure)
+{
+    if (!failure) return;
+    const bool is_denied = failure->message.ends_with(std::strerror(EACCES));
+    throw refused{failure->message +
+                  (is_denied ? "; run this as root, or as the owner of the directory" : "")};
+}
+
+runtime::awaitable<bool> is_wrong_password(runtime::executor home, const ha::node_config& node,
+                                           runtime::tls_context_ptr tls)
+{
+    ha::address_source names(home, node.hostname, node.port);
+    const auto looked = co_await ha::look_at(home, node, ha::look_for::life, names, tls);
+    if (looked.connection) looked.connection->close();
+    co_return looked.seen.sqlstate == "28P01";
+}
+
+/// Salt and rounds of the user's verifier on the first server that asks for SCRAM. The password is
+/// tried there, since no later check can tell from the verifier that it was mistyped.
+std::optional<protocol::scram_client::derivation>
+salt_on_servers(const config::settings& values, std::string_view user, const secret& password)
+{
+    runtime::tls_context_ptr tls;
+    try {
+        tls = runtime::load_tls_now(std::make_shared<const config::settings>(values)).servers;
+    } catch (const runtime::tls_failure& wrong) {
+        throw refused{wrong.what()};
+    }
+    for (auto node : ha::cluster_config_of(values).nodes) {
+        if (!node.is_configured) continue;
+        node.login.user = user;
+        auto asked = run_blocking<server_challenge>(
+            [&](runtime::executor home) { return ask_for_challenge(home, node, tls); });
+        if (!asked.scram) continue;
+        node.login.password = password.view();
+        node.health_login = node.login;
+        if (run_blocking<bool>(
+                [&](runtime::executor home) { return is_wrong_password(home, node, tls); }))
+            throw refused{fmt::format("node {} refuses this password of {}", node.id,
+                                      config::in_quotes(user))};
+        return std::move(asked.scram);
+    }
+    return std::nullopt;
+}
+
+pair_line read_pair(std::string_view line)
+{
+    const auto colon = line.find(':');
+    pair_line made;
+    if (line.empty()) {
+        made.what = pair_line::kind::blank;
+    } else if (colon == line.npos || colon == 0 || colon + 1 == line.size()) {
+        made.what = pair_line::kind::invalid;
+    } else {
+        made.user = line.substr(0, colon);
+        made.password = secret{line.substr(colon + 1)};
+        check_user(made.user);
+    }
+    return made;
+}
+
+}  // namespace
+
+field_maker::field_maker(const options& asked, const secret_prompt& ask, std::ostream& terminal)
+    : what_(asked.what),
+      key_(asked.what == form::aes ? key_of(asked, ask, terminal) : secret{}),
+      config_file_(asked.updates ? asked.config_file : ""),
+      terminal_(terminal)
+{
+}
+
+/// A verifier logs in only at servers that keep the very same one, so it needs their salt.
+secret field_maker::make_verifier(std::string_view user, const secret& password) const
+{
+    const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);
+    if (const auto wanted = salt_on_servers(values, user, password)) {
+        const auto keys =
+            protocol::derive_scram_keys(password.view(), wanted->salt, wanted->iteration_count);
+        if (!keys) return {};
+        const std::string salt(wanted->salt.begin(), wanted->salt.end());
+        const auto made = protocol::scram_verifier::from_keys(*keys, salt, wanted->iteration_count);
+        return made ? secret{made->to_text()} : secret{};
+    }
+    if (!values.backends.empty()) {
+        terminal_ << fmt::format("WARNING: no server has asked {} for SCRAM: the verifier gets a "
+                                 "new salt, and can't log in at a server that does\n",
+                                 config::in_quotes(user));
+    }
+    const auto made = protocol::scram_verifier::from_password(password.view());
+    return made ? secret{made->to_text()} : secret{};
+}
+
+secret field_maker::make(std::string_view user, const secret& password) const
+{
+    if (password.empty())
+        throw refused{fmt::format("the password of {} is empty", config::in_quotes(user))};
+    switch (what_) {
+    case form::aes:
+        if (const auto sealed = config::encrypt_password(password.view(), key_.view()))
+            return secret{"AES" + *sealed};
+        break;
+    case form::md5:
+        if (const auto hash = protocol::md5_verifier(user, password.view())) return secret{*hash};
+        break;
+    case form::scram:
+        if (auto made = make_verifier(user, password); !made.empty()) return made;
+        break;
+    case form::pcp:
+        if (const auto hash = protocol::pcp_stored_hash(password.view()); !hash.empty())
+            return secret{hash};
+        break;
+    }
+    throw refused{"the cryptographic library refuses"};
+}
+
+std::vector<pair_line> read_pairs(const std::string& path)
+{
+    const auto refuse = [&path](std::string_view why) {
+        return refused{fmt::format("could not read {}: {}", config::in_quotes(path), why)};
+    };
+    const auto file = config::read_secret_file(path, input_bytes_max);
+    if (file.failure != 0 || file.is_cut)
+        throw refuse(std::strerror(file.is_cut ? EFBIG : file.failure));
+    config::file_text text(file.bytes.view());
+    if (text.refusal()) throw refuse(text.refusal()->message);
+    std::vector<pair_line> made;
+    while (const auto next = text.next_line()) {
+        made.push_back(read_pair(*next));
+        made.back().number = made.size();
+    }
+    return made;
+}
+
+secret password_of(const options& asked, const secret_prompt& ask, std::string_view question)
+{
+    auto password = asked.password ? std::optional{asked.password->copy()} : ask(question);
+    if (!password) throw refused{"there is no password"};
+    return std::move(*password);
+}
+
+void check_user(std::string_view user)
+{
+    if (user.empty() || user.find_first_of(std::string_view{"\n\r\0", 3}) != user.npos)
+        throw refused{
+            fmt::format("{} can't be a user's name in pool_passwd", config::in_quotes(user))};
+}
+
+void write_fields(const std::string& config_file, std::span<const config::password_change> made)
+{
+    refuse_if_failed(config::update_pool_passwd(pool_passwd_path(config_file), made));
+}
+
+void provide_key(options& asked, std::ostream& terminal)
+{
+    std::error_code ignored;
+    if (asked.key || asked.asks_for_key || asked.has_named_key_file ||
+        std::filesystem::exists(asked.key_file, ignored))
+        return;
+    const auto passwords = pool_passwd_path(asked.config_file);
+    // A new key would take the place of the one that these were encrypted with.
+    if (core::needs_key(settings_in(asked.config_file),
+                        config::load_pool_passwd(passwords).entries))
+        return;
+    const auto key = config::random_secret();
+    if (!key) throw refused{"the cryptographic library refuses"};
+    const auto path = std::filesystem::path{asked.config_file}.parent_path() / core::key_file_name;
+    const bool has_passwords = std::filesystem::exists(passwords, ignored);
+    config::create_file_like(path, has_passwords ? passwords : asked.config_file);
+    refuse_if_failed(config::replace_file(path, std::string{key->view()} + '\n'));
+    config::create_file_like(passwords, path);
+    asked.key_file = path;
+    terminal << fmt::format("a new key is in {}\n", config::in_quotes(asked.key_file));
+}
+
+}  // namespace pgtorii::admin::passwd

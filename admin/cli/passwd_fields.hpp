@@ -1,0 +1,62 @@
+#pragma once
+
+#include "admin/cli/passwd_options.hpp"
+#include "admin/cli/secret_prompt.hpp"
+#include "config/auth/pool_passwd.hpp"
+#include "config/text/secret.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <iosfwd>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+/// From passwords to the fields of pool_passwd and pcp.conf. All functions throw refused.
+namespace pgtorii::admin::passwd {
+
+/// Turns passwords into fields, all of them by one key.
+class field_maker {
+public:
+    /// Reads or asks for the key if the form needs one. `terminal` hears what is wrong with its
+    /// file.
+    field_maker(const options& asked, const secret_prompt& ask, std::ostream& terminal);
+
+    config::secret make(std::string_view user, const config::secret& password) const;
+
+private:
+    config::secret make_verifier(std::string_view user, const config::secret& password) const;
+
+    form what_;
+    config::secret key_;
+    std::string config_file_;  // whose servers are asked for their salts; empty: none are
+    std::ostream& terminal_;
+};
+
+/// A line of an input file.
+struct pair_line {
+    enum class kind : std::uint8_t { pair, blank, invalid };
+
+    std::size_t number = 0;
+    kind what = kind::pair;
+    std::string user;
+    config::secret password;
+};
+
+/// Reads lines of user:password.
+std::vector<pair_line> read_pairs(const std::string& path);
+
+/// Returns the argument, or what is typed.
+config::secret password_of(const options& asked, const secret_prompt& ask,
+                           std::string_view question);
+
+void check_user(std::string_view user);
+
+/// Creates pool_key beside pgpool.conf, if there is no key yet and nothing is encrypted.
+void provide_key(options& asked, std::ostream& terminal);
+
+/// Puts fields into the pool_passwd that pgpool.conf names.
+void write_fields(const std::string& config_file, std::span<const config::password_change> made);
+
+}  // namespace pgtorii::admin::passwd

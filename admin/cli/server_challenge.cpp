@@ -1,0 +1,88 @@
+#include "admin/cli/server_challenge.hpp"
+
+#include "ha/client/probe_io.hpp"
+#include "protocol/authentication.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/server_messages.hpp"
+
+#include <memory>
+#include <utility>
+
+namespace pgtorii::admin {
+
+namespace {
+
+/// The first steps of a login, for ha::converse.
+class challenge_talk {
+public:
+    challenge_talk(const ha::check_login& as, std::string nonce)
+        : scram_(protocol::scram_binding{}, std::move(nonce))
+    {
+        output_.startup_message(as.user, as.database, {});
+    }
+
+    std::span<const std::byte> output() const { return output_.bytes(); }
+    void on_sent() { output_.clear(); }
+    void on_bytes(std::span<const std::byte> bytes)
+    {
+        const auto failure =
+            frames_.feed(bytes, [this](char type, std::span<const std::byte> body) {
+                is_done_ = type != 'R' || !goes_on(body);
+                return !is_done_;
+            });
+        if (failure) is_done_ = true;
+    }
+    void on_end() { is_done_ = true; }
+    bool is_done() const { return is_done_; }
+    static ha::key_maker missing_keys() { return {}; }
+    static void on_keys(const result<protocol::scram_client_keys>&) {}
+
+    server_challenge found;
+
+private:
+    bool goes_on(std::span<const std::byte> body)
+    {
+        using code = protocol::authentication_code;
+        const auto asked = protocol::read_authentication(body);
+        if (!asked || asked->is(code::ok)) return false;
+        if (asked->is(code::sasl) && !std::exchange(found.wants_password, true)) {
+            output_.sasl_initial_response(scram_.mechanism(), scram_.first_message());
+            return true;
+        }
+        if (asked->is(code::sasl_continue) && found.wants_password) {
+            if (auto wanted = scram_.challenge(protocol::as_text(asked->rest)))
+                found.scram = std::move(*wanted);
+        }
+        found.wants_password = true;
+        return false;
+    }
+
+    protocol::scram_client scram_;
+    protocol::message_buffer output_;
+    ha::reply_frames frames_;
+    bool is_done_ = false;
+};
+
+}  // namespace
+
+runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, ha::node_config node,
+                                                       runtime::tls_context_ptr tls)
+{
+    constexpr std::chrono::seconds limit{10};
+    const auto until = clock::now() + limit;
+    ha::address_source names(home, node.hostname, node.port);
+    const auto addresses = co_await names.resolve(until);
+    auto nonce = protocol::scram_client::make_nonce();
+    if (!addresses || !nonce) co_return server_challenge{};
+    const auto with = std::make_shared<ha::probe_connection>(home);
+    challenge_talk talk{node.login, std::move(*nonce)};
+    if (!co_await ha::connect(*with, *addresses, node.hostname, tls, node.connect_timeout, until))
+        (void)co_await ha::converse(*with, talk);
+    if (talk.found.wants_password)
+        with->drop();  // a Terminate would be logged as a wrong answer
+    else
+        with->close();
+    co_return std::move(talk.found);
+}
+
+}  // namespace pgtorii::admin

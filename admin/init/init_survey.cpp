@@ -1,0 +1,322 @@
+#include "admin/init/init_survey.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "admin/cli/blocking.hpp"
+#include "config/text/text.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/client/conninfo.hpp"
+#include "ha/client/sql_connection_io.hpp"
+#include "ha/view/number_text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <optional>
+#include <sys/stat.h>
+#include <thread>
+
+namespace pgtorii::admin::init {
+
+namespace {
+
+constexpr std::chrono::seconds server_limit{10};
+
+/// Physical standbys only: a logical WAL sender has a database, and a base backup does not stream.
+/// A line for each: its address, a tab, its name.
+constexpr const char* receivers_sql =
+    "SELECT pg_catalog.string_agg(COALESCE(r.client_hostname, pg_catalog.host(r.client_addr), '')"
+    " || E'\\t' || r.application_name, E'\\n' ORDER BY r.application_name, r.client_addr)"
+    " FROM pg_catalog.pg_stat_replication r JOIN pg_catalog.pg_stat_activity a USING (pid)"
+    " WHERE a.datname IS NULL AND r.state IN ('streaming', 'catchup')"
+    " AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal', 'barman_receive_wal')";
+
+constexpr const char* settings_sql =
+    "SELECT pg_catalog.current_setting('ssl'), pg_catalog.current_setting('is_superuser'),"
+    " pg_catalog.current_setting('password_encryption'),"
+    " (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'unix_socket_directories')";
+
+constexpr const char* free_name_sql =
+    "SELECT name FROM (SELECT n, 'pgtorii' || CASE WHEN n > 1 THEN '_' || n ELSE '' END AS name"
+    " FROM pg_catalog.generate_series(1, 1000) n) names"
+    " WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = name)"
+    " AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = name) ORDER BY n LIMIT 1";
+
+/// Questions to servers, each on a connection of its own.
+class server_access {
+public:
+    explicit server_access(const target& where) : where_(where)
+    {
+        try {
+            tls_ = runtime::make_tls_contexts(where.tls).servers;
+        } catch (const runtime::tls_failure& wrong) {
+            throw failure{wrong.what()};
+        }
+    }
+
+    ha::observation look(const address& at) const
+    {
+        const auto node = node_at(at);
+        return run_blocking<ha::observation>(
+            [&](runtime::executor home) { return look_once(home, node); });
+    }
+
+    /// The last row of the answer, with four columns.
+    std::vector<std::string> ask(const address& at, const std::string& sql) const
+    {
+        auto row = run_blocking<std::vector<std::string>>(
+            [&](runtime::executor home) { return ask_once(home, at, sql); });
+        row.resize(4);
+        return row;
+    }
+
+private:
+    ha::node_config node_at(const address& at) const
+    {
+        ha::node_config node;
+        node.hostname = at.host;
+        node.port = at.port;
+        node.login = node.health_login = where_.login;
+        node.connect_timeout = node.check_timeout = server_limit;
+        return node;
+    }
+
+    runtime::awaitable<ha::observation> look_once(runtime::executor home,
+                                                  const ha::node_config& node) const
+    {
+        ha::address_source names(home, node.hostname, node.port);
+        auto looked = co_await ha::look_at(home, node, ha::look_for::role, names, tls_);
+        if (looked.connection) looked.connection->close();
+        co_return std::move(looked.seen);
+    }
+
+    runtime::awaitable<std::vector<std::string>> ask_once(runtime::executor home, const address& at,
+                                                          const std::string& sql) const
+    {
+        ha::sql_connection visit(home, node_at(at), tls_, server_limit);
+        co_await visit.ask(sql);
+        if (!visit.cause().empty())
+            throw failure{fmt::format("{}: {}", at.text(), config::printable(visit.cause()))};
+        co_return visit.row();
+    }
+
+    const target& where_;
+    runtime::tls_context_ptr tls_;
+};
+
+bool is_local(std::string_view host)
+{
+    return host.empty() || host.starts_with('/') || host == "localhost" ||
+           host.starts_with("127.") || host == "::1";
+}
+
+/// The ports of the other servers that the owner of this one runs on this host. Other users'
+/// sockets are left alone: whoever listens there would be shown the password.
+std::vector<int> neighbour_ports(std::string_view socket_directories, int own_port)
+{
+    constexpr std::string_view prefix = ".s.PGSQL.";
+    std::vector<int> ports;
+    for (const auto directory : config::split_list(socket_directories, ',')) {
+        struct stat own{};
+        if (::stat(fmt::format("{}/{}{}", directory, prefix, own_port).c_str(), &own) != 0)
+            continue;
+        std::error_code ignored;
+        for (const auto& entry : std::filesystem::directory_iterator{directory, ignored}) {
+            const auto name = entry.path().filename().string();
+            if (!name.starts_with(prefix)) continue;
+            const auto port =
+                ha::number_from<int>(std::string_view{name}.substr(prefix.size()), 10);
+            struct stat other{};
+            if (port && *port != own_port && ::lstat(entry.path().c_str(), &other) == 0 &&
+                other.st_uid == own.st_uid)
+                ports.push_back(*port);
+        }
+    }
+    std::ranges::sort(ports);
+    return ports;
+}
+
+class surveyor {
+public:
+    explicit surveyor(target& where) : where_(where), servers_(where) {}
+
+    survey run(const std::vector<address>& named, const secret_prompt& ask)
+    {
+        const auto primary = find_primary(ask);
+        for (const auto& each : where_.servers) {
+            if (each != primary) add_named(each);
+        }
+        for (const auto& each : named) add_named(each);
+        for (std::size_t i = 0; i < found_.servers.size(); ++i) add_receivers_of(i);
+        found_.role = servers_.ask(primary, free_name_sql)[0];
+        return std::move(found_);
+    }
+
+private:
+    /// What is known of a found server, besides.
+    struct visited {
+        ha::server_facts facts;
+        std::string socket_directories;
+        bool is_claimed = false;  ///< As one of the receivers of another server.
+    };
+
+    address find_primary(const secret_prompt& ask)
+    {
+        std::string why;
+        for (const auto& at : where_.servers) {
+            auto seen = servers_.look(at);
+            if (seen.failure == ha::errc::password_missing) {
+                const auto typed = ask(fmt::format("Password for user {}: ", where_.login.user));
+                if (!typed || typed->empty())
+                    throw failure{"the server wants a password: type it, or set PGPASSWORD"};
+                where_.login.password = typed->view();
+                seen = servers_.look(at);
+            }
+            if (seen.verdict == ha::verdict::answered && !seen.facts.in_recovery) {
+                add(at, seen.facts);
+                return at;
+            }
+            why += fmt::format("\n{}: {}", at.text(),
+                               seen.verdict == ha::verdict::answered
+                                   ? "it is a standby; name its primary"
+                                   : config::printable(doctor::cause_of(seen)));
+        }
+        throw failure{"could not connect to a primary" + why};
+    }
+
+    void add(const address& at, const ha::server_facts& facts)
+    {
+        const auto row = servers_.ask(at, settings_sql);
+        if (found_.servers.empty()) {
+            found_.is_superuser = row[1] == "on";
+            found_.keeps_md5 = row[2] == "md5";
+        }
+        found_.servers.push_back({.where = at,
+                                  .application_name = {},
+                                  .connection_count_max = facts.connection_count_max,
+                                  .has_tls = row[0] == "on"});
+        visited_.push_back({facts, row[3]});
+    }
+
+    /// Adds the server if it is a standby of this cluster, and not known under another address.
+    /// Returns why it is no such standby; empty: it is.
+    std::string try_standby(const address& at)
+    {
+        if (std::ranges::count(found_.servers, at, &found_server::where) > 0) return {};
+        const auto seen = servers_.look(at);
+        if (seen.verdict != ha::verdict::answered) return config::printable(doctor::cause_of(seen));
+        if (seen.facts.system_identifier != visited_.front().facts.system_identifier)
+            return "it belongs to another cluster";
+        if (!seen.facts.in_recovery) return "it is not a standby";
+        const bool is_known = std::ranges::any_of(visited_, [&](const visited& each) {
+            return each.facts.start_time == seen.facts.start_time;
+        });
+        if (!is_known) add(at, seen.facts);
+        return {};
+    }
+
+    void add_named(const address& at)
+    {
+        if (const auto why = try_standby(at); !why.empty())
+            throw failure{fmt::format("{}: {}", at.text(), why)};
+    }
+
+    /// Gives this name to a found standby that has it, or that does not tell its own.
+    bool claim(std::string_view name)
+    {
+        for (const bool must_fit : {true, false}) {
+            for (std::size_t i = 1; i < visited_.size(); ++i) {
+                const auto& own = visited_[i].facts.standby_name;
+                if (visited_[i].is_claimed || (must_fit ? own != name : !own.empty())) continue;
+                visited_[i].is_claimed = true;
+                if (must_fit) found_.servers[i].application_name = name;
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// A server does not know where its standbys listen. Tried are its own port and 5432, and on
+    /// this host the ports of the Unix sockets beside its own.
+    std::vector<address> places_of(std::string_view host, std::size_t sender) const
+    {
+        const auto& from = found_.servers[sender].where;
+        const std::string there{is_local(host) ? std::string_view{from.host} : host};
+        std::vector<int> ports{from.port};
+        if (is_local(host)) {
+            std::ranges::copy(neighbour_ports(visited_[sender].socket_directories, from.port),
+                              std::back_inserter(ports));
+        }
+        if (!is_local(there) && std::ranges::count(ports, 5432) == 0) ports.push_back(5432);
+        std::vector<address> places;
+        // A standby at another loopback address may listen there alone.
+        if (host.starts_with("127.") && host != there && is_local(there))
+            places.push_back({std::string{host}, from.port});
+        for (const int port : ports) places.push_back({there, port});
+        return places;
+    }
+
+    void add_receivers_of(std::size_t sender)
+    {
+        const auto from = found_.servers[sender].where;
+        const auto lines = servers_.ask(from, receivers_sql)[0];
+        const auto& rows = visited_[sender].facts.receivers;
+        if (std::ranges::any_of(rows, [](const auto& each) { return each.state.empty(); })) {
+            found_.warnings.push_back(
+                fmt::format("user {} may not see the standbys of {}: connect as a superuser or a "
+                            "member of pg_monitor, or name them with --standby",
+                            config::in_quotes(where_.login.user), from.text()));
+        }
+        for (std::string_view rest = lines; !rest.empty();) {
+            const auto line = rest.substr(0, rest.find('\n'));
+            rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+            add_receiver(line.substr(0, line.find('\t')), line.substr(line.find('\t') + 1), sender);
+        }
+    }
+
+    void add_receiver(std::string_view host, std::string_view name, std::size_t sender)
+    {
+        if (claim(name)) return;
+        std::string tried;
+        for (const auto& at : places_of(host, sender)) {
+            const auto why = try_standby(at);
+            if (claim(name)) return;
+            if (!why.empty()) tried += fmt::format(" ({}: {})", at.text(), why);
+        }
+        found_.warnings.push_back(fmt::format(
+            "standby {} at {} is left out: it was not found{}; name it with --standby "
+            "HOST:PORT, or add it to pgpool.conf",
+            config::in_quotes(name), host.empty() ? "[local]" : config::printable(host), tried));
+    }
+
+    target& where_;
+    server_access servers_;
+    survey found_;
+    std::vector<visited> visited_;  // as found_.servers
+};
+
+}  // namespace
+
+survey survey_cluster(target& where, const std::vector<address>& named, const secret_prompt& ask)
+{
+    return surveyor{where}.run(named, ask);
+}
+
+void apply_sql(const target& where, const survey& cluster, const std::string& sql)
+{
+    const server_access servers{where};
+    servers.ask(cluster.servers.front().where, sql);
+    const auto has_role = fmt::format("SELECT 'yes' FROM pg_catalog.pg_roles WHERE rolname = {}",
+                                      ha::sql_text(cluster.role));
+    const auto until = clock::now() + server_limit;
+    try {
+        for (const auto& each : cluster.servers) {
+            while (servers.ask(each.where, has_role)[0].empty() && clock::now() < until)
+                std::this_thread::sleep_for(std::chrono::milliseconds{50});
+        }
+    } catch (const failure&) {
+        return;  // The role exists, and the check that follows names the standby.
+    }
+}
+
+}  // namespace pgtorii::admin::init

@@ -1,0 +1,286 @@
+#include "admin/metrics/metrics.hpp"
+
+#include "admin/metrics/metrics_page.hpp"
+#include "core/command_line.hpp"
+#include "ha/view/cluster_config.hpp"
+
+#include <chrono>
+#include <fstream>
+#include <sys/resource.h>
+#include <unistd.h>
+
+namespace pgtorii::admin {
+
+namespace {
+
+void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
+{
+    if (!report.is_on) return;
+    const auto add = [&page](std::string_view name, std::string_view help, std::uint64_t value) {
+        page.begin(name, "gauge", help);
+        page.add({}, value);
+    };
+    const std::chrono::duration<double> left = report.lease_left(clock::now());
+    add("pgtorii_watchdog_leader", "Whether this member leads the watchdog.", left.count() > 0);
+    page.begin("pgtorii_watchdog_lease_seconds", "gauge",
+               "What is left of this member's lease; it is renewed all the time.");
+    page.add({}, left.count());
+    add("pgtorii_watchdog_term", "The number of the last election.", report.term);
+    add("pgtorii_watchdog_escalated", "Whether this member has the virtual IP address.",
+        report.is_escalated);
+    add("pgtorii_watchdog_votes_needed", "Members that must agree.", report.votes_needed);
+    page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a member takes part.");
+    for (const auto& each : report.members)
+        page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.trouble.empty()});
+}
+
+/// A server, and how its id stands in labels.
+struct labelled_node {
+    const ha::node_view* view;
+    std::string id;
+};
+
+std::vector<labelled_node> nodes_of(const core::operations& gate)
+{
+    std::vector<labelled_node> found;
+    for (const auto& node : gate.view()->nodes) {
+        if (node.port != 0) found.push_back({&node, std::to_string(node.id)});
+    }
+    return found;
+}
+
+double seconds_of(const timeval& time)
+{
+    return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
+}
+
+void add_process(metrics_page& page)
+{
+    page.begin("pgtorii_build_info", "gauge", "The version of pgtorii, as a label.");
+    page.add({{"version", core::pgtorii_version}}, std::uint64_t{1});
+    rusage used{};
+    ::getrusage(RUSAGE_SELF, &used);
+    page.begin("process_cpu_seconds_total", "counter", "CPU time of all threads.");
+    page.add({}, seconds_of(used.ru_utime) + seconds_of(used.ru_stime));
+    std::uint64_t whole = 0;
+    std::uint64_t resident = 0;
+    if (std::ifstream file{"/proc/self/statm"}; file >> whole >> resident) {
+        const auto page_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+        page.begin("process_resident_memory_bytes", "gauge", "Memory in use.");
+        page.add({}, resident * page_bytes);
+    }
+}
+
+void add_clients(metrics_page& page, const core::operations& gate)
+{
+    using enum core::session_activity;
+    const auto& figures = gate.figures();
+    page.begin("pgtorii_clients", "gauge", "Connected clients by what they do.");
+    page.add({{"state", "logging_in"}}, figures.session_count(logging_in));
+    page.add({{"state", "active"}}, figures.session_count(serving));
+    page.add({{"state", "idle"}}, figures.session_count(idle));
+    page.add({{"state", "idle_in_transaction"}}, figures.session_count(idle_in_transaction));
+    page.add({{"state", "leaving"}}, figures.session_count(leaving));
+    page.begin("pgtorii_waiting_clients", "gauge", "Clients that wait for a server connection.");
+    page.add({}, std::uint64_t{gate.count_links().waiting_sessions});
+    page.begin("pgtorii_paused", "gauge", "Whether PAUSE or KILL holds transactions back.");
+    page.add({}, std::uint64_t{gate.paused() != nullptr});
+    page.begin("pgtorii_client_wait_seconds", "histogram",
+               "How long clients have waited for a server connection, where they had to.");
+    page.add({}, figures.turn_waits());
+    page.begin("pgtorii_pinned_clients", "gauge",
+               "Clients that keep their server connection in a pool mode that shares them.");
+    page.add({}, std::uint64_t{gate.pins().size()});
+}
+
+void add_databases(metrics_page& page, const core::operations& gate)
+{
+    const auto all = gate.figures().databases();
+    const auto add = [&](std::string_view name, std::string_view help,
+                         std::uint64_t core::database_counts::* which) {
+        page.begin(name, "counter", help);
+        for (const auto& each : all) page.add({{"database", each.name}}, each.*which);
+    };
+    using counts = core::database_counts;
+    add("pgtorii_transactions_total", "Transactions that have ended.", &counts::transactions);
+    add("pgtorii_queries_total", "Queries that servers have answered.", &counts::queries);
+    add("pgtorii_received_bytes_total", "Bytes from clients.", &counts::received_bytes);
+    add("pgtorii_sent_bytes_total", "Bytes to clients.", &counts::sent_bytes);
+}
+
+void add_routes(metrics_page& page, const core::operations& gate)
+{
+    page.begin("pgtorii_routed_queries_total", "counter",
+               "Queries by the reason that they went to the primary or to a standby.");
+    for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
+        const auto why = static_cast<routing::reason>(i);
+        page.add({{"reason", routing::name_of(why)}}, gate.figures().reason_count(why));
+    }
+}
+
+void add_states(metrics_page& page, const core::operations& gate,
+                const std::vector<labelled_node>& nodes)
+{
+    page.begin("pgtorii_server_info", "gauge", "Where a server is, as labels.");
+    for (const auto& [node, id] : nodes) {
+        page.add({{"server", id}, {"host", node->hostname}, {"port", std::to_string(node->port)}},
+                 std::uint64_t{1});
+    }
+    page.begin("pgtorii_server_up", "gauge", "Whether sessions may use the server.");
+    for (const auto& [node, id] : nodes)
+        page.add({{"server", id}}, std::uint64_t{node->is_valid() && !node->is_failing});
+    page.begin("pgtorii_server_primary", "gauge", "Whether the server is the primary.");
+    for (const auto& [node, id] : nodes)
+        page.add({{"server", id}}, std::uint64_t{node->id == gate.view()->primary});
+    const bool is_time = ha::measures_delay_by_time(*gate.settings());
+    if (is_time) {
+        page.begin("pgtorii_server_replication_delay_seconds", "gauge",
+                   "How far a standby is behind the primary.");
+    } else {
+        page.begin("pgtorii_server_replication_delay_bytes", "gauge",
+                   "How much WAL a standby has not replayed yet.");
+    }
+    for (const auto& [node, id] : nodes) {
+        if (node->is_several) continue;  // not known
+        const std::chrono::duration<double> length = node->replication_delay_time;
+        page.add({{"server", id}},
+                 is_time ? length.count() : static_cast<double>(node->replication_delay));
+    }
+}
+
+void add_connections(metrics_page& page, const core::operations& gate,
+                     const std::vector<labelled_node>& nodes)
+{
+    const auto links = gate.count_links();
+    page.begin("pgtorii_server_connections", "gauge", "Open connections to a server.");
+    for (const auto& [node, id] : nodes) {
+        const auto found = links.open.find(node->id);
+        page.add({{"server", id}}, std::uint64_t{found == links.open.end() ? 0 : found->second});
+    }
+    page.begin("pgtorii_server_busy_connections", "gauge",
+               "Connections on which a server works for a client.");
+    for (const auto& [node, id] : nodes)
+        page.add({{"server", id}}, gate.figures().busy_count(node->id));
+    page.begin("pgtorii_server_connections_limit", "gauge",
+               "The most connections to one server: num_init_children * max_pool.");
+    page.add({}, std::uint64_t{links.open_max});
+}
+
+void add_work(metrics_page& page, const core::operations& gate,
+              const std::vector<labelled_node>& nodes)
+{
+    using core::error_severity;
+    using routing::statement_class;
+    constexpr std::pair<std::string_view, statement_class> kinds[] = {
+        {"select", statement_class::select}, {"insert", statement_class::insert},
+        {"update", statement_class::update}, {"delete", statement_class::delete_},
+        {"ddl", statement_class::ddl},       {"other", statement_class::other}};
+    constexpr std::pair<std::string_view, error_severity> severities[] = {
+        {"error", error_severity::error},
+        {"fatal", error_severity::fatal},
+        {"panic", error_severity::panic}};
+    const auto counters = gate.counters();
+    page.begin("pgtorii_server_statements_total", "counter", "Statements sent to a server.");
+    for (const auto& [node, id] : nodes) {
+        const auto& counts = counters[static_cast<std::size_t>(node->id)];
+        for (const auto& [word, which] : kinds)
+            page.add({{"server", id}, {"kind", word}}, counts.of(which));
+    }
+    page.begin("pgtorii_server_errors_total", "counter", "Errors that a server has sent.");
+    for (const auto& [node, id] : nodes) {
+        const auto& counts = counters[static_cast<std::size_t>(node->id)];
+        for (const auto& [word, which] : severities)
+            page.add({{"server", id}, {"severity", word}}, counts.of(which));
+    }
+    page.begin("pgtorii_server_query_seconds", "histogram",
+               "How long a server took for a query, by the route that had led it there.");
+    for (const auto& [node, id] : nodes) {
+        for (const auto where : {routing::target::primary, routing::target::balanced}) {
+            const auto lengths = gate.figures().units(node->id, where);
+            if (lengths.total() > 0)
+                page.add({{"server", id}, {"route", routing::name_of(where)}}, lengths);
+        }
+    }
+}
+
+void add_checks(metrics_page& page, const core::operations& gate,
+                const std::vector<labelled_node>& nodes)
+{
+    const auto all = gate.check_statistics();
+    page.begin("pgtorii_health_checks_total", "counter", "Health checks by their result.");
+    for (const auto& [node, id] : nodes) {
+        const auto index = static_cast<std::size_t>(node->id);
+        const auto checks = index < all.size() ? all[index] : ha::check_statistics{};
+        page.add({{"server", id}, {"result", "success"}}, checks.success_count);
+        page.add({{"server", id}, {"result", "failure"}}, checks.fail_count);
+        page.add({{"server", id}, {"result", "skipped"}}, checks.skip_count);
+    }
+    const auto events = gate.failovers();
+    const auto count_of = [&events](std::string_view outcome) {
+        return static_cast<std::uint64_t>(
+            std::ranges::count(events, outcome, &ha::failover_record::outcome));
+    };
+    page.begin("pgtorii_failover_in_progress", "gauge",
+               "Failovers, switchovers and their scripts under way.");
+    page.add({}, count_of(ha::failover_record::in_progress));
+    page.begin("pgtorii_failover_blocked", "gauge",
+               "Events that wait for a server or an administrator: see SHOW POOL_FAILOVERS.");
+    page.add({}, count_of(ha::failover_record::blocked));
+    auto totals = gate.failover_totals();
+    // increase() misses the first event of a series that did not exist before.
+    for (const auto kind : ha::failover_kinds) {
+        for (const bool is_done : {false, true})
+            totals.counts.try_emplace({std::string{kind}, is_done});
+    }
+    page.begin("pgtorii_failover_lost_bytes_total", "counter",
+               "WAL known to be lost by changes of the primary.");
+    page.add({}, totals.lost_bytes);
+    page.begin("pgtorii_failovers_total", "counter",
+               "Failovers, switchovers and losses of standbys.");
+    for (const auto& [key, count] : totals.counts)
+        page.add({{"kind", key.first}, {"result", key.second ? "done" : "failed"}}, count);
+    page.begin("pgtorii_failover_step_seconds", "histogram", "How long their steps took.");
+    for (const auto& [name, lengths] : totals.steps) page.add({{"step", name}}, lengths);
+}
+
+void add_cache(metrics_page& page, const core::cache_report& cache)
+{
+    if (!cache.is_on) return;
+    page.begin("pgtorii_cache_hits_total", "counter", "Reads that the query cache has answered.");
+    page.add({}, cache.hits);
+    page.begin("pgtorii_cache_misses_total", "counter",
+               "Reads that a server had to answer, by the reason.");
+    for (std::size_t i = 0; i < cache.misses.size(); ++i) {
+        const auto why = static_cast<routing::cache_refusal>(i);
+        page.add({{"reason", routing::name_of(why)}}, cache.misses[i]);
+    }
+    page.begin("pgtorii_cache_results", "gauge", "Results in the query cache.");
+    page.add({}, std::uint64_t{cache.store.count});
+    page.begin("pgtorii_cache_bytes", "gauge", "Their size, keys included.");
+    page.add({}, std::uint64_t{cache.store.bytes});
+    page.begin("pgtorii_cache_limit_bytes", "gauge", "The most that they may take.");
+    page.add({}, std::uint64_t{cache.store.bytes_max});
+    page.begin("pgtorii_cache_evictions_total", "counter", "Results that had to make room.");
+    page.add({}, cache.store.evicted_count);
+}
+
+}  // namespace
+
+std::string metrics_of(const core::operations& gate)
+{
+    metrics_page page;
+    const auto nodes = nodes_of(gate);
+    add_process(page);
+    add_clients(page, gate);
+    add_databases(page, gate);
+    add_states(page, gate, nodes);
+    add_connections(page, gate, nodes);
+    add_routes(page, gate);
+    add_work(page, gate, nodes);
+    add_checks(page, gate, nodes);
+    add_watchdog(page, gate.watchdog());
+    add_cache(page, core::report_of(gate.cache()));
+    return page.take();
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,197 @@
+// The metrics of pgpool2_exporter 1.2, which reads them from SHOW POOL_*: so do we. They keep its
+// names, types and labels, and so break rules of Prometheus' that the names of our own keep.
+
+#include "admin/metrics/metrics.hpp"
+#include "admin/metrics/metrics_page.hpp"
+#include "admin/show/pool_tables.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <map>
+#include <optional>
+
+namespace pgtorii::admin {
+
+namespace {
+
+std::optional<double> number_in(std::string_view text)
+{
+    double number = 0;
+    const auto* const end = text.data() + text.size();
+    const auto [behind, failure] = std::from_chars(text.data(), end, number);
+    if (failure != std::errc{} || behind != end) return std::nullopt;
+    return number;
+}
+
+/// A result_table by the names of its columns.
+class table_view {
+public:
+    explicit table_view(const result_table& of) : table_(of) {}
+
+    std::string_view at(const std::vector<std::string>& row, std::string_view column) const
+    {
+        const auto found = std::ranges::find(table_.columns, column);
+        return row[static_cast<std::size_t>(found - table_.columns.begin())];
+    }
+    const std::vector<std::vector<std::string>>& rows() const { return table_.rows; }
+    const std::vector<std::string>& columns() const { return table_.columns; }
+
+private:
+    const result_table& table_;
+};
+
+/// The columns that are numbers, from `first` to `last`, of a table with a row for each server.
+void add_servers(metrics_page& page, std::string_view prefix, const result_table& of,
+                 const std::vector<std::string_view>& columns, std::string_view type)
+{
+    const table_view table{of};
+    const auto add = [&](std::string_view column, std::string_view type_of_it, auto value_of) {
+        page.begin(fmt::format("{}_{}", prefix, column), type_of_it,
+                   fmt::format("Column {} of SHOW {}.", column, prefix.substr(8)));
+        for (const auto& row : table.rows()) {
+            const std::optional<double> value = value_of(table.at(row, column));
+            if (!value) continue;
+            page.add({{"hostname", table.at(row, "hostname")},
+                      {"port", table.at(row, "port")},
+                      {"role", table.at(row, "role")}},
+                     *value);
+        }
+    };
+    add("status", "gauge", [](std::string_view word) -> std::optional<double> {
+        return word == "up" || word == "waiting" ? 1 : 0;
+    });
+    for (const auto column : columns) add(column, type, number_in);
+}
+
+void add_frontends(metrics_page& page, const result_table& of)
+{
+    const table_view table{of};
+    std::map<std::pair<std::string_view, std::string_view>, std::uint64_t> used;
+    std::uint64_t used_count = 0;
+    for (const auto& row : table.rows()) {
+        const auto user = table.at(row, "username");
+        if (user.empty()) continue;
+        ++used[{user, table.at(row, "database")}];
+        ++used_count;
+    }
+    page.begin("pgpool2_frontend_total", "gauge", "Places for clients.");
+    page.add({}, std::uint64_t{table.rows().size()});
+    page.begin("pgpool2_frontend_used", "gauge", "Clients by user and database.");
+    for (const auto& [who, count] : used)
+        page.add({{"username", who.first}, {"database", who.second}}, count);
+    page.begin("pgpool2_frontend_used_ratio", "gauge", "Share of the places that is taken.");
+    page.add({}, static_cast<double>(used_count) /
+                     static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
+}
+
+/// Where the exporter has the id of a process, there is the number of a session among all: those
+/// stay, so that there are no new series with each client.
+void add_backends(metrics_page& page, const result_table& of)
+{
+    struct process {
+        std::uint64_t total = 0;
+        std::uint64_t used = 0;
+        std::size_t slot = 0;
+    };
+    const table_view table{of};
+    std::map<std::string_view, process> processes;
+    std::vector<std::string_view> order;
+    std::uint64_t used_count = 0;
+    for (const auto& row : table.rows()) {
+        const auto pid = table.at(row, "pool_pid");
+        auto& of_it = processes[pid];
+        if (of_it.total++ == 0) order.push_back(pid);
+        if (table.at(row, "username").empty()) continue;
+        ++of_it.used;
+        ++used_count;
+    }
+    page.begin("pgpool2_backend_total", "gauge", "Places for connections to servers.");
+    page.add({}, std::uint64_t{table.rows().size()});
+    page.begin("pgpool2_backend_used", "gauge", "Connections to servers, idle ones included.");
+    page.add({}, used_count);
+    page.begin("pgpool2_backend_used_ratio", "gauge", "Share of the places that is taken.");
+    page.add({}, static_cast<double>(used_count) /
+                     static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
+    std::erase_if(order, [&](std::string_view pid) { return processes[pid].used == 0; });
+    for (std::size_t i = 0; i < order.size(); ++i) processes[order[i]].slot = i;
+    page.begin("pgpool2_backend_by_process_total", "gauge", "Places of one session.");
+    for (std::size_t i = 0; i < order.size(); ++i)
+        page.add({{"pool_pid", std::to_string(i)}}, processes[order[i]].total);
+    page.begin("pgpool2_backend_by_process_used_ratio", "gauge", "Share of them that is taken.");
+    for (std::size_t i = 0; i < order.size(); ++i) {
+        const auto& each = processes[order[i]];
+        page.add({{"pool_pid", std::to_string(i)}},
+                 static_cast<double>(each.used) / static_cast<double>(each.total));
+    }
+    page.begin("pgpool2_backend_by_process_used", "gauge", "A connection of one session.");
+    for (const auto& row : table.rows()) {
+        if (table.at(row, "username").empty()) continue;
+        page.add({{"pool_pid", std::to_string(processes[table.at(row, "pool_pid")].slot)},
+                  {"pool_id", table.at(row, "pool_id")},
+                  {"backend_id", table.at(row, "backend_id")},
+                  {"username", table.at(row, "username")},
+                  {"database", table.at(row, "database")}},
+                 std::uint64_t{1});
+    }
+}
+
+}  // namespace
+
+std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
+                               const scrape& this_one)
+{
+    const auto counters = gate.counters();
+    const auto checks = gate.check_statistics();
+    const admin_source source{.view = gate.view(),
+                              .settings = *gate.settings(),
+                              .counters = counters,
+                              .checks = checks,
+                              .everybody = &everybody,
+                              .cache = core::report_of(gate.cache())};
+    metrics_page page;
+    page.begin("pgpool2_up", "gauge", "Whether pgtorii answers.");
+    page.add({}, std::uint64_t{1});
+    const auto nodes = pool_nodes_table(source);
+    add_servers(page, "pgpool2_pool_nodes", nodes, {"select_cnt"}, "counter");
+    page.begin("pgpool2_pool_nodes_replication_delay", "gauge",
+               "Delay in bytes, or in seconds with delay_threshold_by_time.");
+    const table_view table{nodes};
+    for (const auto& row : table.rows()) {
+        // One that is measured as time has a unit behind it.
+        const auto text = table.at(row, "replication_delay");
+        const auto delay = number_in(text.substr(0, text.find(' ')));
+        if (!delay) continue;
+        page.add({{"hostname", table.at(row, "hostname")},
+                  {"port", table.at(row, "port")},
+                  {"role", table.at(row, "role")}},
+                 *delay);
+    }
+    add_servers(page, "pgpool2_pool_backend_stats", pool_backend_stats_table(source),
+                {"select_cnt", "insert_cnt", "update_cnt", "delete_cnt", "ddl_cnt", "other_cnt",
+                 "panic_cnt", "fatal_cnt", "error_cnt"},
+                "counter");
+    add_servers(page, "pgpool2_pool_health_check_stats", pool_health_check_stats_table(source),
+                {"total_count", "success_count", "fail_count", "skip_count", "retry_count",
+                 "average_retry_count", "max_retry_count", "max_duration", "min_duration",
+                 "average_duration"},
+                "gauge");
+    add_frontends(page, pool_processes_table(source));
+    add_backends(page, pool_pools_table(source));
+    const auto cache = pool_cache_table(source);
+    for (std::size_t i = 0; i < cache.columns.size(); ++i) {
+        page.begin(fmt::format("pgpool2_pool_cache_{}", cache.columns[i]), "gauge",
+                   "A column of SHOW pool_cache.");
+        page.add({}, number_in(cache.rows.front()[i]).value_or(0));
+    }
+    page.begin("pgpool2_scrapes_total", "counter", "Requests for this page.");
+    page.add({}, this_one.number);
+    page.begin("pgpool2_last_scrape_error", "gauge", "0: a request that fails gets no page.");
+    page.add({}, std::uint64_t{0});
+    page.begin("pgpool2_last_scrape_duration_seconds", "gauge", "How long this page has taken.");
+    page.add({}, std::chrono::duration<double>{clock::now() - this_one.began}.count());
+    return page.take();
+}
+
+}  // namespace pgtorii::admin

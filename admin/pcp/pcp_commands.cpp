@@ -1,0 +1,212 @@
+#include "admin/pcp/pcp_commands.hpp"
+
+#include "admin/pcp/pcp_answers.hpp"
+#include "admin/server/promotion.hpp"
+#include "config/text/text.hpp"
+#include "protocol/pcp_packet.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+namespace pgtorii::admin {
+
+namespace {
+
+using ha::outcome;
+using ha::refusal;
+using runtime::awaitable;
+
+admin_source source_of(const core::operations& gate, const core::census* everybody = nullptr)
+{
+    return {.view = gate.view(),
+            .settings = *gate.settings(),
+            .counters = {},
+            .everybody = everybody,
+            .cache = core::report_of(gate.cache())};
+}
+
+/// Its only parameter decides which notices a client gets, and this server sends none.
+outcome set_parameter(const pcp_request& asked)
+{
+    constexpr std::string_view levels[] = {"debug5", "debug4",  "debug3",    "debug2",
+                                           "debug1", "log",     "commerror", "info",
+                                           "notice", "warning", "error"};
+    constexpr auto message = "PCP: set configuration parameter failed";
+    if (config::lower_case(asked.text) != "client_min_messages") {
+        return refusal{.message = message,
+                       .detail = fmt::format("invalid parameter \"{}\"", asked.text)};
+    }
+    if (std::ranges::count(levels, config::lower_case(asked.value)) == 0) {
+        return refusal{.message = message,
+                       .detail = fmt::format("invalid value \"{}\" for parameter \"{}\"",
+                                             asked.value, asked.text)};
+    }
+    return std::nullopt;
+}
+
+outcome check_stop(const pcp_request& asked)
+{
+    if (stop_wanted_by(asked)) return std::nullopt;
+    return refusal{.message = "PCP: error while processing shutdown request",
+                   .detail = fmt::format("invalid shutdown mode \"{}\"",
+                                         config::printable({&asked.option, 1}))};
+}
+
+/// Answers a command of these letters that has succeeded.
+outcome succeed(std::string& out, char letter, outcome how)
+{
+    if (!how) add_pcp_success(out, letter);
+    return how;
+}
+
+/// What needs nothing that has to be waited for.
+outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::string& out)
+{
+    switch (asked.letter) {
+    case 'A': return succeed(out, 'a', set_parameter(asked));
+    case 'B': add_pool_status(out, source_of(gate)); return std::nullopt;
+    case 'F': return std::nullopt;  // Pgpool-II takes it, and does not answer
+    case 'G':
+        if (!gate.cache()) return refusal{.message = "query cache is not enabled"};
+        gate.cache()->forget_all();
+        return succeed(out, 'g', std::nullopt);
+    case 'H': {
+        const auto checks = gate.check_statistics();
+        auto source = source_of(gate);
+        source.checks = checks;
+        return add_health_check(out, source, asked.number);
+    }
+    case 'I': return add_node_info(out, source_of(gate), asked.number, asked.text);
+
+    case 'L': add_node_count(out, source_of(gate)); return std::nullopt;
+    case 'T':
+    case 't': return succeed(out, 't', check_stop(asked));
+    case 'V': return succeed(out, 'v', gate.rotate_log());
+    case 'W': return add_watchdog_info(out, gate.watchdog(), asked.number);
+    case 'Y': {
+        const auto failovers = gate.failovers();
+        auto source = source_of(gate);
+        source.failovers = failovers;
+        add_failovers(out, source);
+        return std::nullopt;
+    }
+    case 'Z': gate.reload(); return succeed(out, 'z', std::nullopt);
+    default: break;
+    }
+    return refusal{.message = "PCP processing request",
+                   .detail = fmt::format("this version of pgtorii does not serve PCP packet type "
+                                         "\"{}\"",
+                                         asked.letter)};
+}
+
+/// What all members of the watchdog are to do. Returns nullopt if the command is for this one.
+std::optional<ha::member_order> order_to_all(const pcp_request& asked)
+{
+    using enum ha::member_order;
+    if (asked.letter == 'V' && asked.option == 'c') return rotate_log;
+    if (asked.letter == 'Z' && asked.option == 'c') return reload;
+    if (asked.letter != 't') return std::nullopt;
+    const auto mode = stop_wanted_by(asked);
+    if (!mode) return std::nullopt;
+    return *mode == core::stop_mode::smart  ? stop_smart
+           : *mode == core::stop_mode::fast ? stop_fast
+                                            : stop_immediate;
+}
+
+/// The others come first, as in Pgpool-II. What one of them refuses is done here all the same.
+awaitable<outcome> do_everywhere(core::operations& gate, const pcp_request& asked, std::string& out,
+                                 ha::member_order what)
+{
+    const auto elsewhere = co_await gate.tell_members(what);
+    std::string answer;
+    auto refused = answer_at_once(gate, asked, answer);
+    if (refused) co_return refused;
+    if (elsewhere && !ha::is_stop(what)) {
+        co_return refusal{.message = what == ha::member_order::reload
+                                         ? "PCP: error while processing reload config request for "
+                                           "cluster"
+                                         : "process log rotation request failed",
+                          .detail = elsewhere->detail};
+    }
+    out += answer;
+    co_return std::nullopt;
+}
+
+awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& asked,
+                                  std::string& out)
+{
+    const auto everybody = co_await gate.take_census();
+    if (!everybody) {
+        co_return refusal{.message = asked.letter == 'P' ? "informing process info failed"
+                                                         : "informing process count failed",
+                          .detail = "the sessions could not be counted"};
+    }
+    const auto source = source_of(gate, &*everybody);
+    if (asked.letter == 'P') co_return add_process_info(out, source, asked.number, asked.text);
+    add_process_count(out, source);
+    co_return std::nullopt;
+}
+
+}  // namespace
+
+awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, std::string& out)
+{
+    switch (asked.letter) {
+    case 'N':
+    case 'P': co_return co_await tell_processes(gate, asked, out);
+    case 'C': co_return succeed(out, 'c', co_await gate.attach(asked.number));
+    case 'D':
+    case 'd': co_return succeed(out, 'd', co_await gate.detach(asked.number, asked.letter == 'd'));
+    case 'J':
+    case 'j': {
+        const auto done = co_await promote_node(gate, asked.number, asked.letter == 'j');
+        if (done.warning.empty()) co_return succeed(out, 'd', done.refused);
+        // Pgpool-II's programs read only the first text.
+        protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});
+        co_return std::nullopt;
+    }
+    case 'O': {
+        auto how = co_await gate.recover(asked.number);
+        co_return succeed(out, 'c', std::move(how));
+    }
+    default: break;
+    }
+    const auto order = order_to_all(asked);
+    if (!order) co_return answer_at_once(gate, asked, out);
+    co_return co_await do_everywhere(gate, asked, out, *order);
+}
+
+std::optional<core::stop_mode> stop_wanted_by(const pcp_request& asked)
+{
+    if (asked.letter != 'T' && asked.letter != 't') return std::nullopt;
+    switch (asked.option) {
+    case 's': return core::stop_mode::smart;
+    case 'f': return core::stop_mode::fast;
+    case 'i': return core::stop_mode::immediate;
+    default: return std::nullopt;
+    }
+}
+
+std::string deed_of(const pcp_request& asked)
+{
+    const std::string everywhere = " on all nodes of the watchdog";
+    switch (asked.letter) {
+    case 'C': return fmt::format("attach node {}", asked.number);
+    case 'D': return fmt::format("detach node {}", asked.number);
+    case 'd': return fmt::format("detach node {} gracefully", asked.number);
+    case 'J':
+    case 'j': return fmt::format("promote node {}", asked.number);
+    case 'G': return "forget all cached results";
+    case 'O': return fmt::format("recover node {}", asked.number);
+    case 'T': return "stop";
+    case 't': return "stop" + everywhere;
+    case 'V': return "rotate the log" + (asked.option == 'c' ? everywhere : "");
+    case 'Z': return "reload the configuration" + (asked.option == 'c' ? everywhere : "");
+    default: return {};
+    }
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,149 @@
+#include "admin/pcp_client/pcp_client_conversation.hpp"
+
+#include "admin/pcp_client/pcp_client_record.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::admin::pcp_client {
+
+namespace {
+
+constexpr std::size_t body_bytes_max = 4 << 20;
+constexpr std::size_t answer_bytes_max = 256 << 20;
+
+struct server_error {
+    std::string severity = "ERROR";
+    std::string message = "Unknown Error";
+    std::string detail;
+};
+
+server_error read_error(std::string_view body)
+{
+    server_error read;
+    for (const auto field : protocol::pcp_texts(body)) {
+        if (field.empty()) break;
+        const auto text = fit_for_terminal(field.substr(1));
+        switch (field.front()) {
+        case 'S': read.severity = text; break;
+        case 'M': read.message = text; break;
+        case 'D': read.detail = text; break;
+        default: break;
+        }
+    }
+    return read;
+}
+
+std::string to_text(const server_error& error)
+{
+    return fmt::format("{}:  {}\n{}", error.severity, error.message,
+                       error.detail.empty() ? "" : fmt::format("DETAIL:  {}\n", error.detail));
+}
+
+}  // namespace
+
+std::string error_text(std::string_view body)
+{
+    return to_text(read_error(body));
+}
+
+request make_request(const program& what, const call& asked)
+{
+    const bool is_special =
+        what.special_request != 0 && (asked.is_graceful || asked.is_for_cluster);
+    return {.type = is_special ? what.special_request : what.request,
+            .body = what.body(asked),
+            .answer = what.answer};
+}
+
+talk::talk(std::string user, const config::secret& password, request asked)
+    : user_(std::move(user)),
+      asked_(std::move(asked))
+{
+    auto hash = protocol::pcp_stored_hash(password.view());
+    stored_hash_ = config::secret{hash};
+    config::wipe(hash);
+    protocol::add_pcp_packet(output_, 'M', {});
+}
+
+talk::state talk::take(std::string_view bytes)
+{
+    input_ += bytes;
+    std::size_t taken = 0;
+    while (state_ != state::done && state_ != state::failed) {
+        const auto next =
+            protocol::next_pcp_packet(std::string_view{input_}.substr(taken), body_bytes_max);
+        if (!next) {
+            state_ = fail(invalid_response().what());
+        } else if (!*next) {
+            break;
+        } else {
+            state_ = take_packet(**next);
+            taken += (*next)->size;
+        }
+    }
+    input_.erase(0, taken);
+    return state_;
+}
+
+talk::state talk::take_packet(const protocol::pcp_packet& packet)
+{
+    const auto letter = config::printable({&packet.type, 1});
+    trace_ += fmt::format("DEBUG: recv: tos=\"{}\", len={}\n", letter, packet.size - 1);
+    if (packet.type == 'E') return fail(error_text(packet.body));
+    if (packet.type == 'N') {
+        trace_ += "BACKEND " + error_text(packet.body);
+        return state_;
+    }
+    if (state_ == state::wants_salt && packet.type == 'm') return take_salt(packet.body);
+    if (state_ == state::wants_login && packet.type == 'r') return take_login(packet.body);
+    if (state_ == state::wants_answer && packet.type == asked_.answer)
+        return take_answer(packet.body);
+    return fail(fmt::format("ERROR: invalid PCP packet type =\"{}\"", letter));
+}
+
+talk::state talk::take_salt(std::string_view salt)
+{
+    const auto digest = protocol::pcp_digest(stored_hash_.view(), user_, salt);
+    if (digest.empty()) return fail(invalid_response().what());
+    protocol::add_pcp_packet(output_, 'R', {user_, digest});
+    return state::wants_login;
+}
+
+talk::state talk::take_login(std::string_view body)
+{
+    const auto verdict = body.substr(0, body.find('\0'));
+    if (verdict != "AuthenticationOK")
+        return fail(
+            fmt::format("ERROR: authentication failed. reason=\"{}\"", config::printable(verdict)));
+    protocol::add_pcp_packet_of(output_, asked_.type, asked_.body);
+    trace_ += fmt::format("DEBUG: send: tos=\"{}\", len={}\n", asked_.type, asked_.body.size() + 4);
+    return state::wants_answer;
+}
+
+talk::state talk::take_answer(std::string_view body)
+{
+    constexpr std::array row_tags{"NodeInfo", "ProcessInfo", "ProcessConfig", "Failover"};
+    const auto tag = body.substr(0, body.find('\0'));
+    const auto rest = body.substr(std::min(tag.size() + 1, body.size()));
+    const bool is_last = tag == "CommandComplete";
+    // The number of rows says nothing that their end does not say.
+    if (tag == "ArraySize") return state::wants_answer;
+    if (!is_last && std::ranges::find(row_tags, tag) == row_tags.end())
+        return fail(invalid_response().what());
+    row_bytes_ += sizeof(std::string) + rest.size();
+    if (row_bytes_ > answer_bytes_max) return fail(invalid_response().what());
+    if (!is_last || !rest.empty()) rows_.emplace_back(rest);
+    return is_last ? state::done : state::wants_answer;
+}
+
+talk::state talk::fail(std::string why)
+{
+    failure_ = std::move(why);
+    return state::failed;
+}
+
+}  // namespace pgtorii::admin::pcp_client

@@ -1,0 +1,68 @@
+#pragma once
+
+#include "admin/pcp_client/pcp_client_programs.hpp"
+#include "config/text/secret.hpp"
+#include "protocol/pcp_packet.hpp"
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::admin::pcp_client {
+
+/// What a program asks of the server.
+struct request {
+    char type;
+    std::string body;
+    char answer;  ///< Type of the packets that answer it.
+};
+
+request make_request(const program& what, const call& asked);
+
+/// The conversation of a program with a PCP server, without I/O: it logs in, asks one thing and
+/// takes the answer. Any bytes of the server are legal input.
+class talk {
+public:
+    enum class state : std::uint8_t {
+        wants_salt,
+        wants_login,
+        wants_answer,
+        done,    ///< rows() has the answer.
+        failed,  ///< failure() tells why.
+    };
+
+    talk(std::string user, const config::secret& password, request asked);
+
+    /// Takes what the server has sent. Nothing more is taken when it is done or has failed.
+    state take(std::string_view bytes);
+
+    /// Returns what is to be sent now, and forgets it.
+    std::string take_output() { return std::exchange(output_, {}); }
+    /// Returns a line for each packet since the last call, as --debug shows them.
+    std::string take_trace() { return std::exchange(trace_, {}); }
+    const answer_rows& rows() const { return rows_; }
+    const std::string& failure() const { return failure_; }
+
+private:
+    state take_packet(const protocol::pcp_packet& packet);
+    state take_salt(std::string_view salt);
+    state take_login(std::string_view body);
+    state take_answer(std::string_view body);
+    state fail(std::string why);
+
+    std::string user_;
+    config::secret stored_hash_;
+    request asked_;
+    state state_ = state::wants_salt;
+    std::string input_;
+    std::string output_;
+    std::string trace_;
+    answer_rows rows_;
+    std::size_t row_bytes_ = 0;
+    std::string failure_;
+};
+
+/// What an E packet tells, as Pgpool-II's programs show it.
+std::string error_text(std::string_view body);
+
+}  // namespace pgtorii::admin::pcp_client

@@ -1,0 +1,144 @@
+#include "admin/pcp_client/pcp_client_io.hpp"
+
+#include "config/parameters/settings.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <memory>
+#include <netdb.h>
+#include <ostream>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+namespace pgtorii::admin::pcp_client {
+
+namespace {
+
+using runtime::descriptor;
+
+constexpr std::size_t read_bytes = 64 << 10;
+// Debian's place first: in the other one every user may put a socket.
+constexpr std::array usual_directories{config::socket_directory, "/tmp"};
+
+/// Returns a closed one, and errno, if that fails.
+descriptor connected(int family, const sockaddr* address, socklen_t size)
+{
+    descriptor made{::socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    if (!made.is_open()) return made;
+    while (::connect(made.get(), address, size) != 0) {
+        if (errno == EINTR) continue;
+        const int cause = errno;
+        made.close();
+        errno = cause;
+        break;
+    }
+    return made;
+}
+
+descriptor connect_in(const std::string& path)
+{
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    if (path.size() >= sizeof address.sun_path) {
+        errno = ENAMETOOLONG;
+        return {};
+    }
+    path.copy(address.sun_path, path.size());
+    return connected(AF_UNIX, reinterpret_cast<const sockaddr*>(&address), sizeof address);
+}
+
+std::string socket_path(std::string_view directory, int port)
+{
+    return fmt::format("{}/.s.PGSQL.{}", directory, port);
+}
+
+[[noreturn]] void refuse(std::string_view what, std::string_view name, std::string_view why)
+{
+    throw refused{fmt::format("ERROR: connection to {} \"{}\" failed with error \"{}\"", what,
+                              config::printable(name), why)};
+}
+
+connection connect_locally(int port)
+{
+    int cause = 0;
+    for (const auto* const directory : usual_directories) {
+        connection made{.socket = connect_in(socket_path(directory, port)), .host = "localhost"};
+        if (made.socket.is_open()) return made;
+        if (cause == 0) cause = errno;
+    }
+    refuse("socket", socket_path(usual_directories.front(), port), std::strerror(cause));
+}
+
+/// The first address that answers.
+connection connect_by_tcp(const std::string& host, int port)
+{
+    addrinfo wanted{};
+    wanted.ai_socktype = SOCK_STREAM;
+    addrinfo* found = nullptr;
+    const int failure = ::getaddrinfo(host.c_str(), std::to_string(port).c_str(), &wanted, &found);
+    if (failure != 0) refuse("host", host, ::gai_strerror(failure));
+    const std::unique_ptr<addrinfo, void (*)(addrinfo*)> addresses{found, &::freeaddrinfo};
+    int cause = 0;
+    for (const auto* each = found; each != nullptr; each = each->ai_next) {
+        connection made{.socket = connected(each->ai_family, each->ai_addr, each->ai_addrlen),
+                        .host = host};
+        if (made.socket.is_open()) return made;
+        cause = errno;
+    }
+    refuse("host", host, std::strerror(cause));
+}
+
+void send_all(const descriptor& socket, std::string_view bytes)
+{
+    while (!bytes.empty()) {
+        const auto count = ::send(socket.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+        if (count < 0 && errno == EINTR) continue;
+        // What the server has said before it left is still to be read.
+        if (count <= 0) return;
+        bytes.remove_prefix(static_cast<std::size_t>(count));
+    }
+}
+
+}  // namespace
+
+connection connect_to(const std::string& host, int port)
+{
+    if (host.empty()) return connect_locally(port);
+    if (!host.starts_with('/')) return connect_by_tcp(host, port);
+    const auto path = socket_path(host, port);
+    const bool is_usual =
+        std::ranges::find(usual_directories, std::string_view{host}) != usual_directories.end();
+    connection made{.socket = connect_in(path), .host = is_usual ? "localhost" : host};
+    if (!made.socket.is_open()) refuse("socket", path, std::strerror(errno));
+    return made;
+}
+
+void hold(talk& conversation, const descriptor& socket, std::ostream* trace)
+{
+    std::string buffer(read_bytes, '\0');
+    for (auto state = talk::state::wants_salt;
+         state != talk::state::done && state != talk::state::failed;) {
+        send_all(socket, conversation.take_output());
+        const auto count = ::recv(socket.get(), buffer.data(), buffer.size(), 0);
+        if (count < 0 && errno == EINTR) continue;
+        if (count <= 0) throw refused{"ERROR: unable to read data from socket."};
+        state = conversation.take({buffer.data(), static_cast<std::size_t>(count)});
+        if (trace != nullptr) *trace << conversation.take_trace();
+    }
+}
+
+void take_leave(const descriptor& socket, std::ostream* trace)
+{
+    std::string packet;
+    protocol::add_pcp_packet(packet, 'X', {});
+    send_all(socket, packet);
+    if (trace != nullptr) *trace << "DEBUG: send: tos=\"X\", len=4\n";
+}
+
+}  // namespace pgtorii::admin::pcp_client

@@ -1,0 +1,29 @@
+#pragma once
+
+#include "admin/pcp_client/pcp_client_conversation.hpp"
+#include "core/runtime/descriptor.hpp"
+
+#include <iosfwd>
+#include <string>
+
+namespace pgtorii::admin::pcp_client {
+
+/// A connection to a PCP server.
+struct connection {
+    runtime::descriptor socket;
+    /// What the password file calls the server.
+    std::string host;
+};
+
+/// Waits until a server takes the connection. `host` may be a directory, or empty: then a Unix
+/// socket is looked for where Pgpool-II has it. Throws refused.
+connection connect_to(const std::string& host, int port);
+
+/// Waits until the conversation is done. `trace` is shown what --debug wants, if it is not null.
+/// Throws refused if the connection ends before.
+void hold(talk& conversation, const runtime::descriptor& socket, std::ostream* trace);
+
+/// Tells the server that nothing more will come.
+void take_leave(const runtime::descriptor& socket, std::ostream* trace);
+
+}  // namespace pgtorii::admin::pcp_client

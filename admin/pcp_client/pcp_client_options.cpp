@@ -1,0 +1,190 @@
+#include "admin/pcp_client/pcp_client_options.hpp"
+
+#include "admin/cli/own_account.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <getopt.h>
+
+namespace pgtorii::admin::pcp_client {
+
+namespace {
+
+constexpr int port_min = 1'024;
+constexpr int port_max = 65'535;
+constexpr std::size_t user_bytes_max = 127;  // what Pgpool-II's server takes
+constexpr std::string_view common_keys = "UhpwWdvV?";
+
+struct option_row {
+    char key;  ///< In program::options. A capital where two options share a letter.
+    char letter;
+    const char* name;
+    const char* argument;  ///< For the help. Null: it takes none.
+    const char* meaning;   ///< For the help.
+};
+
+constexpr option_row option_table[] = {
+    {'U', 'U', "username", "NAME", "who you are in pcp.conf (your name in the system)"},
+    {'h', 'h', "host", "HOST", "host of the server, or directory of its Unix socket"},
+    {'p', 'p', "port", "PORT", "port of the server for PCP (9898)"},
+    {'w', 'w', "no-password", nullptr, "never ask for a password"},
+    {'W', 'W', "password", nullptr, "ask for the password, also when the password file has it"},
+    {'n', 'n', "node-id", "ID", "the node, counted from 0; or without -n"},
+    {'N', 'n', "watchdog-id", "ID", "one node of the watchdog, 0 for that which is asked"},
+    {'P', 'P', "process-id", "PID", "one process; or without -P"},
+    {'a', 'a', "all", nullptr, "all nodes, as without a number"},
+    {'A', 'a', "all", nullptr, "also places without a connection"},
+    {'m', 'm', "mode", "MODE", "smart (wait for all clients), fast or immediate"},
+    {'s', 's', "scope", "SCOPE", "local (this one), or cluster: all nodes of the watchdog"},
+    {'g', 'g', "gracefully", nullptr, "wait until all clients have left"},
+    {'S', 's', "switchover", nullptr, "promote the server itself, and stop the old primary"},
+    {'d', 'd', "debug", nullptr, "show the packets"},
+    {'V', 'V', "version", nullptr, "show the version"},
+    {'v', 'v', "verbose", nullptr, "a line for each value, with its name"},
+    {'?', '?', "help", nullptr, "this text"},
+};
+
+std::vector<option_row> options_of(const program& what)
+{
+    std::vector<option_row> own;
+    std::ranges::copy_if(option_table, std::back_inserter(own), [&](const option_row& each) {
+        return common_keys.find(each.key) != common_keys.npos ||
+               what.options.find(each.key) != what.options.npos;
+    });
+    return own;
+}
+
+std::string advice(const program& what)
+{
+    return fmt::format("Try \"{} --help\" for more information.\n", what.name);
+}
+
+std::int64_t read_number(const program& what, const number_rule& rule, const std::string& text)
+{
+    std::int64_t value = 0;
+    const auto* const end = text.data() + text.size();
+    const auto read = std::from_chars(text.data(), end, value);
+    if (read.ec != std::errc{} || read.ptr != end || value < rule.min || value > rule.max)
+        throw refused{
+            fmt::format("{}: Invalid {} \"{}\", {}", what.name, rule.name, text, rule.must)};
+    return value;
+}
+
+/// The first letter of the word, which may stand alone.
+char read_word(const program& what, std::string_view name, const std::string& text,
+               std::initializer_list<std::string_view> words, std::string_view must)
+{
+    for (const auto each : words) {
+        if (text == each || text == each.substr(0, 1)) return each.front();
+    }
+    throw refused{fmt::format("{}: Invalid {} \"{}\", {}", what.name, name, text, must)};
+}
+
+void apply(const program& what, char key, const std::string& value, call& asked)
+{
+    constexpr number_rule port{.name = "port number",
+                               .min = port_min,
+                               .max = port_max,
+                               .must = "must be between 1024 and 65535"};
+    switch (key) {
+    case 'U': asked.user = value; break;
+    case 'h': asked.host = value; break;
+    case 'p': asked.port = static_cast<int>(read_number(what, port, value)); break;
+    case 'w': asked.never_asks = true; break;
+    case 'W': asked.always_asks = true; break;
+    case 'n':
+    case 'N':
+    case 'P': asked.number = read_number(what, *what.number, value); break;
+    case 'a':
+    case 'A': asked.shows_all = true; break;
+    case 'm':
+        asked.stop_mode = read_word(what, "shutdown mode", value, {"smart", "fast", "immediate"},
+                                    "must be either \"smart\" \"immediate\" or \"fast\"");
+        break;
+    case 's':
+        asked.is_for_cluster = read_word(what, "command scope", value, {"cluster", "local"},
+                                         "must be either \"cluster\" or \"local\"") == 'c';
+        break;
+    case 'g': asked.is_graceful = true; break;
+    case 'S': asked.is_switchover = true; break;
+    case 'd': asked.is_debug = true; break;
+    case 'v': asked.is_verbose = true; break;
+    case 'V': asked.wants_version = true; break;
+    default: asked.wants_help = true; break;
+    }
+}
+
+void read_options(const program& what, std::vector<char*>& words, call& asked)
+{
+    const auto own = options_of(what);
+    std::string short_options;
+    std::vector<::option> long_options;
+    for (const auto& each : own) {
+        // getopt tells by a question mark that an option is wrong.
+        if (each.letter != '?') short_options += each.letter;
+        if (each.argument != nullptr) short_options += ':';
+        long_options.push_back({each.name, each.argument != nullptr ? 1 : 0, nullptr, each.key});
+    }
+    long_options.push_back({});
+    optind = 0;  // glibc: begin anew
+    opterr = 1;
+    const auto count = static_cast<int>(words.size()) - 1;
+    for (;;) {
+        int index = -1;
+        const int found =
+            ::getopt_long(count, words.data(), short_options.c_str(), long_options.data(), &index);
+        if (found == -1) return;
+        if (found == '?' && index < 0) throw refused{advice(what)};
+        const auto row =
+            index >= 0 ? own.begin() + index
+                       : std::ranges::find(own, static_cast<char>(found), &option_row::letter);
+        apply(what, row->key, optarg != nullptr ? optarg : "", asked);
+    }
+}
+
+}  // namespace
+
+call parse_call(const program& what, std::span<const char* const> arguments)
+{
+    std::vector<char*> words;  // getopt_long reorders the pointers, never the texts
+    for (const char* each : arguments) words.push_back(const_cast<char*>(each));
+    words.push_back(nullptr);
+    call asked;
+    asked.program_name = what.name;
+    asked.wants_help = arguments.size() > 1 && arguments[1] == std::string_view{"-?"};
+    if (asked.wants_help) return asked;
+    read_options(what, words, asked);
+    if (asked.wants_help || asked.wants_version) return asked;
+    for (auto word = words.begin() + optind; *word != nullptr; ++word) {
+        if (what.number != nullptr && !asked.number)
+            asked.number = read_number(what, *what.number, *word);
+        else
+            asked.ignored.emplace_back(*word);
+    }
+    if (what.needs_number && !asked.number)
+        throw refused{
+            fmt::format("{}: missing {}\n{}", what.name, what.number->name, advice(what))};
+    if (asked.user.empty()) asked.user = own_account().name;
+    if (asked.user.size() > user_bytes_max)
+        throw refused{"ERROR: PCP authorization failed. username too long."};
+    return asked;
+}
+
+std::string help_text(const program& what)
+{
+    std::string text = fmt::format("{} - {}\n\nUsage:\n  {} [OPTION]...{}\n\nOptions:\n", what.name,
+                                   what.purpose, what.name,
+                                   what.number == nullptr ? ""
+                                   : what.needs_number    ? fmt::format(" {}", what.number->name)
+                                                       : fmt::format(" [{}]", what.number->name));
+    for (const auto& each : options_of(what)) {
+        const auto name = each.argument != nullptr ? fmt::format("{}={}", each.name, each.argument)
+                                                   : std::string(each.name);
+        text += fmt::format("  -{}, --{:<18} {}\n", each.letter, name, each.meaning);
+    }
+    return text;
+}
+
+}  // namespace pgtorii::admin::pcp_client

@@ -1,0 +1,95 @@
+#include "admin/pcp_client/pcp_client_programs.hpp"
+
+#include "admin/pcp_client/pcp_client_output.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::pcp_client {
+
+namespace {
+
+using namespace std::string_literals;
+
+// Pgpool-II has room for 128 nodes, and its server refuses the last of these numbers.
+constexpr number_rule node{
+    .name = "node-id", .min = 0, .max = 128, .must = "must be between 0 and 128"};
+constexpr number_rule watchdog{.name = "watchdog-id",
+                               .min = 0,
+                               .must =
+                                   "must be a positive number or zero for a local watchdog node"};
+constexpr number_rule process{.name = "process-id", .min = 1, .must = "must be greater than 0"};
+
+std::string nothing(const call&)
+{
+    return {};
+}
+
+/// The number, or what stands for all of them.
+template <int All>
+std::string number(const call& asked)
+{
+    return std::to_string(asked.number.value_or(All)) + '\0';
+}
+
+/// "s" promotes the server as well, "n" changes only what Pgpool-II thinks of it.
+std::string promotion(const call& asked)
+{
+    return fmt::format("{} ", asked.number.value_or(0)) + '\0' + (asked.is_switchover ? 's' : 'n');
+}
+
+std::string scope(const call& asked)
+{
+    return asked.is_for_cluster ? "c" : "l";
+}
+
+std::string mode(const call& asked)
+{
+    return {asked.stop_mode};
+}
+
+constexpr program programs[] = {
+    {"pcp_attach_node", "let a node take part again", "n", &node, true,  //
+     'C', 0, 'c', number<0>, print_done},
+    {"pcp_detach_node", "take a node out", "ng", &node, true,  //
+     'D', 'd', 'd', number<0>, print_done},
+    {"pcp_failover_history", "show failovers and switchovers", "", nullptr, false,  //
+     'Y', 0, 'y', nothing, print_failovers},
+    {"pcp_health_check_stats", "show figures of a node's health check", "n", &node, true,  //
+     'H', 0, 'h', number<0>, print_health_check},
+    {"pcp_invalidate_query_cache", "forget all cached results", "", nullptr, false,  //
+     'G', 0, 'g', nothing, print_done},
+    {"pcp_log_rotate", "begin a new log file", "s", nullptr, false,  //
+     'V', 0, 'v', scope, print_done},
+    {"pcp_node_count", "show how many nodes there are", "", nullptr, false,  //
+     'L', 0, 'l', nothing, print_node_count},
+    {"pcp_node_info", "show one node, or all", "na", &node, false,  //
+     'I', 0, 'i', number<-1>, print_nodes},
+    {"pcp_pool_status", "show the configuration", "", nullptr, false,  //
+     'B', 0, 'b', nothing, print_settings},
+    {"pcp_proc_count", "list the processes that serve clients", "", nullptr, false,  //
+     'N', 0, 'n', nothing, print_process_ids},
+    {"pcp_proc_info", "show connections of one process, or of all", "PA", &process, false,  //
+     'P', 0, 'p', number<0>, print_processes},
+    {"pcp_promote_node", "make a node the primary", "ngS", &node, true,  //
+     'J', 'j', 'd', promotion, print_done},
+    {"pcp_recovery_node", "make a node anew from the primary", "n", &node, true,  //
+     'O', 0, 'c', number<0>, print_done},
+    {"pcp_reload_config", "read the configuration again", "s", nullptr, false,  //
+     'Z', 0, 'z', scope, print_done},
+    {"pcp_stop_pgpool", "stop the server", "ms", nullptr, false,  //
+     'T', 't', 't', mode, print_done},
+    {"pcp_watchdog_info", "show the watchdog's nodes", "N", &watchdog, false,  //
+     'W', 0, 'w', number<-1>, print_watchdog},
+};
+
+}  // namespace
+
+const program* find_program(std::string_view name)
+{
+    const auto* const found = std::ranges::find(programs, name, &program::name);
+    return found == std::end(programs) ? nullptr : found;
+}
+
+}  // namespace pgtorii::admin::pcp_client

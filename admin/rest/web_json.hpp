@@ -1,0 +1,62 @@
+#pragma once
+
+#include "admin/rest/web_message.hpp"
+#include "admin/server/json_text.hpp"
+#include "core/base/clock.hpp"
+#include "core/runtime/executor.hpp"
+#include "ha/view/refusal.hpp"
+
+#include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
+
+#include <chrono>
+#include <string_view>
+#include <utility>
+
+namespace pgtorii::admin {
+
+struct web_call;
+
+/// "2026-11-22T21:47:30Z"; null for the epoch, which stands for "never".
+boost::json::value json_time(std::chrono::system_clock::time_point when);
+/// Null where there is none. (With braces, a json::value of another one is an array.)
+template <class Value>
+boost::json::value json_optional(bool is_there, Value&& value)
+{
+    return is_there ? boost::json::value(std::forward<Value>(value)) : boost::json::value(nullptr);
+}
+web_answer json_answer(const boost::json::value& what);
+/// How a command went: 200, or 409 with the reason.
+web_answer answer_of(const ha::outcome& how);
+
+// The rows of web_routes, by file.
+
+// web_servers.cpp
+runtime::awaitable<web_answer> get_servers(web_call& call);
+runtime::awaitable<web_answer> get_events(web_call& call);
+runtime::awaitable<web_answer> attach_server(web_call& call);
+runtime::awaitable<web_answer> detach_server(web_call& call);
+runtime::awaitable<web_answer> promote_server(web_call& call);
+runtime::awaitable<web_answer> recover_server(web_call& call);
+// web_watchdog.cpp
+runtime::awaitable<web_answer> get_watchdog(web_call& call);
+// web_sessions.cpp
+runtime::awaitable<web_answer> get_pools(web_call& call);
+runtime::awaitable<web_answer> get_sessions(web_call& call);
+runtime::awaitable<web_answer> get_pins(web_call& call);
+runtime::awaitable<web_answer> get_cache(web_call& call);
+runtime::awaitable<web_answer> forget_cache(web_call& call);
+// web_parameters.cpp
+runtime::awaitable<web_answer> get_parameters(web_call& call);
+runtime::awaitable<web_answer> reload_parameters(web_call& call);
+runtime::awaitable<web_answer> explain_statement(web_call& call);
+// web_process.cpp
+runtime::awaitable<web_answer> get_liveness(web_call& call);
+runtime::awaitable<web_answer> get_readiness(web_call& call);
+runtime::awaitable<web_answer> get_overview(web_call& call);
+runtime::awaitable<web_answer> get_metrics(web_call& call);
+runtime::awaitable<web_answer> get_page(web_call& call);
+runtime::awaitable<web_answer> get_api_document(web_call& call);
+runtime::awaitable<web_answer> drain(web_call& call);
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,171 @@
+#include "admin/rest/web_message.hpp"
+
+#include "config/text/text.hpp"
+
+#include <boost/asio/buffer.hpp>
+#include <boost/beast/http/error.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/status.hpp>
+#include <boost/beast/http/string_body.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <ctime>
+
+namespace pgtorii::admin {
+
+namespace {
+
+namespace http = boost::beast::http;
+
+std::string text_of(boost::beast::string_view view)
+{
+    return {view.data(), view.size()};
+}
+
+/// Undoes %41 and the like; nullopt if a percent sign stands before anything else.
+std::optional<std::string> decode(std::string_view text, bool has_plus)
+{
+    std::string clear;
+    for (std::size_t i = 0; i < text.size(); ++i) {
+        if (text[i] != '%') {
+            clear += has_plus && text[i] == '+' ? ' ' : text[i];
+            continue;
+        }
+        unsigned value = 0;
+        const auto digits = text.substr(i + 1, 2);
+        const auto [end, failure] =
+            std::from_chars(digits.data(), digits.data() + digits.size(), value, 16);
+        if (failure != std::errc{} || end != digits.data() + 2) return std::nullopt;
+        clear += static_cast<char>(value);
+        i += 2;
+    }
+    return clear;
+}
+
+}  // namespace
+
+struct web_reader::parser {
+    parser()
+    {
+        reading.header_limit(head_bytes_max);
+        reading.body_limit(body_bytes_max);
+        reading.eager(true);
+    }
+
+    http::request_parser<http::string_body> reading;
+    bool was_invited = false;
+};
+
+web_reader::web_reader() = default;
+web_reader::~web_reader() = default;
+
+web_answer web_error(unsigned status, std::string_view message, std::string_view detail)
+{
+    boost::json::object told{{"error", boost::json::string_view{message.data(), message.size()}}};
+    if (!detail.empty()) told["detail"] = boost::json::string_view{detail.data(), detail.size()};
+    return {.status = status, .body = boost::json::serialize(told) + "\n"};
+}
+
+std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head)
+{
+    auto bytes = fmt::format(
+        "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nConnection: {}\r\n"
+        "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n",
+        answer.status, text_of(http::obsolete_reason(static_cast<http::status>(answer.status))),
+        answer.type, answer.body.size(), keeps_alive ? "keep-alive" : "close");
+    bytes += fmt::format("Date: {:%a, %d %b %Y %H:%M:%S} GMT\r\n", fmt::gmtime(std::time(nullptr)));
+    for (const auto& [name, value] : answer.fields) bytes += fmt::format("{}: {}\r\n", name, value);
+    bytes += "\r\n";
+    if (!is_head) bytes += answer.body;
+    return bytes;
+}
+
+bool web_reader::is_within() const
+{
+    return parser_ && parser_->reading.got_some();
+}
+
+web_reader::step web_reader::refuse(unsigned status, std::string_view why)
+{
+    refusal_ = web_error(status, why);
+    return step::refuse;
+}
+
+bool web_reader::read_target(std::string_view target)
+{
+    // The absolute form, which proxies send. Its host counts, not the field (RFC 9112, 3.2.2).
+    const auto slashes = target.find("://");
+    const auto scheme = config::lower_case(target.substr(0, slashes));
+    std::string local;
+    if (slashes != std::string_view::npos && (scheme == "http" || scheme == "https")) {
+        target.remove_prefix(slashes + 3);
+        request_.host = target.substr(0, target.find_first_of("/?"));
+        target.remove_prefix(request_.host.size());
+        local = fmt::format("{}{}", target.starts_with('/') ? "" : "/", target);
+        target = local;
+    }
+    const auto mark = target.find('?');
+    const auto path = decode(target.substr(0, mark), false);
+    if (!target.starts_with('/') || !path) return false;
+    request_.path = *path;
+    if (mark == std::string_view::npos) return true;
+    for (auto rest = target.substr(mark + 1); !rest.empty();) {
+        const auto part = rest.substr(0, rest.find('&'));
+        rest.remove_prefix(std::min(part.size() + 1, rest.size()));
+        const auto equals = part.find('=');
+        const auto name = decode(part.substr(0, equals), true);
+        const auto value = equals == std::string_view::npos ? std::string{}
+                                                            : decode(part.substr(equals + 1), true);
+        if (!name || !value) return false;
+        request_.query[*name] = *value;
+    }
+    return true;
+}
+
+web_reader::step web_reader::next(std::string& input)
+{
+    if (!parser_) parser_ = std::make_unique<parser>();
+    auto& reading = parser_->reading;
+    boost::system::error_code failure;
+    while (!input.empty() && !reading.is_done()) {
+        const auto used = reading.put(boost::asio::buffer(input), failure);
+        input.erase(0, used);
+        if (failure || used == 0) break;
+    }
+    if (failure == http::error::header_limit)
+        return refuse(431, "the head of the request is too long");
+    if (failure == http::error::body_limit)
+        return refuse(413, "the body of the request is too long");
+    if (failure && failure != http::error::need_more)
+        return refuse(400, fmt::format("this is no HTTP request: {}", failure.message()));
+    if (!reading.is_done()) {
+        if (!reading.is_header_done() || parser_->was_invited) return step::wait;
+        if (reading.get()[http::field::expect] != "100-continue") return step::wait;
+        parser_->was_invited = true;
+        return step::invite;
+    }
+    auto message = reading.release();
+    parser_.reset();
+    const auto field = [&message](http::field name) { return text_of(message[name]); };
+    request_ = {.method = text_of(message.method_string()),
+                .path = {},
+                .query = {},
+                .body = std::move(message.body()),
+                .authorization = field(http::field::authorization),
+                .content_type = field(http::field::content_type),
+                .host = field(http::field::host),
+                .origin = field(http::field::origin),
+                .fetch_site = text_of(message["Sec-Fetch-Site"]),
+                .fetch_mode = text_of(message["Sec-Fetch-Mode"]),
+                .keeps_alive = message.keep_alive()};
+    if (!read_target({message.target().data(), message.target().size()}))
+        return refuse(400, "the path of the request can't be read");
+    return step::request;
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,110 @@
+// REST: the configuration, and where a statement would go under it.
+
+#include "admin/rest/web_json.hpp"
+#include "admin/rest/web_routes.hpp"
+#include "config/load/load.hpp"
+#include "config/load/reload.hpp"
+#include "config/parameters/parameter.hpp"
+#include "config/parameters/show.hpp"
+#include "routing/analyze.hpp"
+#include "routing/decision.hpp"
+#include "routing/rules.hpp"
+
+#include <boost/json/array.hpp>
+
+#include <algorithm>
+
+namespace pgtorii::admin {
+
+namespace {
+
+namespace json = boost::json;
+using config::settings;
+using runtime::awaitable;
+
+/// The three states that a parameter can be in: as it runs, as it would be after a reload, and as
+/// the file has it, which may take a restart.
+struct parameter_states {
+    const settings& running;
+    const settings& reloaded;
+    const config::load_outcome& file;
+};
+
+json::object parameter_of(const parameter_states& states, const config::parameter& row,
+                          std::size_t index)
+{
+    const auto name = config::indexed_name(row, index);
+    const auto place = states.file.places.find(name);
+    const bool is_set = place != states.file.places.end();
+    const auto [file, line] = is_set ? place->second : config::setting_place{};
+    // By their values: a password shows as stars whatever it is.
+    const auto text = [&](const settings& of) { return config::to_text(row, row.get(of, index)); };
+    const bool changes = text(states.reloaded) != text(states.running);
+    return {{"name", json_text(name)},
+            {"value", json_text(config::shown_value(states.running, row, index))},
+            {"file", json_optional(is_set, json_text(file))},
+            {"line", json_optional(is_set, line)},
+            {"after_reload", json_text(config::shown_value(states.reloaded, row, index))},
+            {"changes_at_reload", changes},
+            {"needs_restart", text(states.file.values) != text(states.reloaded)},
+            {"meaning", json_text(row.meaning)}};
+}
+
+}  // namespace
+
+awaitable<web_answer> get_parameters(web_call& call)
+{
+    const auto running = call.house.gate.settings();
+    const auto file = config::load_file(call.house.config_file);
+    // With an error in the file, a reload changes nothing.
+    const auto reloaded =
+        file.has_errors() ? *running : config::reload(*running, file.values).values;
+    const parameter_states states{*running, reloaded, file};
+    json::array all;
+    config::for_each_parameter([&](const config::section&, const config::parameter& row) {
+        if (!row.alias_of.empty()) return;
+        const auto count =
+            std::max(config::slot_count(*running, row), config::slot_count(reloaded, row));
+        for (std::size_t i = 0; i < count; ++i) {
+            if (config::is_configured(*running, row, i) || config::is_configured(reloaded, row, i))
+                all.push_back(parameter_of(states, row, i));
+        }
+    });
+    json::array remarks;
+    for (const auto& each : file.diagnostics) {
+        if (each.level != config::severity::notice)
+            remarks.push_back(json_text(config::to_text(each)));
+    }
+    co_return json_answer(
+        json::object{{"parameters", std::move(all)}, {"remarks", std::move(remarks)}});
+}
+
+awaitable<web_answer> reload_parameters(web_call& call)
+{
+    call.house.gate.reload();
+    co_return answer_of(std::nullopt);
+}
+
+awaitable<web_answer> explain_statement(web_call& call)
+{
+    const auto* const sql = call.body.if_contains("sql");
+    if (!sql || !sql->is_string()) co_return web_error(400, "\"sql\" must be a text");
+    const auto& text = sql->get_string();
+    const auto settings = call.house.gate.settings();
+    const auto& view = call.house.gate.view();
+    const auto rules = routing::make_rules(*settings);
+    const auto facts = routing::analyze({text.data(), text.size()}, {});
+    const routing::session_traits session;
+    const auto found = routing::decide(*facts, session, *view, rules);
+    const auto verdicts = routing::explain(*facts, session, *view, rules);
+    const int node = found.target == routing::target::primary ? view->primary : -1;
+    json::array lines;
+    for (const auto& line : routing::lines_of(found, node, verdicts))
+        lines.push_back(json_text(line));
+    co_return json_answer(json::object{{"target", json_text(routing::name_of(found.target))},
+                                       {"reason", json_text(routing::name_of(found.reason))},
+                                       {"why", json_text(routing::text_of(found.reason))},
+                                       {"lines", std::move(lines)}});
+}
+
+}  // namespace pgtorii::admin

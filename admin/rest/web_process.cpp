@@ -1,0 +1,150 @@
+// The status page, metrics, and what tells an orchestrator how the process is.
+
+#include "admin/metrics/metrics.hpp"
+#include "admin/rest/embedded_files.hpp"
+#include "admin/rest/web_json.hpp"
+#include "admin/rest/web_routes.hpp"
+#include "core/command_line.hpp"
+
+#include <boost/json/array.hpp>
+
+namespace pgtorii::admin {
+
+namespace {
+
+using runtime::awaitable;
+
+constexpr std::string_view plain_text = "text/plain; charset=utf-8";
+
+/// Why new clients should go elsewhere; empty: they are welcome.
+std::string_view unreadiness_of(const web_house& house)
+{
+    if (house.is_draining) return "draining";
+    const auto& view = *house.gate.view();
+    if (view.main_node() < 0) return "no server is up";
+    if (view.is_valid(view.primary) &&
+        view.nodes[static_cast<std::size_t>(view.primary)].is_failing)
+        return "the primary fails its checks";
+    const bool has_primaries =
+        house.gate.settings()->backend_clustering_mode != config::clustering_mode::raw;
+    return has_primaries && view.primary < 0 && view.leaving < 0 ? "no primary is known" : "";
+}
+
+}  // namespace
+
+awaitable<web_answer> get_liveness(web_call&)
+{
+    co_return web_answer{.body = "ok\n", .type = plain_text};
+}
+
+awaitable<web_answer> get_readiness(web_call& call)
+{
+    const auto why = unreadiness_of(call.house);
+    if (why.empty()) co_return web_answer{.body = "ok\n", .type = plain_text};
+    co_return web_answer{.status = 503, .body = std::string{why} + "\n", .type = plain_text};
+}
+
+awaitable<web_answer> drain(web_call& call)
+{
+    const auto* const wish = call.body.if_contains("drain");
+    if (wish && !wish->is_bool()) co_return web_error(400, "\"drain\" must be true or false");
+    call.house.is_draining = !wish || wish->get_bool();
+    co_return answer_of(std::nullopt);
+}
+
+awaitable<web_answer> get_overview(web_call& call)
+{
+    namespace json = boost::json;
+    using enum core::session_activity;
+    const auto& gate = call.house.gate;
+    const auto& figures = gate.figures();
+    std::uint64_t queries = 0;
+    std::uint64_t transactions = 0;
+    for (const auto& each : figures.databases()) {
+        queries += each.queries;
+        transactions += each.transactions;
+    }
+    json::array routes;
+    for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
+        const auto why = static_cast<routing::reason>(i);
+        const auto count = figures.reason_count(why);
+        if (count == 0) continue;
+        routes.push_back(json::object{{"reason", json_text(routing::name_of(why))},
+                                      {"why", json_text(routing::text_of(why))},
+                                      {"queries", count}});
+    }
+    co_return json_answer(json::object{
+        {"version", core::pgtorii_version},
+        {"ready", unreadiness_of(call.house).empty()},
+        {"clients",
+         json::object{{"logging_in", figures.session_count(logging_in)},
+                      {"active", figures.session_count(serving)},
+                      {"idle", figures.session_count(idle)},
+                      {"idle_in_transaction", figures.session_count(idle_in_transaction)},
+                      {"waiting", gate.count_links().waiting_sessions}}},
+        {"paused", gate.paused() != nullptr},
+        {"queries", queries},
+        {"transactions", transactions},
+        {"routes", std::move(routes)}});
+}
+
+awaitable<web_answer> get_cache(web_call& call)
+{
+    namespace json = boost::json;
+    const auto cache = core::report_of(call.house.gate.cache());
+    json::array misses;
+    for (std::size_t i = 0; i < cache.misses.size(); ++i) {
+        const auto why = static_cast<routing::cache_refusal>(i);
+        if (cache.misses[i] == 0) continue;
+        misses.push_back(json::object{{"reason", json_text(routing::name_of(why))},
+                                      {"why", json_text(routing::text_of(why))},
+                                      {"reads", cache.misses[i]}});
+    }
+    co_return json_answer(json::object{{"enabled", cache.is_on},
+                                       {"since", json_time(cache.began)},
+                                       {"hits", cache.hits},
+                                       {"misses", std::move(misses)},
+                                       {"results", cache.store.count},
+                                       {"bytes", cache.store.bytes},
+                                       {"bytes_max", cache.store.bytes_max},
+                                       {"evictions", cache.store.evicted_count}});
+}
+
+awaitable<web_answer> forget_cache(web_call& call)
+{
+    auto* const cache = call.house.gate.cache();
+    if (!cache) co_return web_error(409, "query cache is not enabled");
+    cache->forget_all();
+    co_return answer_of(std::nullopt);
+}
+
+awaitable<web_answer> get_metrics(web_call& call)
+{
+    constexpr std::string_view type = "text/plain; version=0.0.4; charset=utf-8";
+    const auto& gate = call.house.gate;
+    const auto format = call.request.query.find("format");
+    if (format == call.request.query.end())
+        co_return web_answer{.body = metrics_of(gate), .type = type};
+    if (format->second != "pgpool2") co_return web_error(400, "format can only be pgpool2");
+    const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
+    const auto everybody = co_await call.house.gate.take_census();
+    if (!everybody) co_return web_error(503, "the sessions could not be counted");
+    co_return web_answer{.body = pgpool2_metrics_of(gate, *everybody, this_one), .type = type};
+}
+
+awaitable<web_answer> get_page(web_call&)
+{
+    web_answer page{.body = std::string{status_page}, .type = "text/html; charset=utf-8"};
+    page.fields.emplace_back("Content-Security-Policy",
+                             "default-src 'none'; script-src 'unsafe-inline'; style-src "
+                             "'unsafe-inline'; connect-src 'self'; img-src data:; "
+                             "frame-ancestors 'none'; base-uri 'none'; form-action 'none'");
+    co_return page;
+}
+
+awaitable<web_answer> get_api_document(web_call&)
+{
+    co_return web_answer{.body = std::string{api_document}};
+}
+
+}  // namespace pgtorii::admin

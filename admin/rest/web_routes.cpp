@@ -1,0 +1,134 @@
+#include "admin/rest/web_routes.hpp"
+
+#include "admin/rest/web_json.hpp"
+#include "config/text/odd_character.hpp"
+#include "config/text/secret.hpp"
+#include "config/text/text.hpp"
+
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+namespace pgtorii::admin {
+
+namespace {
+
+using enum web_right;
+
+constexpr web_route routes[] = {
+    {"GET", "/", none, &get_page},
+    {"GET", "/livez", none, &get_liveness},
+    {"GET", "/readyz", none, &get_readiness},
+    {"GET", "/openapi.json", none, &get_api_document},
+    {"GET", "/metrics", read, &get_metrics},
+    {"GET", "/api/overview", read, &get_overview},
+    {"GET", "/api/servers", read, &get_servers},
+    {"GET", "/api/events", read, &get_events},
+    {"GET", "/api/watchdog", read, &get_watchdog},
+    {"GET", "/api/pools", read, &get_pools},
+    {"GET", "/api/sessions", read, &get_sessions},
+    {"GET", "/api/pins", read, &get_pins},
+    {"GET", "/api/cache", read, &get_cache},
+    {"GET", "/api/parameters", read, &get_parameters},
+    {"POST", "/api/route", read, &explain_statement},
+    {"POST", "/api/servers/{id}/attach", act, &attach_server, "attach node"},
+    {"POST", "/api/servers/{id}/detach", act, &detach_server, "detach node"},
+    {"POST", "/api/servers/{id}/promote", act, &promote_server, "promote node"},
+    {"POST", "/api/servers/{id}/recover", act, &recover_server, "recover node"},
+    {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
+    {"POST", "/api/cache/forget", act, &forget_cache, "forget all cached results"},
+    {"POST", "/api/drain", act, &drain, "drain"},
+};
+
+/// Whether the path fits; `node` is the number that stands for {id}.
+bool fits(std::string_view pattern, std::string_view path, int& node)
+{
+    constexpr std::string_view id = "{id}";
+    const auto at = pattern.find(id);
+    if (at == std::string_view::npos) return pattern == path;
+    if (!path.starts_with(pattern.substr(0, at))) return false;
+    path.remove_prefix(at);
+    const auto [end, failure] = std::from_chars(path.data(), path.data() + path.size(), node);
+    return failure == std::errc{} && node >= 0 &&
+           std::string_view{end, path.data() + path.size()} == pattern.substr(at + id.size());
+}
+
+/// The object that a POST carries: none at all is an empty one.
+std::optional<boost::json::object> read_body(const web_request& request)
+{
+    if (request.body.empty()) return boost::json::object{};
+    boost::system::error_code failure;
+    auto read = boost::json::parse({request.body.data(), request.body.size()}, failure);
+    if (failure || !read.is_object()) return std::nullopt;
+    return std::move(read.get_object());
+}
+
+}  // namespace
+
+std::span<const web_route> web_routes()
+{
+    return routes;
+}
+
+found_route find_route(const web_request& request)
+{
+    // HEAD is GET without its body.
+    const auto method = request.method == "HEAD" ? std::string_view{"GET"} : request.method;
+    std::string allowed;
+    for (const auto& each : routes) {
+        int node = -1;
+        if (!fits(each.path, request.path, node)) continue;
+        // Load balancers probe by OPTIONS, as HAProxy does by default.
+        const bool is_probe = each.path == "/readyz" || each.path == "/livez";
+        if (each.method == method || (is_probe && method == "OPTIONS")) return {&each, node};
+        allowed = is_probe               ? "GET, HEAD, OPTIONS"
+                  : each.method == "GET" ? "GET, HEAD"
+                                         : each.method;
+    }
+    if (allowed.empty())
+        return {.refusal =
+                    web_error(404, "there is nothing here; /openapi.json tells what there is")};
+    auto refusal = web_error(405, fmt::format("this path takes {} only", allowed));
+    refusal.fields.emplace_back("Allow", allowed);
+    return {.refusal = std::move(refusal)};
+}
+
+runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int node,
+                                          const web_request& request)
+{
+    web_call call{.house = house, .request = request, .node = node, .body = {}};
+    if (route.method == "POST") {
+        // A form of another page can't send this type.
+        const auto type = config::lower_case(request.content_type);
+        if (!request.body.empty() && !type.starts_with("application/json"))
+            co_return web_error(415, "the body must have the type application/json");
+        auto body = read_body(request);
+        if (!body) co_return web_error(400, "the body is no JSON object");
+        call.body = std::move(*body);
+    }
+    co_return co_await route.serve(call);
+}
+
+boost::json::value json_time(std::chrono::system_clock::time_point when)
+{
+    if (when == std::chrono::system_clock::time_point{}) return nullptr;
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(when);
+    return json_text(fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(seconds)));
+}
+
+web_answer json_answer(const boost::json::value& what)
+{
+    return {.body = boost::json::serialize(what) + "\n"};
+}
+
+web_answer answer_of(const ha::outcome& how)
+{
+    if (how) return web_error(409, how->message, config::without_passwords(how->detail));
+    return json_answer(boost::json::object{{"done", true}});
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,155 @@
+// REST: the servers, what has happened to them, and what an administrator does with them.
+
+#include "admin/rest/web_json.hpp"
+#include "admin/rest/web_routes.hpp"
+#include "admin/server/promotion.hpp"
+#include "admin/show/node_words.hpp"
+#include "admin/show/pool_tables.hpp"
+#include "ha/view/cluster_config.hpp"
+
+#include <boost/json/array.hpp>
+#include <fmt/format.h>
+
+namespace pgtorii::admin {
+
+namespace {
+
+namespace json = boost::json;
+using runtime::awaitable;
+
+json::value id_or_null(int node)
+{
+    return json_optional(node >= 0, node);
+}
+
+json::object counts_of(const core::node_counts& counts)
+{
+    using enum routing::statement_class;
+    return {{"select", counts.of(select)}, {"insert", counts.of(insert)},
+            {"update", counts.of(update)}, {"delete", counts.of(delete_)},
+            {"ddl", counts.of(ddl)},       {"other", counts.of(other)}};
+}
+
+json::object errors_of(const core::node_counts& counts)
+{
+    using enum core::error_severity;
+    return {{"error", counts.of(error)}, {"fatal", counts.of(fatal)}, {"panic", counts.of(panic)}};
+}
+
+/// How far a standby is behind: in bytes, or in seconds where the delay is measured so.
+void add_delay(json::object& server, const ha::node_view& node, const config::settings& settings)
+{
+    server["delay_bytes"] = nullptr;
+    server["delay_seconds"] = nullptr;
+    if (node.is_several) return;
+    if (ha::measures_delay_by_time(settings)) {
+        const std::chrono::duration<double> length = node.replication_delay_time;
+        server["delay_seconds"] = length.count();
+    } else {
+        server["delay_bytes"] = node.replication_delay;
+    }
+}
+
+json::object server_of(const ha::node_view& node, const admin_source& source,
+                       const core::link_counts& links, std::uint64_t busy_count)
+{
+    const auto& counts = source.counters[static_cast<std::size_t>(node.id)];
+    const auto open = links.open.find(node.id);
+    const auto why = word_of(node.why_down);
+    json::object server{
+        {"id", node.id},
+        {"host", json_text(node.hostname)},
+        {"port", node.port},
+        {"status", json_text(word_of(node.status))},
+        {"reason", json_optional(!why.empty(), json_text(why))},
+        {"role", json_text(role_of(node, source))},
+        {"weight", node.weight_normalized},
+        {"replication_state", json_text(node.replication_state)},
+        {"sync_state", json_text(node.replication_sync_state)},
+        {"timeline", node.timeline},
+        {"connections", open == links.open.end() ? 0 : open->second},
+        {"busy_connections", busy_count},
+        {"connections_max", links.open_max},
+        {"statements", counts_of(counts)},
+        {"errors", errors_of(counts)},
+        {"last_status_change", json_time(node.last_status_change)},
+    };
+    add_delay(server, node, source.settings);
+    return server;
+}
+
+json::object failover_of(const ha::failover_record& each)
+{
+    json::array steps;
+    for (const auto& phase : each.phases) {
+        const std::chrono::duration<double> length = phase.length;
+        steps.push_back(json::object{{"name", json_text(phase.name)}, {"seconds", length.count()}});
+    }
+    return {{"kind", json_text(each.kind)},
+            {"server", id_or_null(each.node)},
+            {"new_primary", id_or_null(each.new_primary)},
+            {"started", json_time(each.started)},
+            {"outcome", json_text(each.outcome)},
+            {"cause", json_text(each.cause)},
+            {"lost_bytes", each.lost_bytes},
+            {"detail", json_text(each.detail)},
+            {"hint", json_text(each.hint)},
+            {"steps", std::move(steps)}};
+}
+
+bool wants(const web_call& call, std::string_view name)
+{
+    const auto* const found = call.body.if_contains(json::string_view{name.data(), name.size()});
+    return found && found->is_bool() && found->get_bool();
+}
+
+}  // namespace
+
+awaitable<web_answer> get_servers(web_call& call)
+{
+    const auto& gate = call.house.gate;
+    const auto& view = gate.view();
+    const auto counters = gate.counters();
+    const auto links = gate.count_links();
+    const admin_source source{.view = view, .settings = *gate.settings(), .counters = counters};
+    json::array servers;
+    for (const auto& node : view->nodes) {
+        if (node.port == 0) continue;  // a hole between ids
+        servers.push_back(server_of(node, source, links, gate.figures().busy_count(node.id)));
+    }
+    co_return json_answer(
+        json::object{{"primary", id_or_null(view->primary)}, {"servers", std::move(servers)}});
+}
+
+awaitable<web_answer> get_events(web_call& call)
+{
+    json::array events;
+    for (const auto& each : call.house.gate.failovers()) events.push_back(failover_of(each));
+    co_return json_answer(json::object{{"events", std::move(events)}});
+}
+
+awaitable<web_answer> attach_server(web_call& call)
+{
+    co_return answer_of(co_await call.house.gate.attach(call.node));
+}
+
+awaitable<web_answer> detach_server(web_call& call)
+{
+    const bool gracefully = wants(call, "gracefully");
+    co_return answer_of(co_await call.house.gate.detach(call.node, gracefully));
+}
+
+awaitable<web_answer> promote_server(web_call& call)
+{
+    const bool gracefully = wants(call, "gracefully");
+    const auto done = co_await promote_node(call.house.gate, call.node, gracefully);
+    if (done.warning.empty()) co_return answer_of(done.refused);
+    co_return json_answer(json::object{{"done", true}, {"warning", json_text(done.warning)}});
+}
+
+awaitable<web_answer> recover_server(web_call& call)
+{
+    co_return answer_of(co_await call.house.gate.recover(call.node));
+}
+
+}  // namespace pgtorii::admin

@@ -1,0 +1,285 @@
+#include "admin/check/check_cluster.hpp"
+#include "admin/check/check_logins.hpp"
+#include "config/load/load.hpp"
+#include "ha/view/error.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii;
+using namespace pgtorii::admin::doctor;
+
+namespace {
+
+/// A primary and a standby that nothing is wrong with.
+struct world {
+    explicit world(const std::string& more = "")
+    {
+        const auto loaded = config::load_text("pgpool.conf", R"(
+            backend_hostname0 = 'db0'
+            backend_port0 = 5432
+            backend_data_directory0 = '/data'
+            backend_data_directory1 = '/data'
+            backend_application_name0 = 'first'
+            backend_hostname1 = 'db1'
+            backend_port1 = 5433
+            backend_application_name1 = 'second'
+            sr_check_user = 'checker'
+            num_init_children = 8
+            )" + more);
+        REQUIRE_FALSE(loaded.has_errors());
+        of.file = "pgpool.conf";
+        of.passwd_file = "pool_passwd";
+        of.written = of.values = loaded.values;
+        of.cluster = ha::cluster_config_of(of.values);
+        for (const auto& node : of.cluster.nodes) {
+            server_facts server;
+            server.node = node.id;
+            server.look.by = logins_at(of, node).front();
+            server.look.seen.verdict = ha::verdict::answered;
+            server.look.seen.facts.system_identifier = 7;
+            server.look.seen.facts.start_time = std::to_string(node.id);
+            server.look.seen.facts.connection_count_max = 97;
+            server.rights = user_rights{true, true};
+            facts.servers.push_back(server);
+        }
+        told(0).receivers.push_back(
+            {.application_name = "second", .state = "streaming", .sync_state = "async"});
+        told(1).in_recovery = true;
+        told(1).is_receiving = true;
+        facts.asked_node = 0;
+    }
+
+    ha::server_facts& told(std::size_t node) { return facts.servers.at(node).look.seen.facts; }
+
+    std::string findings() const
+    {
+        std::string lines;
+        for (const auto& part : {judge_secrets(of, facts), judge_cluster(of, facts),
+                                 judge_logins(of, facts), judge_recovery(of, facts)}) {
+            for (const auto& each : part) lines += to_text(each) + "\n";
+        }
+        return lines;
+    }
+
+    configuration of;
+    cluster_facts facts;
+};
+
+ha::observation refusal(std::string sqlstate, std::string message)
+{
+    ha::observation seen;
+    seen.verdict = ha::verdict::refused;
+    seen.failure = ha::errc::server_refused;
+    seen.sqlstate = std::move(sqlstate);
+    seen.message = std::move(message);
+    return seen;
+}
+
+ha::observation failure(ha::verdict how, error_code why)
+{
+    ha::observation seen;
+    seen.verdict = how;
+    seen.failure = why;
+    return seen;
+}
+
+std::string finding_on(const std::string& more, const ha::observation& seen)
+{
+    world here{more};
+    here.facts.servers[1].look.seen = seen;
+    return here.findings();
+}
+
+secret_facts secret(core::credential::kind kind, ha::observation seen)
+{
+    secret_facts made;
+    made.user = "alice";
+    made.kind = kind;
+    made.seen = std::move(seen);
+    return made;
+}
+
+std::string finding_on(const secret_facts& what)
+{
+    world here;
+    here.facts.secrets = {what};
+    return here.findings();
+}
+
+}  // namespace
+
+TEST_CASE("A sound cluster has no finding")
+{
+    CHECK(world{}.findings().empty());
+}
+
+TEST_CASE("A server that can't be reached has one line")
+{
+    const auto refused =
+        boost::system::errc::make_error_code(boost::system::errc::connection_refused);
+    CHECK(
+        finding_on("", failure(ha::verdict::absent, refused)) ==
+        "node 1 (db1:5433): error: it can't be reached: Connection refused; hint: Start PostgreSQL "
+        "there, with that address in its listen_addresses, or correct backend_hostname1 and "
+        "backend_port1.\n");
+    CHECK_THAT(finding_on("", failure(ha::verdict::absent, ha::errc::check_late)),
+               Catch::Contains("no answer within connect_timeout"));
+}
+
+TEST_CASE("A login that fails names user, server, PostgreSQL's words and what to write")
+{
+    const auto wrong = refusal("28P01", "password authentication failed for user \"checker\"");
+    CHECK(finding_on("", wrong) ==
+          "node 1 (db1:5433): error: sr_check_user \"checker\" can't log in to database "
+          "\"postgres\": "
+          "password authentication failed for user \"checker\"; hint: Run pgtorii passwd -m -u "
+          "checker -f pgpool.conf, or write sr_check_password = '...'\n");
+    CHECK_THAT(finding_on("sr_check_password = 'x'\n", wrong),
+               Catch::Contains("Write the right password: sr_check_password = '...'"));
+    CHECK_THAT(finding_on("", failure(ha::verdict::refused, ha::errc::password_missing)),
+               Catch::Contains("none is configured; hint: Run pgtorii passwd -m -u checker"));
+    CHECK_THAT(finding_on("", refusal("28000", "no pg_hba.conf entry for host \"10.0.0.5\", user "
+                                               "\"checker\", database \"postgres\"")),
+               Catch::Contains("host postgres checker 10.0.0.5/32 scram-sha-256"));
+    CHECK_THAT(finding_on("", refusal("28000", "kein pg_hba.conf-Eintrag für Host »fe80::1«")),
+               Catch::Contains("host postgres checker fe80::1/128 scram-sha-256"));
+    CHECK_THAT(finding_on("", refusal("28000", "no pg_hba.conf entry for host \"[local]\"")),
+               Catch::Contains("local postgres checker scram-sha-256"));
+    CHECK_THAT(finding_on("", refusal("28000", "role \"checker\" does not exist")),
+               Catch::Contains("CREATE ROLE \"checker\" LOGIN"));
+    CHECK_THAT(finding_on("", refusal("3D000", "database \"postgres\" does not exist")),
+               Catch::Contains("Write sr_check_database = 'postgres'"));
+    CHECK_THAT(finding_on("", refusal("42501", "permission denied")),
+               Catch::Contains("GRANT CONNECT ON DATABASE \"postgres\" TO \"checker\""));
+}
+
+TEST_CASE("A server's text does nothing to a terminal, and takes one line")
+{
+    const auto told = finding_on("", refusal("XX000", "\x1b[2J\n" + std::string(5'000, 'x')));
+    CHECK(told.find('\x1b') == std::string::npos);
+    CHECK(std::count(told.begin(), told.end(), '\n') == 1);
+    CHECK(told.size() < 1'000);
+}
+
+TEST_CASE("Each user and database logs in once")
+{
+    const world here{"health_check_user = 'checker'\nhealth_check_period = 5\n"
+                     "recovery_user = 'checker'\nauth_query = 'x'\nauth_user = 'asker'\n"};
+    const auto logins = logins_at(here.of, here.of.node(0));
+    REQUIRE(logins.size() == 2);
+    CHECK(logins[0].as.user == "checker");
+    CHECK(logins[1].what == purpose::directory);
+    CHECK(logins[1].as.application_name == "pgtorii check");
+}
+
+TEST_CASE("Other users than that of the look have their own parameters")
+{
+    world here{"recovery_user = 'root'\n"};
+    here.facts.servers[0].others.push_back(
+        {.by = logins_at(here.of, here.of.node(0)).at(1), .seen = refusal("28P01", "no")});
+    CHECK_THAT(here.findings(), Catch::Contains("recovery_user \"root\" can't log in") &&
+                                    Catch::Contains("write recovery_password = '...'"));
+}
+
+TEST_CASE("Secrets of pool_passwd that can't log in")
+{
+    using kind = core::credential::kind;
+    const auto unsupported = failure(ha::verdict::refused, ha::errc::authentication_unsupported);
+    CHECK(
+        finding_on(secret(kind::password, refusal("28P01", "wrong"))) ==
+        "pool_passwd: error: the secret of user \"alice\" can't log in at node 0: wrong; hint: Run "
+        "pgtorii passwd -m -u alice -f pgpool.conf\n");
+    CHECK_THAT(finding_on(secret(kind::md5, unsupported)),
+               Catch::Contains("md5 can't answer SCRAM-SHA-256"));
+    CHECK_THAT(finding_on(secret(kind::password, refusal("28000", "role does not exist"))),
+               Catch::Contains("CREATE ROLE \"alice\" LOGIN"));
+    auto verifier =
+        secret(kind::verifier, failure(ha::verdict::refused, ha::errc::password_missing));
+    CHECK(finding_on(verifier).empty());
+    verifier.is_same_verifier = true;
+    CHECK(finding_on(verifier).empty());
+    verifier.is_same_verifier = false;
+    CHECK_THAT(finding_on(verifier), Catch::Contains("SCRAM verifier of user \"alice\""));
+    // The password was right, or other databases may be open.
+    CHECK(finding_on(secret(kind::password, refusal("42501", "no CONNECT"))).empty());
+    CHECK(finding_on(secret(kind::password, refusal("28000", "no pg_hba.conf entry"))).empty());
+}
+
+TEST_CASE("More connections than a server lets in, and how many would fit")
+{
+    world here{"num_init_children = 32\nmax_pool = 4\n"};
+    here.told(1).connection_count_max = 200;
+    CHECK_THAT(here.findings(),
+               Catch::StartsWith("node 0 (db0:5432): warning: node 0 lets in 97 connections") &&
+                   Catch::Contains("hint: Write num_init_children = 23. Or: ") &&
+                   !Catch::Contains("node 1"));
+}
+
+TEST_CASE("Roles that don't fit")
+{
+    world here;
+    SECTION("no primary")
+    {
+        here.told(0).in_recovery = here.told(0).is_receiving = true;
+        CHECK_THAT(here.findings(),
+                   Catch::Contains("there is no primary: all servers are standbys"));
+    }
+    SECTION("two primaries")
+    {
+        here.told(1).in_recovery = false;
+        CHECK_THAT(here.findings(), Catch::Contains("nodes 0 and 1 are primaries"));
+    }
+    SECTION("another cluster")
+    {
+        here.told(1).system_identifier = 8;
+        CHECK_THAT(here.findings(),
+                   Catch::StartsWith("node 1 (db1:5433): error: it belongs to another cluster"));
+    }
+    SECTION("one server twice")
+    {
+        here.told(1) = here.told(0);
+        CHECK_THAT(here.findings(), Catch::Contains("it is the same server as node 0"));
+    }
+    SECTION("a standby that doesn't stream")
+    {
+        here.told(1).is_receiving = false;
+        here.told(0).receivers.clear();
+        CHECK_THAT(here.findings(), Catch::Contains("does not stream from the primary") &&
+                                        Catch::Contains("must lead to db0, port 5432"));
+    }
+    CHECK(std::ranges::count(here.findings(), '\n') == 1);
+}
+
+TEST_CASE("An application_name that matches no standby")
+{
+    world here;
+    here.told(0).receivers[0].application_name = "walreceiver";
+    CHECK(here.findings() ==
+          "pgpool.conf: warning: backend_application_name1 = 'second' is no standby's name: "
+          "pg_stat_replication of node 0 has \"walreceiver\"; hint: Write "
+          "backend_application_name1 = "
+          "'walreceiver', or set application_name=second in primary_conninfo of node 1.\n");
+}
+
+TEST_CASE("Rights that sr_check_user lacks")
+{
+    world here{"auto_promote = on\n"};
+    for (auto& each : here.facts.servers) each.rights = user_rights{false, true};
+    CHECK_THAT(here.findings(), Catch::Contains("ALTER ROLE \"checker\" SUPERUSER"));
+    world other;
+    for (auto& each : other.facts.servers) each.rights = user_rights{false, false};
+    CHECK_THAT(other.findings(), Catch::Contains("GRANT pg_monitor TO \"checker\""));
+}
+
+TEST_CASE("What an online recovery would fail for")
+{
+    world here{"recovery_user = 'checker'\nrecovery_1st_stage_command = 'copy'\n"};
+    here.facts.recovery = recovery_facts{};
+    CHECK(here.findings().empty());
+    here.facts.recovery = recovery_facts{false, false, false, false};
+    const auto told = here.findings();
+    CHECK(std::ranges::count(told, '\n') == 4);
+    CHECK_THAT(told, Catch::Contains("CREATE EXTENSION pgpool_recovery") &&
+                         Catch::Contains("no script \"copy\"") &&
+                         Catch::Contains("no script \"pgpool_remote_start\""));
+}

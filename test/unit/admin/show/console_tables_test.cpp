@@ -1,0 +1,31 @@
+#include "admin/show/console_tables.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii;
+using namespace pgtorii::admin;
+using namespace std::chrono_literals;
+
+TEST_CASE("Averages are of the time since the last sample but one")
+{
+    const auto begun = clock::now();
+    const auto after = [](std::uint64_t queries, std::chrono::microseconds time) {
+        return stats_period::counts{{.name = "app", .queries = queries, .query_time = time}};
+    };
+    stats_period period;
+    CHECK(period.averages(after(1, 1us), begun).empty());
+    period.take(after(100, 1s), begun);
+    period.take(after(500, 2s), begun + 30s);
+    const auto seen = period.averages(after(700, 4s), begun + 60s).at("app");
+    CHECK(seen.queries == 10);          // a second
+    CHECK(seen.query_time == 5'000);    // microseconds of each
+    CHECK(seen.transaction_time == 0);  // there was none
+}
+
+TEST_CASE("A database that is new has been at work since the sample")
+{
+    const auto begun = clock::now();
+    stats_period period;
+    period.take({}, begun);
+    CHECK(period.averages({{.name = "new", .queries = 20}}, begun + 10s).at("new").queries == 2);
+}
