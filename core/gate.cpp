@@ -2,8 +2,8 @@
 
 #include "core/cache/shared_results.hpp"
 #include "core/catalog/catalog_service.hpp"
-#include "core/gate_limits.hpp"
 #include "core/links/connection_budget.hpp"
+#include "core/process_limits.hpp"
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"

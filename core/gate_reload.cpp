@@ -2,7 +2,7 @@
 
 #include "core/gate.hpp"
 
-#include "core/gate_limits.hpp"
+#include "core/process_limits.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
 #include "core/session/session_census.hpp"

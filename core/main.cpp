@@ -22,7 +22,7 @@
 #include "core/command_line.hpp"
 #include "core/daemon.hpp"
 #include "core/gate.hpp"
-#include "core/login_files_of.hpp"
+#include "core/login_files.hpp"
 #include "core/runtime/errand.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/pid_file.hpp"

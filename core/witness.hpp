@@ -1,11 +1,11 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/member_door.hpp"
 #include "core/operations.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/signals.hpp"
+#include "core/watchdog_acceptor.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 
 #include <boost/asio/io_context.hpp>

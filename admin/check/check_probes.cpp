@@ -3,7 +3,7 @@
 #include "admin/cli/server_challenge.hpp"
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
-#include "core/cache/memcached_words.hpp"
+#include "core/cache/memcached_replies.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/task_group.hpp"
 #include "ha/client/address_source_io.hpp"

@@ -8,7 +8,7 @@
 #include "admin/check/check_start.hpp"
 #include "admin/check/check_watchdog.hpp"
 #include "admin/cli/check_config.hpp"
-#include "core/login_files_of.hpp"
+#include "core/login_files.hpp"
 #include "core/runtime/pid_file.hpp"
 
 #include <fmt/format.h>

@@ -4,7 +4,7 @@
 #include "config/load/load.hpp"
 #include "config/load/unserved.hpp"
 #include "core/login/login_rules.hpp"
-#include "core/login_files_of.hpp"
+#include "core/login_files.hpp"
 #include "core/runtime/tls_loading.hpp"
 
 #include <algorithm>

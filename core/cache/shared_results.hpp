@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/cache/memcached_words.hpp"
+#include "core/cache/memcached_replies.hpp"
 #include "core/cache/sealed_result.hpp"
 #include "core/cache/write_leases.hpp"
 #include "core/runtime/executor.hpp"

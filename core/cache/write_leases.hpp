@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/cache/memcached_words.hpp"
+#include "core/cache/memcached_replies.hpp"
 
 #include <chrono>
 #include <cstddef>

@@ -6,7 +6,7 @@
 #include "core/session/router.hpp"
 #include "core/session/traces.hpp"
 #include "core/session/verdicts.hpp"
-#include "core/state/settings_look.hpp"
+#include "core/state/settings_check.hpp"
 
 #include <algorithm>
 #include <array>

@@ -2,7 +2,7 @@
 
 #include "core/catalog/catalog_service.hpp"
 #include "core/session/named_statements.hpp"
-#include "core/state/settings_look.hpp"
+#include "core/state/settings_check.hpp"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/state/settings_look.hpp"
+#include "core/state/settings_check.hpp"
 #include "routing/relation_cache.hpp"
 #include "routing/statement_facts.hpp"
 

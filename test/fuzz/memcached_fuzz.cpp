@@ -1,7 +1,7 @@
 // What memcached may answer, and what may stand in its items. The first byte chooses the pieces in
 // which it arrives.
 
-#include "core/cache/memcached_words.hpp"
+#include "core/cache/memcached_replies.hpp"
 #include "core/cache/sealed_result.hpp"
 #include "protocol/byte_reader.hpp"
 #include "test/fuzz/pieces.hpp"

@@ -1,4 +1,4 @@
-#include "core/gate_limits.hpp"
+#include "core/process_limits.hpp"
 
 #include <algorithm>
 #include <string>

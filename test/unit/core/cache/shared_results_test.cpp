@@ -1,4 +1,4 @@
-#include "core/cache/memcached_words.hpp"
+#include "core/cache/memcached_replies.hpp"
 #include "core/cache/sealed_result.hpp"
 
 #include <catch2/catch.hpp>

@@ -1,4 +1,4 @@
-#include "core/state/settings_look.hpp"
+#include "core/state/settings_check.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "core/state/settings_look.hpp"
+#include "core/state/settings_check.hpp"
 
 #include <algorithm>
 #include <map>

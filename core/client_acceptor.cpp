@@ -1,4 +1,4 @@
-#include "core/client_door.hpp"
+#include "core/client_acceptor.hpp"
 
 #include "core/links/connection_budget.hpp"
 #include "protocol/writer.hpp"

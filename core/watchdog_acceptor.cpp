@@ -1,4 +1,4 @@
-#include "core/member_door.hpp"
+#include "core/watchdog_acceptor.hpp"
 
 #include "core/accepting.hpp"
 #include "core/runtime/log.hpp"

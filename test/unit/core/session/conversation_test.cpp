@@ -1,7 +1,7 @@
 // Whole conversations between a client, its session and a server, without a server: the test speaks
 // for both ends. Each is played to its end, and again with either end lost at each step in turn.
 
-#include "session_stage.hpp"
+#include "test/unit/core/session/session_stage.hpp"
 
 #include <catch2/catch.hpp>
 

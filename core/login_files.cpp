@@ -1,4 +1,4 @@
-#include "core/login_files_of.hpp"
+#include "core/login_files.hpp"
 
 #include <fmt/format.h>
 

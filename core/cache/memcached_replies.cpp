@@ -1,4 +1,4 @@
-#include "core/cache/memcached_words.hpp"
+#include "core/cache/memcached_replies.hpp"
 
 #include <fmt/format.h>
 
