@@ -13,12 +13,12 @@ if(PGTORII_SANITIZE)
 endif()
 
 if(NOT PGTORII_SANITIZE)  # sanitizers have a malloc of their own
-  add_library(heap_meter MODULE heap_meter.cpp)
-  add_library(hanging_names MODULE hanging_names.cpp)
+  add_library(heap_meter MODULE ../support/heap_meter.cpp)
+  add_library(hanging_names MODULE ../support/hanging_names.cpp)
   set(heap_meter --heap-meter $<TARGET_FILE:heap_meter>)
 endif()
 
-add_executable(address_holder address_holder.cpp)  # for test_virtual_address
+add_executable(address_holder ../support/address_holder.cpp)  # for test_virtual_address
 target_link_libraries(address_holder PRIVATE pgtorii_ha)
 
 # run.py ends with 77 when a test was skipped and none has failed.
@@ -67,7 +67,8 @@ if(NOT PGTORII_SANITIZE)
   foreach(major 13 18)
     set(prefix ${PGTORII_VARIANT}_versions_${major})
     add_test(NAME ${prefix}_fetch CONFIGURATIONS versions
-      COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/postgres_versions.py ${major} ${CMAKE_BINARY_DIR})
+      COMMAND /usr/bin/python3 -B ${PROJECT_SOURCE_DIR}/test/support/postgres_versions.py ${major}
+        ${CMAKE_BINARY_DIR})
     set_tests_properties(${prefix}_fetch PROPERTIES LABELS versions TIMEOUT 900 FIXTURES_SETUP postgres_${major})
     foreach(file IN LISTS modules)
       string(REGEX REPLACE "^test_(.*)\\.py$" "\\1" module ${file})

@@ -22,11 +22,13 @@ import time
 import traceback
 from pathlib import Path
 
-import gate
-import harness
-from harness import Skip
+HERE = Path(__file__).resolve().parent
+sys.path.insert(1, str(HERE.parent / "support"))
 
-HERE = Path(__file__).parent
+import gate  # noqa: E402
+import harness  # noqa: E402
+from harness import Skip  # noqa: E402
+
 TEST_LIMIT = 180  # seconds; a test that takes longer hangs. A module may have its own
 LAST_GRACE = 20   # seconds for a test to notice that its gate was killed
 LINE_LENGTH_MAX = 2000  # of what is shown of a failure

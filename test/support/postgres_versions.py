@@ -1,7 +1,7 @@
 """The oldest and the newest PostgreSQL that are served, which Debian 12 does not have: server programs and libpq from
 conda-forge, by micromamba.
 
-    python3 test/cluster/postgres_versions.py 13 build/release
+    python3 test/support/postgres_versions.py 13 build/release
 
 fetches one of them, and makes build/release/postgres-13/bin for PGTORII_POSTGRES_BIN. It fails if that can't be done.
 """

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import harness
 from gate import Gate
-from run import Skip
+from harness import Skip
 
 NETWORK = "10.7.0"
 _CLONE_NEWNET = 0x40000000
