@@ -42,12 +42,12 @@ const option long_options[] = {
 };
 
 /// A call that makes no sense, or that has failed: what() tells the user.
-class refused : public std::runtime_error {
+class import_refusal : public std::runtime_error {
 public:
     using std::runtime_error::runtime_error;
 };
 
-struct options {
+struct import_options {
     std::string file;
     std::string hba_file;
     std::string pool_passwd;
@@ -55,9 +55,9 @@ struct options {
     bool wants_help = false;
 };
 
-options parse_options(std::span<const std::string> arguments)
+import_options parse_options(std::span<const std::string> arguments)
 {
-    options asked;
+    import_options asked;
     const auto rest = read_options(
         arguments, ":a:p:d:h", long_options,
         [&asked](int found, const std::string& argument) {
@@ -69,12 +69,12 @@ options parse_options(std::span<const std::string> arguments)
             }
         },
         [](bool lacks_value, const std::string& word) {
-            throw refused{fmt::format("{} {}: see --help", config::in_quotes(word),
-                                      lacks_value ? "needs a value" : "is no option")};
+            throw import_refusal{fmt::format("{} {}: see --help", config::in_quotes(word),
+                                             lacks_value ? "needs a value" : "is no option")};
         });
     if (asked.wants_help) return asked;
     if (rest.size() != 1)
-        throw refused{"name one file: pgtorii import-pgbouncer FILE > pgpool.conf"};
+        throw import_refusal{"name one file: pgtorii import-pgbouncer FILE > pgpool.conf"};
     asked.file = rest.front();
     return asked;
 }
@@ -89,11 +89,11 @@ std::string name_in_conf(const std::string& pool_passwd)
 
 void check(const std::optional<config::problem>& failure)
 {
-    if (failure) throw refused{failure->message};
+    if (failure) throw import_refusal{failure->message};
 }
 
 /// pgpool.conf alone lets nobody in.
-void tell_next_step(const options& asked, std::ostream& terminal)
+void tell_next_step(const import_options& asked, std::ostream& terminal)
 {
     if (!asked.hba_file.empty() && !asked.pool_passwd.empty()) return;
     const auto name = [](const std::string& given, const char* usual) {
@@ -110,7 +110,7 @@ void tell_next_step(const options& asked, std::ostream& terminal)
                             ha::shell_word(asked.file));
 }
 
-int run(const options& asked, std::ostream& out, std::ostream& terminal)
+int run(const import_options& asked, std::ostream& out, std::ostream& terminal)
 {
     const auto made = config::import_pgbouncer(
         asked.file, {.databases = asked.databases, .pool_passwd = name_in_conf(asked.pool_passwd)});
@@ -140,7 +140,7 @@ int run_import(std::span<const std::string> arguments, std::ostream& out, std::o
         if (!asked.wants_help) return run(asked, out, terminal);
         out << help;
         return 0;
-    } catch (const refused& wrong) {
+    } catch (const import_refusal& wrong) {
         terminal << wrong.what() << '\n';
         return 1;
     }

@@ -1,7 +1,7 @@
 #include "admin/server/json_text.hpp"
 
+#include "config/text/odd_character.hpp"
 #include "config/text/secret.hpp"
-#include "config/text/text.hpp"
 
 namespace pgtorii::admin {
 

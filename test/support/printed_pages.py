@@ -325,7 +325,7 @@ def test_migration(cluster):
 
 def test_route(cluster):
     machine = Machine(cluster)
-    settings, script, *calls = blocks_of(ROOT / "docs/route.md")
+    settings, script, *calls = blocks_of(ROOT / "docs/log-analysis.md")
     machine.write("pgpool.conf", settings + "\n")
     machine.write("shop.sql", script + "\n")
     machine.environment |= {"PGHOST": "db1", "PGPORT": "5432"}
