@@ -1,6 +1,7 @@
 """Every case of routing-cases.tsv, seen on the real Pgpool-II, played through the gate on a real primary and standby.
 
-A case ends as it ended on Pgpool-II, or docs/differences.md says how it ends here, and why that is better.
+A case has the same outcome as on Pgpool-II, unless test/support/routing-differences.tsv gives another outcome and
+names the difference in docs/differences.md that explains it.
 """
 
 import itertools

@@ -1,20 +1,24 @@
-"""What docs/differences.md says, for the tests that hold it to its word."""
+"""The known differences from Pgpool-II: their names in docs/differences.md, and the routing cases that they affect.
 
+routing-differences.tsv has one row for each case of routing-cases.tsv whose outcome differs from Pgpool-II's: the
+case's id, the name of the difference, and pgtorii's destination and result.
+"""
+
+import csv
 import re
 from dataclasses import dataclass
 from pathlib import Path
 
 PAGE = Path(__file__).parents[2] / "docs" / "differences.md"
+TABLE = Path(__file__).parent / "routing-differences.tsv"
 
 _HEADING = re.compile(r"### (D-[A-Z0-9-]+): .+")
-_ROW = re.compile(r"\| (R\d+) \| .* \| (D-[A-Z0-9-]+) \| ([a-z -]+) \| (\S+) \|")
-
 _PROGRAM_ROW = re.compile(r"\| (PROG-[A-Z0-9-]+) \| .* \| .* \|")
 
 
 @dataclass(frozen=True)
 class ListedRow:
-    """A row of routing-cases.tsv that ends otherwise here."""
+    """pgtorii's outcome for a case of routing-cases.tsv, where it differs from Pgpool-II's."""
     difference: str
     destination: str
     result: str
@@ -26,15 +30,16 @@ def names() -> list[str]:
 
 
 def listed_rows() -> dict[str, ListedRow]:
-    """By id of the row."""
+    """The rows of routing-differences.tsv, by case id."""
     found = {}
-    for line in PAGE.read_text().splitlines():
-        if match := _ROW.fullmatch(line):
-            assert match[1] not in found, f"{match[1]} is listed twice"
-            found[match[1]] = ListedRow(match[2], match[3], match[4])
+    with TABLE.open(newline="") as file:
+        for row in csv.DictReader(file, delimiter="\t"):
+            case = row.pop("id")
+            assert case not in found, f"{case} is listed twice"
+            found[case] = ListedRow(**row)
     return found
 
 
 def program_rows() -> set[str]:
-    """The names in the table of what the programs beside the server do otherwise."""
+    """The names in the table of differences in the client programs."""
     return {found[1] for line in PAGE.read_text().splitlines() if (found := _PROGRAM_ROW.fullmatch(line))}
