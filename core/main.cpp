@@ -14,9 +14,9 @@
 #include "admin/route/route_verb.hpp"
 #include "admin/show/console.hpp"
 #include "admin/show/show_commands.hpp"
+#include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
 #include "config/load/reload.hpp"
-#include "config/load/unserved.hpp"
 #include "config/parameters/names.hpp"
 #include "config/parameters/sample.hpp"
 #include "core/command_line.hpp"
@@ -75,8 +75,8 @@ void say(const config::diagnostic& what, message_level level_of_errors,
 config::load_outcome read_config(const core::command_line& call)
 {
     auto outcome = config::load_file(call.config_file);
-    auto unserved = config::find_unserved(outcome.values, call.config_file);
-    if (!outcome.has_errors()) std::ranges::move(unserved, std::back_inserter(outcome.diagnostics));
+    auto warnings = config::warn_if_no_backend(outcome.values, call.config_file);
+    if (!outcome.has_errors()) std::ranges::move(warnings, std::back_inserter(outcome.diagnostics));
     return outcome;
 }
 

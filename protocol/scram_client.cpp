@@ -1,8 +1,8 @@
 #include "protocol/scram_client.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "core/base/base64.hpp"
 #include "protocol/authentication.hpp"
-#include "protocol/base64.hpp"
 
 #include <openssl/evp.h>
 #include <openssl/rand.h>

@@ -1,6 +1,6 @@
 #include "protocol/scram_message.hpp"
 
-#include "protocol/base64.hpp"
+#include "core/base/base64.hpp"
 
 #include <algorithm>
 

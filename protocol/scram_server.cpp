@@ -1,8 +1,8 @@
 #include "protocol/scram_server.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "core/base/base64.hpp"
 #include "protocol/authentication.hpp"
-#include "protocol/base64.hpp"
 
 #include <fmt/format.h>
 #include <openssl/crypto.h>

@@ -1,5 +1,6 @@
 #include "protocol/startup.hpp"
 
+#include "core/base/ascii.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/writer.hpp"
 
@@ -31,15 +32,10 @@ startup_result refuse_length(std::string_view what)
     return made;
 }
 
-char to_lower_ascii(char c)
-{
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
 bool less_without_case(std::string_view a, std::string_view b)
 {
     return std::lexicographical_compare(a.begin(), a.end(), b.begin(), b.end(), [](char x, char y) {
-        return to_lower_ascii(x) < to_lower_ascii(y);
+        return lower_case(x) < lower_case(y);
     });
 }
 

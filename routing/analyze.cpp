@@ -1,5 +1,6 @@
 #include "routing/analyze.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/custom_settings.hpp"
 #include "routing/lexer.hpp"
 #include "routing/pgpool_command.hpp"

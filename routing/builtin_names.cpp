@@ -1,5 +1,6 @@
 #include "routing/builtin_names.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/text_outline.hpp"
 
 #include <algorithm>

@@ -1,6 +1,7 @@
 #include "routing/caching.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "core/base/ascii.hpp"
 #include "routing/verdict.hpp"
 
 #include <algorithm>
@@ -54,14 +55,9 @@ constexpr bool is_in_order()
 }
 static_assert(is_in_order());
 
-char lower(char c)
-{
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
 bool are_alike(char one, char other)
 {
-    return lower(one) == lower(other);
+    return lower_case(one) == lower_case(other);
 }
 
 bool starts_alike(std::string_view text, std::string_view with)
@@ -107,7 +103,7 @@ bool may_name_moment(std::string_view text)
 {
     constexpr std::array<std::string_view, 4> words{"now", "today", "tomorrow", "yesterday"};
     for (; !text.empty(); text.remove_prefix(1)) {
-        const char first = lower(text.front());
+        const char first = lower_case(text.front());
         if (first != 'n' && first != 't' && first != 'y') continue;
         const bool is_one = std::ranges::any_of(
             words, [text](std::string_view word) { return starts_alike(text, word); });

@@ -1,5 +1,6 @@
 #include "routing/function_text.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/builtin_functions.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
@@ -59,11 +60,7 @@ std::string name_of(const token& word)
         }
         return name;
     }
-    name = word.text;
-    for (char& c : name) {
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    }
-    return name;
+    return lower_case(word.text);
 }
 
 class reader {

@@ -1,5 +1,6 @@
 #include "routing/pgpool_command.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/lexer.hpp"
 #include "routing/text_outline.hpp"
 
@@ -45,7 +46,7 @@ public:
     {
         std::string name;
         if (now_.kind == token_kind::word) {
-            name = folded(now_.text);
+            name = lower_case(now_.text);
         } else if (now_.kind == token_kind::quoted_word && now_.text.front() == '"') {
             name = without_quotes(now_.text);
         } else {
@@ -82,14 +83,6 @@ public:
 private:
     void advance() { now_ = tokens_.next(); }
 
-    static std::string folded(std::string_view word)
-    {
-        std::string low(word);
-        std::transform(low.begin(), low.end(), low.begin(), [](char c) {
-            return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-        });
-        return low;
-    }
     static std::string without_quotes(std::string_view quoted)
     {
         const char quote = quoted.front();

@@ -1,5 +1,6 @@
 #include "routing/repetition.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/lexer.hpp"
 #include "routing/mixed_hash.hpp"
 #include "routing/text_outline.hpp"

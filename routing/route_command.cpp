@@ -1,5 +1,6 @@
 #include "routing/route_command.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/lexer.hpp"
 #include "routing/text_outline.hpp"
 

@@ -1,5 +1,6 @@
 #include "routing/rules.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/builtin_functions.hpp"
 #include "routing/text_outline.hpp"
 

@@ -1,5 +1,6 @@
 #include "routing/text_outline.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/lexer.hpp"
 
 #include <algorithm>
@@ -9,11 +10,6 @@
 namespace pgtorii::routing {
 
 namespace {
-
-char lower(char c)
-{
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
 
 template <std::size_t Count>
 bool is_one_of(std::string_view word, const std::array<std::string_view, Count>& list)
@@ -138,13 +134,6 @@ void weigh(const token& now, bool is_name, height_estimate& height)
 }
 
 }  // namespace
-
-bool equals_ignoring_case(std::string_view left, std::string_view right)
-{
-    return left.size() == right.size() &&
-           std::equal(left.begin(), left.end(), right.begin(),
-                      [](char a, char b) { return lower(a) == lower(b); });
-}
 
 bool is_set_operation(std::string_view word)
 {

@@ -48,7 +48,4 @@ bool is_plain_start(std::string_view word);
 /// UNION and its like. Reserved words, which name nothing.
 bool is_set_operation(std::string_view word);
 
-/// ASCII only: SQL keywords and the names of our own commands.
-bool equals_ignoring_case(std::string_view left, std::string_view right);
-
 }  // namespace pgtorii::routing

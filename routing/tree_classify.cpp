@@ -1,5 +1,6 @@
 // What a statement is, and what the details of its kind tell.
 
+#include "core/base/ascii.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/kind_table.hpp"
 #include "routing/statement_reader.hpp"

@@ -1,5 +1,6 @@
 #include "routing/tree_node.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/text_outline.hpp"
 
 namespace pgtorii::routing {
@@ -80,15 +81,6 @@ bool is_off(std::string_view value)
         if (equals_ignoring_case(value, word)) return true;
     }
     return false;
-}
-
-std::string lower_case(std::string_view word)
-{
-    std::string folded(word);
-    for (char& c : folded) {
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    }
-    return folded;
 }
 
 }  // namespace pgtorii::routing

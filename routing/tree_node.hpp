@@ -41,6 +41,4 @@ std::string_view constant_text(const tree_element& value);
 /// Whether such a text means no.
 bool is_off(std::string_view value);
 
-std::string lower_case(std::string_view word);
-
 }  // namespace pgtorii::routing

@@ -1,5 +1,6 @@
 // What stands anywhere in a statement's tree: relations, functions, operators, casts, locks.
 
+#include "core/base/ascii.hpp"
 #include "routing/builtin_functions.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/custom_settings.hpp"

@@ -1,6 +1,7 @@
 #include "routing/written_table_clock.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "core/base/ascii.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -14,9 +15,7 @@ std::string key_of(std::string_view database, std::string_view table)
 {
     std::string key(database);
     key.push_back('\0');
-    for (const char c : last_part(table)) {
-        key.push_back(c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c);
-    }
+    for (const char c : last_part(table)) key.push_back(lower_case(c));
     return key;
 }
 

@@ -1,27 +1,25 @@
 #include "routing/written_tables.hpp"
 
+#include "core/base/ascii.hpp"
+
 #include <algorithm>
 
 namespace pgtorii::routing {
 
 namespace {
 
-char folded(char c)
-{
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
 /// Compares a folded name with one as written.
 bool is_before(std::string_view known, std::string_view name)
 {
     return std::lexicographical_compare(known.begin(), known.end(), name.begin(), name.end(),
-                                        [](char a, char b) { return a < folded(b); });
+                                        [](char a, char b) { return a < lower_case(b); });
 }
 
 bool is_same(std::string_view known, std::string_view name)
 {
-    return known.size() == name.size() && std::equal(known.begin(), known.end(), name.begin(),
-                                                     [](char a, char b) { return a == folded(b); });
+    return known.size() == name.size() &&
+           std::equal(known.begin(), known.end(), name.begin(),
+                      [](char a, char b) { return a == lower_case(b); });
 }
 
 }  // namespace
@@ -43,8 +41,7 @@ void written_tables::add(std::string_view name)
         add_everything();
         return;
     }
-    std::string low(name);
-    std::transform(low.begin(), low.end(), low.begin(), folded);
+    std::string low = lower_case(name);
     names_.insert(at, std::move(low));
 }
 

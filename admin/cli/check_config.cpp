@@ -1,8 +1,8 @@
 #include "admin/cli/check_config.hpp"
 
 #include "config/auth/pcp_conf.hpp"
+#include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
-#include "config/load/unserved.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/tls_loading.hpp"
@@ -76,7 +76,7 @@ checked_files check_files(const core::command_line& call)
         return each.level == severity::error && each.line == 0;
     });
     if (!outcome.has_errors()) {
-        append(config::find_unserved(outcome.values, file), remarks);
+        append(config::warn_if_no_backend(outcome.values, file), remarks);
         read.tls = check_certificates(outcome.values, file, remarks);
     }
     if (is_read) {

@@ -4,6 +4,7 @@
 #include "admin/cli/verb_options.hpp"
 #include "admin/init/init_files.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 #include "core/listener.hpp"
 #include "core/runtime/descriptor.hpp"
 #include "ha/client/conninfo.hpp"
@@ -136,7 +137,7 @@ std::string certificate_name()
 {
     std::array<char, 65> buffer{};
     ::gethostname(buffer.data(), buffer.size() - 1);
-    const std::string name = config::lower_case(buffer.data());
+    const std::string name = lower_case(buffer.data());
     const bool is_plain =
         name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-") == name.npos;
     return !name.empty() && is_plain ? name : "localhost";

@@ -3,6 +3,7 @@
 #include "admin/pcp/pcp_answers.hpp"
 #include "admin/server/promotion.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <fmt/format.h>
@@ -35,11 +36,11 @@ outcome set_parameter(const pcp_request& asked)
                                            "debug1", "log",     "commerror", "info",
                                            "notice", "warning", "error"};
     constexpr auto message = "PCP: set configuration parameter failed";
-    if (config::lower_case(asked.text) != "client_min_messages") {
+    if (lower_case(asked.text) != "client_min_messages") {
         return refusal{.message = message,
                        .detail = fmt::format("invalid parameter \"{}\"", asked.text)};
     }
-    if (std::ranges::count(levels, config::lower_case(asked.value)) == 0) {
+    if (std::ranges::count(levels, lower_case(asked.value)) == 0) {
         return refusal{.message = message,
                        .detail = fmt::format("invalid value \"{}\" for parameter \"{}\"",
                                              asked.value, asked.text)};

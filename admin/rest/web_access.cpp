@@ -1,8 +1,8 @@
 #include "admin/rest/web_access.hpp"
 
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
+#include "core/base/base64.hpp"
 #include "protocol/authentication.hpp"
-#include "protocol/base64.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ web_visitor find_token(std::string_view token, const config::settings& settings)
 
 web_visitor find_user(std::string_view encoded, const config::pcp_users& users)
 {
-    const auto bytes = protocol::from_base64(encoded);
+    const auto bytes = from_base64(encoded);
     const std::string clear = bytes ? std::string{bytes->begin(), bytes->end()} : std::string{};
     const auto colon = clear.find(':');
     if (colon == std::string::npos) return {.is_denied = true};
@@ -46,7 +46,7 @@ web_visitor find_visitor(const std::string& authorization, const config::setting
     const std::string_view text = authorization;
     const auto blank = text.find(' ');
     if (blank == std::string_view::npos) return {.is_denied = !text.empty()};
-    const auto scheme = config::lower_case(text.substr(0, blank));
+    const auto scheme = lower_case(text.substr(0, blank));
     const auto rest = text.substr(std::min(text.find_first_not_of(' ', blank), text.size()));
     if (scheme == "bearer") return find_token(rest, settings);
     if (scheme == "basic") return find_user(rest, load_users());

@@ -1,6 +1,6 @@
 #include "admin/rest/web_message.hpp"
 
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <boost/asio/buffer.hpp>
 #include <boost/beast/http/error.hpp>
@@ -100,7 +100,7 @@ bool web_reader::read_target(std::string_view target)
 {
     // The absolute form, which proxies send. Its host counts, not the field (RFC 9112, 3.2.2).
     const auto slashes = target.find("://");
-    const auto scheme = config::lower_case(target.substr(0, slashes));
+    const auto scheme = lower_case(target.substr(0, slashes));
     std::string local;
     if (slashes != std::string_view::npos && (scheme == "http" || scheme == "https")) {
         target.remove_prefix(slashes + 3);

@@ -3,7 +3,7 @@
 #include "admin/rest/web_json.hpp"
 #include "config/text/odd_character.hpp"
 #include "config/text/secret.hpp"
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
@@ -103,7 +103,7 @@ runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& rou
     web_call call{.house = house, .request = request, .node = node, .body = {}};
     if (route.method == "POST") {
         // A form of another page can't send this type.
-        const auto type = config::lower_case(request.content_type);
+        const auto type = lower_case(request.content_type);
         if (!request.body.empty() && !type.starts_with("application/json"))
             co_return web_error(415, "the body must have the type application/json");
         auto body = read_body(request);

@@ -1,6 +1,7 @@
 #include "admin/route/route_catalog.hpp"
 
 #include "admin/route/route_input.hpp"
+#include "core/base/ascii.hpp"
 #include "routing/analyze.hpp"
 #include "routing/builtin_functions.hpp"
 #include "routing/lexer.hpp"
@@ -13,7 +14,6 @@ namespace pgtorii::admin::route {
 
 namespace {
 
-using routing::equals_ignoring_case;
 using routing::token;
 using routing::token_kind;
 
@@ -23,15 +23,6 @@ constexpr std::size_t definition_bytes_max = 1024 * 1024;
 std::string last_part(std::string_view name)
 {
     return std::string{name.substr(name.rfind('.') + 1)};
-}
-
-std::string folded(std::string_view word)
-{
-    std::string low{word};
-    for (char& c : low) {
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    }
-    return low;
 }
 
 std::string without_quotes(std::string_view quoted)
@@ -230,7 +221,7 @@ private:
         std::string name;
         for (;;) {
             if (now_.kind == token_kind::word) {
-                name += folded(now_.text);
+                name += lower_case(now_.text);
             } else if (now_.kind == token_kind::quoted_word && now_.text.starts_with('"')) {
                 name += without_quotes(now_.text);
             } else {

@@ -1,4 +1,5 @@
 #include "admin/route/route_input.hpp"
+#include "core/base/ascii.hpp"
 #include "routing/lexer.hpp"
 #include "routing/text_outline.hpp"
 
@@ -9,7 +10,6 @@ namespace pgtorii::admin::route {
 
 namespace {
 
-using routing::equals_ignoring_case;
 using routing::token;
 using routing::token_kind;
 

@@ -5,8 +5,8 @@
 #include "admin/route/route_judge.hpp"
 #include "admin/route/route_options.hpp"
 #include "admin/route/route_report.hpp"
+#include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
-#include "config/load/unserved.hpp"
 
 #include <fmt/format.h>
 
@@ -34,8 +34,8 @@ core::settings_ptr load(const std::string& path)
     if (!std::filesystem::exists(path, unknown) && !unknown)
         throw unusable{fmt::format("there is no file \"{}\"", path)};
     auto outcome = config::load_file(path);
-    auto unserved = config::find_unserved(outcome.values, path);
-    std::ranges::move(unserved, std::back_inserter(outcome.diagnostics));
+    auto warnings = config::warn_if_no_backend(outcome.values, path);
+    std::ranges::move(warnings, std::back_inserter(outcome.diagnostics));
     std::string errors;
     for (const auto& each : outcome.diagnostics) {
         if (each.level != config::severity::error) continue;

@@ -2,6 +2,7 @@
 
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 #include "core/runtime/log.hpp"
 #include "protocol/byte_reader.hpp"
 
@@ -73,21 +74,19 @@ awaitable<std::string> console::answer(core::console_question asked)
 {
     protocol::message_buffer out;
     const auto words = words_of(asked.text);
-    const auto verb = words.empty() ? std::string{} : config::lower_case(words.front());
+    const auto verb = words.empty() ? std::string{} : lower_case(words.front());
     const auto argument = words.size() == 2 ? words[1] : std::string{};
     constexpr std::string_view deeds[] = {"reload", "pause", "resume", "reconnect", "kill"};
     if (verb == "show" && words.size() == 2) {
-        co_await show(config::lower_case(argument), out);
+        co_await show(lower_case(argument), out);
     } else if (std::ranges::count(deeds, verb) == 0 || words.size() > 2) {
         refuse(out, fmt::format("invalid command '{}', use SHOW HELP;", asked.text));
     } else if (!asked.may_act) {
         refuse(out, "admin access needed");
     } else {
         auto refusal = co_await act(asked, verb, name_of(argument));
-        auto tag = verb;
-        std::ranges::transform(tag, tag.begin(), [](char c) { return char(c - 'a' + 'A'); });
         if (refusal.empty())
-            out.command_complete(tag);
+            out.command_complete(upper_case(verb));
         else
             refuse(out, std::move(refusal));
     }

@@ -100,12 +100,6 @@ bool ident_maps::has(std::string_view map) const
     return std::ranges::any_of(entries_, [&](const entry& each) { return each.map == map; });
 }
 
-bool ident_maps_outcome::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
-}
-
 ident_maps_outcome load_ident_maps(const std::string& path, file_source source)
 {
     auth_lines lines{std::move(source)};

@@ -43,7 +43,7 @@ struct ident_maps_outcome {
     ident_maps maps;  ///< Empty when there are errors.
     std::vector<diagnostic> diagnostics;
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads the file and those that it names; bounds as for pool_hba.conf.

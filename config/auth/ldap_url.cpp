@@ -1,5 +1,5 @@
 #include "config/auth/pool_hba_options.hpp"
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <charconv>
 #include <optional>

@@ -3,6 +3,7 @@
 #include "config/text/file_text.hpp"
 #include "config/text/secret_file.hpp"
 #include "config/text/text.hpp"
+#include "core/base/base64.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -83,25 +84,15 @@ std::optional<std::string> encrypt_password(std::string_view password, std::stri
     if (password.size() > password_bytes_max ||
         !cipher{key, cipher::direction::encrypt}.run(password, sealed))
         return std::nullopt;
-    std::string text((sealed.size() + 2) / 3 * 4 + 1, '\0');
-    const int size =
-        EVP_EncodeBlock(bytes_of(text), bytes_of(sealed), static_cast<int>(sealed.size()));
-    text.resize(static_cast<std::size_t>(size));
-    return text;
+    return to_base64({bytes_of(sealed), sealed.size()});
 }
 
 std::optional<secret> decrypt_password(std::string_view base64, std::string_view key)
 {
-    if (base64.empty() || base64.size() % 4 != 0 || base64.size() > 2 * password_bytes_max)
-        return std::nullopt;
-    std::string sealed(base64.size() / 4 * 3, '\0');
-    const int size =
-        EVP_DecodeBlock(bytes_of(sealed), bytes_of(base64), static_cast<int>(base64.size()));
-    if (size < 0) return std::nullopt;
-    auto bytes = static_cast<std::size_t>(size);
-    if (base64.ends_with('=')) --bytes;
-    if (base64.ends_with("==")) --bytes;
-    sealed.resize(bytes);
+    if (base64.size() > 2 * password_bytes_max) return std::nullopt;
+    const auto bytes = from_lenient_base64(base64);
+    if (!bytes) return std::nullopt;
+    const std::string sealed(bytes->begin(), bytes->end());
     std::string password;
     if (!cipher{key, cipher::direction::decrypt}.run(sealed, password)) return std::nullopt;
     std::optional<secret> made{secret{password}};
@@ -114,12 +105,6 @@ std::optional<secret> random_secret()
     std::array<unsigned char, 16> bytes{};
     if (::RAND_priv_bytes(bytes.data(), bytes.size()) != 1) return std::nullopt;
     return secret{fmt::format("{:02x}", fmt::join(bytes, ""))};
-}
-
-bool pool_key_outcome::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
 }
 
 pool_key_outcome read_pool_key(const std::string& path)

@@ -30,7 +30,7 @@ struct pool_key_outcome {
     std::optional<secret> key;  ///< Nothing: there is no such file, or it is of no use.
     std::vector<diagnostic> diagnostics;
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// The first line of the key's file. A missing file is no problem of its own: only who needs the

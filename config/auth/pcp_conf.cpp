@@ -4,6 +4,7 @@
 #include "config/text/odd_character.hpp"
 #include "config/text/secret_file.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -63,12 +64,6 @@ std::vector<std::string_view> pcp_users::hashes_of(std::string_view user) const
         if (each.user == user) found.push_back(each.hash.view());
     }
     return found;
-}
-
-bool pcp_users_outcome::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
 }
 
 pcp_users_outcome load_pcp_conf(const std::string& path)

@@ -33,7 +33,7 @@ struct pcp_users_outcome {
     std::vector<diagnostic> diagnostics;  ///< An error means that the file could not be read.
     int failure = 0;                      ///< Its errno, if the system has refused to read it.
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads the file. A line that lets nobody in is a warning, which never shows a

@@ -3,6 +3,7 @@
 #include "config/auth/pool_hba_options.hpp"
 #include "config/text/odd_character.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -330,12 +331,6 @@ std::string_view word_of(hba_kind kind)
 std::string_view word_of(hba_method method)
 {
     return find_text(method_words, method);
-}
-
-bool pool_hba_outcome::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
 }
 
 pool_hba_outcome load_pool_hba(const std::string& path, bool has_tls, file_source source)

@@ -163,7 +163,7 @@ struct pool_hba_outcome {
     pool_hba rules;  ///< Empty when there are errors: one bad line refuses the whole file.
     std::vector<diagnostic> diagnostics;
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads pool_hba.conf and the files that it names. `has_tls`: ssl is on; without it a remark tells

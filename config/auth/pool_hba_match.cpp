@@ -1,6 +1,6 @@
 #include "config/auth/pool_hba.hpp"
 
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <algorithm>
 

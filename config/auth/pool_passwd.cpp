@@ -4,6 +4,7 @@
 #include "config/text/odd_character.hpp"
 #include "config/text/secret_file.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -179,12 +180,6 @@ const password_entry* pool_passwd::find(std::string_view user) const
 bool pool_passwd::add(std::string user, password_entry entry)
 {
     return entries_.try_emplace(std::move(user), std::move(entry)).second;
-}
-
-bool pool_passwd_outcome::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
 }
 
 password_entry password_entry_of(std::string_view field)

@@ -51,7 +51,7 @@ struct pool_passwd_outcome {
     pool_passwd entries;
     std::vector<diagnostic> diagnostics;  ///< An error means that the file could not be read.
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads the file. What a line lacks or has too much is a warning that names the line, never its

@@ -188,4 +188,11 @@ std::vector<finding> cross_check(const settings& values)
     return found;
 }
 
+std::vector<diagnostic> warn_if_no_backend(const settings& values, const std::string& file)
+{
+    if (std::ranges::any_of(values.backends, &backend::configured)) return {};
+    return {{severity::warning, file, 0, "no backend is configured: clients will be turned away",
+             "Set backend_hostname0 and backend_port0."}};
+}
+
 }  // namespace pgtorii::config

@@ -19,4 +19,8 @@ struct finding {
 /// pgpool.conf), and the modes that pgtorii does not have.
 std::vector<finding> cross_check(const settings& values);
 
+/// Returns a warning if no backend is configured. It is separate from `cross_check` because such a
+/// file loads without diagnostics. `file` names the configuration file in the warning.
+std::vector<diagnostic> warn_if_no_backend(const settings& values, const std::string& file);
+
 }  // namespace pgtorii::config

@@ -3,6 +3,7 @@
 #include "config/load/written_value.hpp"
 #include "config/parameters/names.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 

@@ -8,6 +8,7 @@
 #include "config/text/odd_character.hpp"
 #include "config/text/secret.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -299,10 +300,9 @@ void sort_by_place(std::vector<diagnostic>& remarks, const std::string& main_fil
     remarks = std::move(sorted);
 }
 
-bool load_outcome::has_errors() const
+bool any_error(const std::vector<diagnostic>& diagnostics)
 {
-    return std::any_of(diagnostics.begin(), diagnostics.end(),
-                       [](const diagnostic& each) { return each.level == severity::error; });
+    return std::ranges::find(diagnostics, severity::error, &diagnostic::level) != diagnostics.end();
 }
 
 load_outcome load_file(const std::string& path)

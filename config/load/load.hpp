@@ -30,6 +30,9 @@ struct diagnostic {
     std::string ineffective{};  ///< The parameter, if the remark is that it has no effect.
 };
 
+/// Returns true if a diagnostic has the severity `error`.
+bool any_error(const std::vector<diagnostic>& diagnostics);
+
 /// The most remarks on one file that are kept.
 inline constexpr std::size_t diagnostics_max = 100;
 
@@ -51,7 +54,7 @@ struct load_outcome {
     std::map<std::string, setting_place> places{};  ///< By name with index; of what the file sets.
     std::vector<diagnostic> diagnostics;
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads pgpool.conf and what it includes. A main file that does not exist is a warning, as in

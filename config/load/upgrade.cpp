@@ -113,12 +113,6 @@ private:
 
 }  // namespace
 
-bool upgraded_config::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
-}
-
 upgraded_config upgrade_config(const std::string& name, std::string_view bytes)
 {
     if (const auto refusal = file_text(bytes).refusal())

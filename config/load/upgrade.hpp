@@ -12,7 +12,7 @@ struct upgraded_config {
     std::string text;  ///< A pgpool.conf of today that loads; empty when there are errors.
     std::vector<diagnostic> diagnostics;  ///< On the new text, or on the old one if it has errors.
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Writes a pgpool.conf of Pgpool-II 3.0 or later anew: where a remark on a line knows the right

@@ -6,6 +6,7 @@
 #include "config/text/odd_character.hpp"
 #include "config/text/secret.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 

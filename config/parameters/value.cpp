@@ -1,5 +1,6 @@
 #include "config/parameters/parameter.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -55,13 +56,6 @@ std::int64_t worth_of(unit native)
     return 1;
 }
 
-bool is_equal_ignoring_case(std::string_view a, std::string_view b)
-{
-    return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](unsigned char x, unsigned char y) {
-        return std::tolower(x) == std::tolower(y);
-    });
-}
-
 problem invalid(std::string_view name, std::string_view text, std::string hint)
 {
     return {fmt::format("invalid value for parameter \"{}\": {}", name, in_quotes(text)),
@@ -89,7 +83,7 @@ boost::system::result<value, problem> parse_boolean(std::string_view name, std::
 {
     const auto begins = [&](std::string_view word, std::size_t least) {
         return text.size() >= least && text.size() <= word.size() &&
-               is_equal_ignoring_case(text, word.substr(0, text.size()));
+               equals_ignoring_case(text, word.substr(0, text.size()));
     };
     if (begins("true", 1) || begins("yes", 1) || begins("on", 2) || text == "1") return value{true};
     if (begins("false", 1) || begins("no", 1) || begins("off", 2) || text == "0")
@@ -166,7 +160,7 @@ boost::system::result<value, problem> parse_word(const parameter& row, std::stri
 {
     std::string known;
     for (const auto& each : row.words) {
-        if (is_equal_ignoring_case(each.text, text)) return value{each.number};
+        if (equals_ignoring_case(each.text, text)) return value{each.number};
         if (!each.is_alias) known += fmt::format("{}{}", known.empty() ? "" : ", ", each.text);
     }
     return invalid(name, text, fmt::format("Available values: {}.", known));

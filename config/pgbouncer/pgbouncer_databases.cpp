@@ -1,6 +1,7 @@
 #include "config/pgbouncer/pgbouncer_databases.hpp"
 
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 

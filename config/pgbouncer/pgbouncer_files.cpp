@@ -167,12 +167,6 @@ secret field_of(const std::string& text)
 
 }  // namespace
 
-bool ini_file::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
-}
-
 ini_file read_ini(const std::string& path, const file_source& source)
 {
     return ini_reader{path, source}.read();

@@ -27,7 +27,7 @@ struct ini_file {
     std::vector<ini_entry> entries;
     std::vector<diagnostic> diagnostics;  ///< An error: PgBouncer does not load the file either.
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads a pgbouncer.ini and what it includes. PgBouncer takes relative names from the directory in

@@ -2,6 +2,7 @@
 #include "config/pgbouncer/pgbouncer_conversion.hpp"
 #include "config/text/file_text.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

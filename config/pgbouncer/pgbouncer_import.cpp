@@ -4,6 +4,7 @@
 #include "config/pgbouncer/pgbouncer_rows.hpp"
 #include "config/text/odd_character.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -94,11 +95,7 @@ public:
     }
 
 private:
-    bool has_errors()
-    {
-        return std::ranges::any_of(
-            made_.remarks(), [](const diagnostic& each) { return each.level == severity::error; });
-    }
+    bool has_errors() { return any_error(made_.remarks()); }
 
     void carry_entry(const ini_entry& entry)
     {
@@ -308,10 +305,7 @@ private:
         }
         if (made_.number("syslog") != 0) {
             made_.put("syslog", "log_destination", has_file ? "stderr,syslog" : "syslog");
-            std::string facility{made_.value("syslog_facility")};
-            std::ranges::transform(facility, facility.begin(), [](char c) {
-                return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
-            });
+            const auto facility = upper_case(made_.value("syslog_facility"));
             if (made_.find("syslog_facility") != nullptr)
                 made_.put("syslog_facility", "syslog_facility", facility);
         }
@@ -354,12 +348,6 @@ private:
 };
 
 }  // namespace
-
-bool pgbouncer_import::has_errors() const
-{
-    return std::ranges::any_of(
-        diagnostics, [](const diagnostic& each) { return each.level == severity::error; });
-}
 
 pgbouncer_import import_pgbouncer(const std::string& path, const pgbouncer_import_options& options,
                                   const file_source& source)

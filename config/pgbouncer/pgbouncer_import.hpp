@@ -22,7 +22,7 @@ struct pgbouncer_import {
     /// only.
     std::vector<diagnostic> diagnostics;
 
-    bool has_errors() const;
+    bool has_errors() const { return any_error(diagnostics); }
 };
 
 /// Reads a pgbouncer.ini and the files that it names, and writes for pgtorii what they say. No

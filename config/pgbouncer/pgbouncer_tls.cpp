@@ -1,5 +1,6 @@
 #include "config/pgbouncer/pgbouncer_conversion.hpp"
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 

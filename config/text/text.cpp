@@ -103,13 +103,4 @@ std::string_view without_digits(std::string_view text)
     return text.substr(0, text.find_last_not_of("0123456789") + 1);
 }
 
-std::string lower_case(std::string_view text)
-{
-    std::string lower(text);
-    for (char& c : lower) {
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    }
-    return lower;
-}
-
 }  // namespace pgtorii::config

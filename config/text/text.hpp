@@ -27,7 +27,4 @@ std::string in_quotes(std::string_view text);
 /// `text` without the digits that it ends with. A view into `text`.
 std::string_view without_digits(std::string_view text);
 
-/// `text` with ASCII letters in lower case.
-std::string lower_case(std::string_view text);
-
 }  // namespace pgtorii::config

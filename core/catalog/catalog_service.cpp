@@ -1,5 +1,6 @@
 #include "core/catalog/catalog_service.hpp"
 
+#include "core/base/ascii.hpp"
 #include "protocol/startup.hpp"
 #include "routing/catalog_stamp.hpp"
 #include "routing/choose_node.hpp"
@@ -36,11 +37,8 @@ bool is_of_no_matter(std::string_view name)
     constexpr std::array<std::string_view, 6> known{"application_name",   "DateStyle",
                                                     "IntervalStyle",      "TimeZone",
                                                     "extra_float_digits", "statement_timeout"};
-    return std::ranges::any_of(known, [name](std::string_view each) {
-        return std::ranges::equal(name, each, [](unsigned char a, unsigned char b) {
-            return std::tolower(a) == std::tolower(b);
-        });
-    });
+    return std::ranges::any_of(
+        known, [name](std::string_view each) { return equals_ignoring_case(name, each); });
 }
 
 /// The key of a namespace: what the start-up message says of it, and the statements since.

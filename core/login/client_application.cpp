@@ -1,6 +1,6 @@
 #include "core/login/client_application.hpp"
 
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -15,8 +15,8 @@ protocol::startup_parameters with_client_address(protocol::startup_parameters pa
     constexpr std::string_view key = "application_name";
     constexpr std::size_t name_bytes_max = 63;  // NAMEDATALEN - 1
     auto place = std::ranges::find_if(
-        parameters, [key](const auto& each) { return config::lower_case(each.first) >= key; });
-    if (place == parameters.end() || config::lower_case(place->first) != key)
+        parameters, [key](const auto& each) { return lower_case(each.first) >= key; });
+    if (place == parameters.end() || lower_case(place->first) != key)
         place = parameters.emplace(place, key, "");
     const bool is_ipv6 = host.find(':') != std::string_view::npos;
     const auto address = port == 0 ? fmt::format(" - {}", host)

@@ -1,5 +1,6 @@
 #include "core/state/session_settings.hpp"
 
+#include "core/base/ascii.hpp"
 #include "core/state/setting_kinds.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
@@ -74,7 +75,7 @@ bool keeps_present_value(std::string_view set)
     while (!set.empty() && (set.back() == ';' || routing::is_blank(set.back())))
         set.remove_suffix(1);
     if (set.size() < last.size() ||
-        !routing::equals_ignoring_case(set.substr(set.size() - last.size()), last)) {
+        !equals_ignoring_case(set.substr(set.size() - last.size()), last)) {
         return false;
     }
     routing::lexer tokens{set};
@@ -83,7 +84,7 @@ bool keeps_present_value(std::string_view set)
         if (each.text.end() == set.end()) break;
         before = each.text;
     }
-    return routing::equals_ignoring_case(before, "from");
+    return equals_ignoring_case(before, "from");
 }
 
 }  // namespace

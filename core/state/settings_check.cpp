@@ -1,16 +1,13 @@
 #include "core/state/settings_check.hpp"
 
+#include "core/base/ascii.hpp"
+
 #include <algorithm>
 #include <map>
 
 namespace pgtorii::core {
 
 namespace {
-
-char lower(char c)
-{
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
 
 std::string_view take_part(std::string_view& rest)
 {
@@ -33,7 +30,7 @@ struct look {
             const auto sign = part.find('=');
             if (sign == std::string_view::npos) continue;
             std::string name{part.substr(0, sign)};
-            std::ranges::transform(name, name.begin(), lower);
+            name = lower_case(name);
             values.emplace(std::move(name), part.substr(sign + 1));
         }
     }
@@ -81,7 +78,7 @@ std::string list_constants(std::string_view value)
             constants += string_constant(item) + ", ";
             item.clear();
         } else if (static_cast<unsigned char>(each) > ' ') {
-            item.push_back(lower(each));
+            item.push_back(lower_case(each));
         }
     }
     return constants + string_constant(item);

@@ -2,6 +2,7 @@
 
 #include "core/state/session_settings.hpp"
 
+#include "core/base/ascii.hpp"
 #include "core/state/setting_kinds.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
@@ -56,7 +57,7 @@ std::string as_lasting(std::string_view set)
     routing::lexer tokens{set};
     tokens.next();
     const auto second = tokens.next();
-    if (!routing::equals_ignoring_case(second.text, "local")) return std::string{set};
+    if (!equals_ignoring_case(second.text, "local")) return std::string{set};
     return "SET" + std::string{second.text.end(), set.end()};
 }
 
@@ -70,8 +71,8 @@ std::string as_local(std::string_view set)
     };
     skip(tokens.next());
     const auto second = tokens.next();
-    if (routing::equals_ignoring_case(second.text, "session") ||
-        routing::equals_ignoring_case(second.text, "local")) {
+    if (equals_ignoring_case(second.text, "session") ||
+        equals_ignoring_case(second.text, "local")) {
         skip(second);
     }
     return "SET LOCAL" + std::string{rest};

@@ -1,6 +1,6 @@
 #include "ha/patroni/patroni_api.hpp"
 
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <boost/json/parse.hpp>
@@ -73,7 +73,7 @@ manager_report match_members(std::vector<patroni_member>& members,
     for (auto& member : members) {
         auto found = std::ranges::find_if(nodes, [&](const node_config& node) {
             return node.is_configured && node.port == member.port &&
-                   (config::lower_case(node.hostname) == config::lower_case(member.host) ||
+                   (lower_case(node.hostname) == lower_case(member.host) ||
                     has_address(node.id, member));
         });
         if (found == nodes.end() && !member.name.empty())

@@ -1,9 +1,9 @@
 #include "ha/patroni/patroni_io.hpp"
 
 #include "config/text/text.hpp"
+#include "core/base/base64.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/probe_io.hpp"
-#include "protocol/base64.hpp"
 #include "protocol/byte_reader.hpp"
 
 #include <boost/beast/http/parser.hpp>
@@ -118,10 +118,10 @@ void patroni::configure(const config::settings& settings)
     if (settings.cluster_manager == config::failover_manager::patroni)
         urls_ = settings.patroni_urls.items;
     const auto login = settings.patroni_user + ":" + plain_password(settings.patroni_password);
-    authorization_ = settings.patroni_user.empty()
-                         ? ""
-                         : "Basic " + protocol::to_base64(
-                                          std::vector<unsigned char>(login.begin(), login.end()));
+    authorization_ =
+        settings.patroni_user.empty()
+            ? ""
+            : "Basic " + to_base64(std::vector<unsigned char>(login.begin(), login.end()));
     wake_.cancel();
 }
 

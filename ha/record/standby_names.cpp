@@ -1,6 +1,6 @@
 #include "ha/record/standby_names.hpp"
 
-#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <algorithm>
@@ -9,7 +9,7 @@ namespace pgtorii::ha {
 
 std::string normalized_name(std::string_view name)
 {
-    return config::lower_case(name.substr(0, 63));
+    return lower_case(name.substr(0, 63));
 }
 
 bool standby_names::matches(std::string_view application_name) const

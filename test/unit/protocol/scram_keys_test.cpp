@@ -1,7 +1,7 @@
 #include "protocol/scram_keys.hpp"
 
+#include "core/base/base64.hpp"
 #include "protocol/authentication.hpp"
-#include "protocol/base64.hpp"
 
 #include <catch2/catch.hpp>
 

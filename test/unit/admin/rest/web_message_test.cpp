@@ -1,7 +1,7 @@
 #include "admin/rest/web_access.hpp"
 #include "admin/rest/web_message.hpp"
 #include "admin/rest/web_routes.hpp"
-#include "protocol/base64.hpp"
+#include "core/base/base64.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <catch2/catch.hpp>
@@ -35,7 +35,7 @@ config::pcp_users users_of(std::string_view name, std::string_view password)
 std::string basic(std::string_view text)
 {
     return "Basic " +
-           protocol::to_base64({reinterpret_cast<const unsigned char*>(text.data()), text.size()});
+           pgtorii::to_base64({reinterpret_cast<const unsigned char*>(text.data()), text.size()});
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "config/load/unserved.hpp"
+#include "config/load/cross_checks.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -19,10 +19,10 @@ settings with_backend()
 TEST_CASE("What this version does not do is told")
 {
     auto values = with_backend();
-    CHECK(find_unserved(values, "f").empty());
+    CHECK(warn_if_no_backend(values, "f").empty());
     SECTION("a gate without a backend")
     {
-        const auto found = find_unserved(settings{}, "f");
+        const auto found = warn_if_no_backend(settings{}, "f");
         REQUIRE(found.size() == 1);
         CHECK(found[0].message.find("no backend") == 0);
     }
