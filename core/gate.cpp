@@ -102,60 +102,60 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
              [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); }),
       cache_(query_cache::make(*settings_, worker_count_of(*settings_),
                                [this] { return causal_.request(); })),
-      services_{
-          .make_session = make_client_session,
-          .pool = pool_,
-          .cancels = cancels_,
-          .counters = counters,
-          .figures = figures_,
-          .generations = generations_,
-          .commands = commands,
-          .cache = cache_.get(),
-          .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
-          .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
-          .report_connected = [this](int node) { monitor_->session_connected(node); },
-          .run_on =
-              [this](int worker, std::function<void(session_home&)> function) {
-                  auto& there = *lanes_[static_cast<std::size_t>(worker)];
-                  there.loop.post(
-                      [home = there.home.get(), work = std::move(function)] { work(*home); });
-              },
-          .recall_idle =
-              [this] {
-                  for (const auto& each : lanes_) {
-                      if (each->home->idle.count() == 0) continue;
-                      each->loop.post(
-                          [home = each->home.get()] { home->idle.release_all(home->loop.now()); });
-                  }
-              },
-          .leave_database =
-              [this](const std::string& name) {
-                  on_each_home([this, name](session_home& home) {
-                      home.idle.drop_if([&name](const server_link& link) {
-                          return link.home()->database == name;
+      services_{.make_session = make_client_session,
+                .cancels = cancels_,
+                .figures = figures_,
+                .commands = commands,
+                .run_on =
+                    [this](int worker, std::function<void(session_home&)> function) {
+                        auto& there = *lanes_[static_cast<std::size_t>(worker)];
+                        there.loop.post(
+                            [home = there.home.get(), work = std::move(function)] { work(*home); });
+                    },
+                .calculations = calculations_,
+                .look_ups = look_ups_,
+                .names = names_,
+                .worker_count = worker_count_of(*settings_),
+                .descriptor_count_max = raise_descriptor_limit(),
+                .ask_console =
+                    [this](console_question asked, std::function<void(std::string)> deliver) {
+                        asio::post(control_,
+                                   [this, asked = std::move(asked), deliver = std::move(deliver)] {
+                                       admin_tasks_.spawn([this, asked, deliver] {
+                                           return answer_console(asked, deliver);
+                                       });
+                                   });
+                    }},
+      shared_{.cache = cache_.get(),
+              .counters = counters,
+              .generations = generations_,
+              .causal = causal_,
+              .tables = tables_,
+              .pins = pins,
+              .users = users_,
+              .iteration_count = iteration_count_,
+              .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
+              .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
+              .report_connected = [this](int node) { monitor_->session_connected(node); },
+              .recall_idle =
+                  [this] {
+                      for (const auto& each : lanes_) {
+                          if (each->cluster->idle.count() == 0) continue;
+                          each->loop.post([home = each->cluster.get()] {
+                              home->idle.release_all(home->loop.now());
+                          });
+                      }
+                  },
+              .leave_database =
+                  [this](const std::string& name) {
+                      on_each_context([this, name](cluster_context& home) {
+                          home.idle.drop_if([&name](const server_link& link) {
+                              return link.home()->database == name;
+                          });
+                          // After it: until now this worker may have given some back.
+                          pool_.leave_database(name, home.loop.now());
                       });
-                      // After it: until now this worker may have given some back.
-                      pool_.leave_database(name, home.loop.now());
-                  });
-              },
-          .causal = causal_,
-          .tables = tables_,
-          .pins = pins,
-          .users = users_,
-          .calculations = calculations_,
-          .look_ups = look_ups_,
-          .names = names_,
-          .worker_count = worker_count_of(*settings_),
-          .descriptor_count_max = raise_descriptor_limit(),
-          .ask_console =
-              [this](console_question asked, std::function<void(std::string)> deliver) {
-                  asio::post(control_,
-                             [this, asked = std::move(asked), deliver = std::move(deliver)] {
-                                 admin_tasks_.spawn([this, asked, deliver] {
-                                     return answer_console(asked, deliver);
-                                 });
-                             });
-              }},
+                  }},
       checks_(checks),
       failovers_(failovers),
       watchdogs_(watchdogs),
@@ -182,7 +182,7 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
                                                [this](int node) { return attach(node); });
     recovery_->use_tls(tls_.servers);
     causal_watch_ = std::make_unique<ha::causal_watch>(control_, settings_, causal_, [this] {
-        on_each_home([](session_home& home) { home.on_causal_sample(); });
+        on_each_context([](cluster_context& home) { home.on_causal_sample(); });
     });
     causal_watch_->use_tls(tls_.servers);
     causal_watch_->on_view(*view_);
@@ -195,8 +195,8 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
     open_listeners();
     for (int i = 0; i < services_.worker_count; ++i) {
         auto made = std::make_unique<lane>(i);
-        made->home =
-            std::make_unique<session_home>(made->loop, services_, settings_, login_, tls_, view_);
+        made->home = std::make_unique<session_home>(made->loop, services_, settings_, login_, tls_);
+        made->cluster = std::make_unique<cluster_context>(*made->home, pool_, shared_, view_);
         homes_.push_back(made->home.get());
         lanes_.push_back(std::move(made));
     }
@@ -297,7 +297,7 @@ void gate::publish(ha::cluster_view_ptr view)
     pool_.set_primary(view->primary);
     causal_watch_->on_view(*view);  // before sessions see it: see causal_watch
     users_.on_view(view);
-    on_each_home([view, ended = is_another ? cache_.get() : nullptr](session_home& home) {
+    on_each_context([view, ended = is_another ? cache_.get() : nullptr](cluster_context& home) {
         home.publish(view);
         if (!ended) return;
         pending_writes everything;
@@ -346,6 +346,7 @@ void gate::run(const std::function<void()>& ready)
     for (auto& each : lanes_) {
         each->door.reset();
         each->home.reset();
+        each->cluster.reset();
     }
     listeners_.clear();
 }
@@ -476,7 +477,7 @@ void gate::open_missing_links()
     for (auto& [pool, node] : pool_.missing_links(wanted)) {
         if (!view_->is_valid(node) || is_paused(pool->database)) continue;
         auto& there = *lanes_[next_opener_++ % lanes_.size()];
-        there.loop.post([home = there.home.get(), of = pool, at = node] {
+        there.loop.post([home = there.cluster.get(), of = pool, at = node] {
             home->catalog().open_spare(of, at);
         });
     }
@@ -493,15 +494,16 @@ awaitable<> gate::sweep()
         if (stopped) co_return;
         const auto now = clock::now();
         runtime::log::tell_repeats(now);
-        if (pool_.has_strangers()) services_.recall_idle();
+        if (pool_.has_strangers()) shared_.recall_idle();
         pool_.drop_ended();
         pool_.expire(now, idle_life_of(*settings_),
                      static_cast<std::size_t>(settings_->min_pool_size),
                      settings_->server_lifetime);
         open_missing_links();
         for (const auto& each : lanes_) {
-            if (each->home->idle.count() == 0 && each->home->unfinished().count() == 0) continue;
-            each->loop.post([home = each->home.get(), now] {
+            if (each->cluster->idle.count() == 0 && each->cluster->unfinished().count() == 0)
+                continue;
+            each->loop.post([home = each->cluster.get(), now] {
                 home->idle.release_unused_since(now - sweep_period);
                 home->unfinished().look();
             });

@@ -12,7 +12,7 @@
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/worker.hpp"
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 #include "core/signals.hpp"
 #include "core/state/node_counters.hpp"
 #include "core/watchdog_acceptor.hpp"
@@ -77,10 +77,10 @@ public:
     const runtime::tls_contexts& tls() const override { return tls_; }
     runtime::awaitable<std::optional<census>> take_census() override;
     const figures_board& figures() const override { return figures_; }
-    std::vector<node_counts> counters() const override { return services_.counters.snapshot(); }
+    std::vector<node_counts> counters() const override { return shared_.counters.snapshot(); }
     query_cache* cache() const override { return cache_.get(); }
     link_counts count_links() const override { return pool_.count_links(); }
-    std::vector<pin_board::pin> pins() const override { return services_.pins.all(); }
+    std::vector<pin_board::pin> pins() const override { return shared_.pins.all(); }
     std::vector<ha::check_statistics> check_statistics() const override { return checks_.all(); }
     std::vector<ha::failover_record> failovers() const override { return failovers_.all(); }
     ha::failover_totals failover_totals() const override { return failovers_.totals(); }
@@ -116,6 +116,7 @@ private:
         explicit lane(int index) : loop(index) {}
         runtime::worker loop;
         // Both are made and destroyed on the control thread while the loop does not run.
+        std::unique_ptr<cluster_context> cluster;
         std::unique_ptr<session_home> home;
         std::unique_ptr<client_door> door;
         std::thread thread;
@@ -151,6 +152,13 @@ private:
     }
     std::size_t session_count() const;
     template <class Function>
+    void on_each_context(Function function)
+    {
+        for (auto& each : lanes_) {
+            each->loop.post([home = each->cluster.get(), function] { function(*home); });
+        }
+    }
+    template <class Function>
     void on_each_home(Function function)
     {
         for (auto& each : lanes_) {
@@ -176,7 +184,9 @@ private:
     routing::written_table_clock tables_;
     user_directory users_;
     std::unique_ptr<query_cache> cache_;  // null: it is off
+    std::atomic<std::uint32_t> iteration_count_{0};
     gate_services services_;
+    cluster_services shared_;
     ha::check_board& checks_;
     ha::failover_board& failovers_;
     ha::watchdog_board& watchdogs_;

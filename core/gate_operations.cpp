@@ -35,8 +35,9 @@ awaitable<ha::outcome> gate::drain(int node)
     for (;;) {
         pool_.drop_node(node);  // what sessions have given back since
         if (pool_.link_count(node) == 0) co_return std::nullopt;
-        on_each_home(
-            [node](session_home& home) { home.evict_idle_sessions(node, node_wait::connections); });
+        on_each_context([node](cluster_context& home) {
+            home.evict_idle_sessions(node, node_wait::connections);
+        });
         if (clock::now() >= until) {
             co_return ha::refusal{
                 .message = fmt::format("node {} was not detached", node),
@@ -140,7 +141,7 @@ void gate::publish_paused(std::set<std::string> names)
 {
     paused_ =
         names.empty() ? nullptr : std::make_shared<const std::set<std::string>>(std::move(names));
-    on_each_home([paused = paused_](session_home& home) { home.publish(paused); });
+    on_each_context([paused = paused_](cluster_context& home) { home.publish(paused); });
 }
 
 void gate::pause(const std::string& database)
@@ -157,7 +158,7 @@ awaitable<bool> gate::wait_until_unused(std::string database, std::function<bool
         if (!paused_ || !paused_->contains(database) || !is_wanted()) co_return false;
         // What was given back since.
         pool_.drop_parked(database);
-        on_each_home([database](session_home& home) {
+        on_each_context([database](cluster_context& home) {
             home.idle.drop_if([&database](const server_link& link) {
                 return database.empty() || link.home()->database == database;
             });
@@ -180,18 +181,18 @@ void gate::resume(const std::string& database)
 void gate::reconnect(const std::string& database)
 {
     if (!database.empty()) {
-        services_.leave_database(database);
+        shared_.leave_database(database);
         return;
     }
     pool_.renew();
-    on_each_home([&pool = pool_](session_home& home) {
+    on_each_context([&pool = pool_](cluster_context& home) {
         home.idle.drop_if([&pool](const server_link& link) { return pool.is_outdated(link); });
     });
 }
 
 void gate::end_sessions(const std::string& database)
 {
-    on_each_home([database](session_home& home) { home.end_sessions_of(database); });
+    on_each_context([database](cluster_context& home) { home.end_sessions_of(database); });
 }
 
 /// An administrator may ask for something right after he has stopped a server: waits until it is
@@ -244,7 +245,7 @@ awaitable<std::string> gate::wait_until_left(int node, std::chrono::milliseconds
         if (!everybody) co_return "the sessions could not be counted";
         const auto found = std::ranges::find(everybody->sessions, node, &session_facts::bound_node);
         if (found == everybody->sessions.end()) co_return "";
-        on_each_home([node](session_home& home) {
+        on_each_context([node](cluster_context& home) {
             home.evict_idle_sessions(node, node_wait::transactions);
         });
         if (clock::now() >= until) {

@@ -55,6 +55,7 @@ void gate::reload()
     users_.reconfigure(settings_, login_->names_roles);
     on_each_home([settings = settings_, login = login_](session_home& home) {
         home.publish(settings, login);
+        for (auto* const each : home.clusters) each->publish(settings);
     });
     tasks_.spawn([this] { return reload_tls(); });
 }
@@ -87,12 +88,12 @@ awaitable<> gate::reload_tls()
     const auto left = std::make_shared<std::atomic<std::size_t>>(lanes_.size());
     on_each_home([this, tls = tls_, left, needs_other_links](session_home& home) {
         home.publish(tls);
+        for (auto* const each : home.clusters) each->publish(tls);
         if (--*left > 0 || !needs_other_links) return;
         pool_.renew();
-        on_each_home([](session_home& each) {
-            each.idle.drop_if([&pool = each.services.pool](const server_link& link) {
-                return pool.is_outdated(link);
-            });
+        on_each_context([](cluster_context& each) {
+            each.idle.drop_if(
+                [&pool = each.links](const server_link& link) { return pool.is_outdated(link); });
         });
     });
     tell_of_reload();

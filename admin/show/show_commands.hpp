@@ -5,6 +5,7 @@
 #include "core/cache/query_cache.hpp"
 #include "core/session/session_home.hpp"
 #include "core/state/node_counters.hpp"
+#include "core/state/pin_board.hpp"
 #include "ha/monitor/check_statistics.hpp"
 #include "ha/recovery/recovery_board.hpp"
 #include "ha/view/cluster_view.hpp"

@@ -267,7 +267,7 @@ bool on_ready(session_state& session, server_link& link, char status)
     if (record.tracker.unit_changes_schema()) {
         session.catalog().changed();
         if (has_ended && std::exchange(session.doubts.of_defaults, false))
-            session.home.links.forget_welcomes();
+            session.cluster().links.forget_welcomes();
     }
     if (session.writes && has_ended && !is_held) end_writes(session);
     if (has_ended && transaction.touches_data) {
@@ -455,7 +455,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
 bool read_replies(session_state& session, server_link& link)
 {
     auto& client = session.client;
-    const auto scratch = session.home.loop.scratch();
+    const auto scratch = session.home().loop.scratch();
     const auto carried = link.carry.size();
     if (carried > 0) std::ranges::copy(link.carry, scratch.begin());
     const auto got = link.transport.read(scratch.subspan(carried));

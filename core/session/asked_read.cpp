@@ -98,7 +98,7 @@ bool is_read_committed(const session_state& session)
 /// Appends the replies that a server would have sent.
 void add_answer(session_state& session, const asked_read& read, const cached_result& known)
 {
-    auto& out = session.home.replies;
+    auto& out = session.home().replies;
     const auto add = [&out](std::string_view messages) {
         out.raw(std::as_bytes(std::span{messages}));
     };
@@ -171,12 +171,12 @@ std::uint64_t defaults_at(const session_state& session, int node)
 std::string_view key_of(session_state& session, const asked_read& read, std::uint64_t defaults)
 {
     const auto& pool = *session.client.pool;
-    cache_key key{session.home.cache_key, pool.database, pool.user, read.sql};
+    cache_key key{session.home().cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key).add(defaults);
     // Any change of the schema may mean another answer, or other types in it. Those who share a
     // memcached count other changes, and one may have made a result before another first looked.
     const auto& catalog = session.catalog();
-    if (!session.home.services.cache->shared)
+    if (!session.cluster().cache->shared)
         key.add(catalog.generation.load());
     else if (!routing::is_nameless(**read.facts))
         key.add(catalog.stamp_hash.load());
@@ -193,9 +193,9 @@ std::string_view key_of(session_state& session, const asked_read& read, std::uin
 bool tell_result(session_state& session, const asked_read& read, const cached_result& known)
 {
     if (read.wants_description && known.description.empty()) return false;
-    auto& home = session.home;
+    auto& home = session.home();
     add_answer(session, read, known);
-    home.services.cache->count_hit(home.loop.index());  // before anybody can be told
+    session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
     if (!read.statement) end_unnamed(session);
     if (session.status() == 'I')
         session.work->portals.close_all();

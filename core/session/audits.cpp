@@ -93,7 +93,7 @@ audit_answer parts_of(const std::string& value)
 std::string audited_identity(const session_state& session)
 {
     return fmt::format("{}\n{}", session.client.pool->key,
-                       session.home.custom.id_of(std::string{session.client.database()}));
+                       session.cluster().custom.id_of(std::string{session.client.database()}));
 }
 
 /// Asks for the custom settings that the record holds: code may have changed or reset them.
@@ -128,7 +128,7 @@ task<std::optional<std::string>> learn_look(session_state& session, server_link&
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_spoiled || !co_await run_own(session, link, end)) co_return std::nullopt;
-    if (look) session.home.audited.learn(audited_identity(session), *settings, *look);
+    if (look) session.cluster().audited.learn(audited_identity(session), *settings, *look);
     co_return look;
 }
 
@@ -137,7 +137,8 @@ task<std::optional<std::string>> expected_look(session_state& session, server_li
 {
     const auto settings = session.record.settings.link_settings();
     if (!settings) co_return fmt::format("{0}\x01{0}", session.client.user());
-    if (const auto* const known = session.home.audited.find(audited_identity(session), *settings))
+    if (const auto* const known =
+            session.cluster().audited.find(audited_identity(session), *settings))
         co_return *known;
     co_return co_await learn_look(session, link, settings, question);
 }

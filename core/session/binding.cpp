@@ -1,6 +1,6 @@
 #include "core/session/binding.hpp"
 
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 
 #include <chrono>
 #include <utility>
@@ -28,7 +28,7 @@ void binding::list(const char* why)
 {
     if (is_unpooled_) return;
     is_listed_ = true;
-    client_.home.services.pins.add(
+    client_.cluster().pins.add(
         client_.identity(), {.user = std::string{client_.user()},
                              .database = std::string{client_.database()},
                              .application_name = std::string{client_.application_name()},
@@ -48,7 +48,7 @@ void binding::unpin()
 void binding::unlist()
 {
     if (!is_unpooled_ && std::exchange(is_listed_, false))
-        client_.home.services.pins.remove(client_.identity());
+        client_.cluster().pins.remove(client_.identity());
 }
 
 }  // namespace pgtorii::core

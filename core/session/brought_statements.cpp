@@ -88,7 +88,7 @@ const std::string* stale_name(const server_link& link, const unit_item& item)
 /// Parse had found out.
 void bring_statement(session_state& session, server_link& link, const prepared_statement& statement)
 {
-    auto& out = session.home.replies;
+    auto& out = session.home().replies;
     const auto& name = statement.link_name();
     if (!name.empty() && link.statements.contains(name)) {
         out.close_statement(name);
@@ -108,7 +108,7 @@ void bring_statement(session_state& session, server_link& link, const prepared_s
 /// Brings a link to where the item finds just what the session has.
 void prepare_place(session_state& session, server_link& link, const unit_item& item)
 {
-    auto& home = session.home;
+    auto& home = session.home();
     if (item.is_lost_portal) {
         // A Query on another server has closed it for the client: PostgreSQL, protocol-flow,
         // Extended Query.
@@ -202,7 +202,7 @@ settings_detour detour_for(session_state& session, const server_link& link,
 
 void bring_within(session_state& session, server_link& link, const prepared_statement& wanted)
 {
-    auto& home = session.home;
+    auto& home = session.home();
     close_on_link(session, link, wanted.name);
     const auto detour = detour_for(session, link, wanted);
     for (const auto& each : detour.there) run_within(session, link, each, brought_tag);

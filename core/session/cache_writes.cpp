@@ -67,7 +67,7 @@ task<bool> refresh_facts(session_state& session, const std::vector<routing::quer
         const auto seen = co_await look_at_shared(session, {}, short_name({}));
         if (seen.what == shared_results::sight::kind::being_written) co_return false;
     }
-    const auto until = session.home.loop.now() + session.client.settings->catalog_wait_timeout;
+    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
     for (const auto& each : texts) {
         while (each && lacks_facts(session, each) &&
                co_await wait_for_facts(session, each, until)) {
@@ -108,7 +108,7 @@ task<routing::verdict> verdict_of_unit(session_state& session, const unit& what)
 
 task<> announce(session_state& session, const routing::verdict& found)
 {
-    auto& shared = *session.home.services.cache->shared;
+    auto& shared = *session.cluster().cache->shared;
     std::vector<std::string> tables;
     for_each_written(session, found, [&](std::string_view database, std::string_view table) {
         auto name = table_versions::name_of(database, table);
@@ -117,7 +117,7 @@ task<> announce(session_state& session, const routing::verdict& found)
         if (is_new) tables.push_back(std::move(name));
     });
     if (tables.empty()) co_return;
-    runtime::awaited_value<std::string> begun{session.home.loop, session.client.events,
+    runtime::awaited_value<std::string> begun{session.home().loop, session.client.events,
                                               event_shared};
     shared.begin_writes(tables, begun.deliver());
     while (!begun.is_there()) session.client.note(co_await session.client.events);
@@ -141,7 +141,7 @@ void watch_for_overtaking_ddl(session_state& session, shared_results& shared)
 
 void note_written(session_state& session, const routing::verdict& found)
 {
-    auto* const cache = session.home.services.cache;
+    auto* const cache = session.cluster().cache;
     if (!cache) return;
     for_each_written(session, found, [&](std::string_view database, std::string_view table) {
         writes_of(session).add(cache->tables.of(database, table));
@@ -155,7 +155,7 @@ void note_written(session_state& session, const routing::verdict& found)
 
 task<> note_catalog_written(session_state& session)
 {
-    const auto* const cache = session.home.services.cache;
+    const auto* const cache = session.cluster().cache;
     const routing::verdict everything{.writes = extent::cluster};
     note_written(session, everything);
     if (cache && cache->shared) co_await announce(session, everything);
@@ -165,12 +165,12 @@ void end_writes(session_state& session)
 {
     const bool has_looked = std::exchange(session.doubts.has_shared_version, false);
     if (!session.writes || session.writes->is_empty()) return;
-    auto* const shared = session.home.services.cache->shared.get();
+    auto* const shared = session.cluster().cache->shared.get();
     const bool is_untold = std::exchange(session.doubts.has_written_cluster, false) && shared &&
                            !session.writes->is_announced(table_versions::name_of({}, {}));
     if (is_untold) invalidate_shared(*shared, {});
     if (has_looked && shared) watch_for_overtaking_ddl(session, *shared);
-    session.writes->end(session.home.services.causal.request());
+    session.writes->end(session.cluster().causal.request());
 }
 
 void leave_writes(session_state& session, const server_link& link)
@@ -179,7 +179,7 @@ void leave_writes(session_state& session, const server_link& link)
         session.lease.is_exclusive || link.node() == session.transaction.writing_node();
     if (is_writer && session.doubts.of_catalog) session.catalog().doubt();
     if (is_writer && session.writes && session.writes->may_be_committed())
-        session.home.unfinished().keep(std::move(session.writes), link);
+        session.cluster().unfinished().keep(std::move(session.writes), link);
 }
 
 task<> announce_writes(session_state& session, const unit& what, bool is_for_primary)
@@ -195,9 +195,9 @@ task<shared_results::sight> look_at_shared(session_state& session, std::vector<s
                                            std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
-    runtime::awaited_value<shared_results::sight> seen{session.home.loop, session.client.events,
+    runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client.events,
                                                        event_shared};
-    session.home.services.cache->shared->look(std::move(tables), std::move(item), seen.deliver());
+    session.cluster().cache->shared->look(std::move(tables), std::move(item), seen.deliver());
     while (!seen.is_there()) session.client.note(co_await session.client.events);
     auto found = seen.take();
     if (found.what != shared_results::sight::kind::known) co_return found;

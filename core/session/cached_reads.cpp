@@ -24,7 +24,7 @@ std::optional<std::vector<seen_table>> look_at_tables(session_state& session,
                                                       const routing::catalog_facts& catalog)
 {
     std::vector<seen_table> seen;
-    auto& tables = session.home.services.cache->tables;
+    auto& tables = session.cluster().cache->tables;
     const auto& database = session.client.database();
     const auto add = [&](std::string_view where, std::string_view name) {
         auto version = tables.of(where, name);
@@ -42,13 +42,13 @@ std::optional<std::vector<seen_table>> look_at_tables(session_state& session,
 /// Whether a node shows everything that was written to these tables until now.
 bool shows_last_writes(session_state& session, int node, const std::vector<seen_table>& seen)
 {
-    const auto& view = *session.home.view;
+    const auto& view = *session.cluster().view;
     if (node == view.primary) return true;
     if (!view.is_valid(node) || view.nodes[static_cast<std::size_t>(node)].may_be_several)
         return false;
     std::uint64_t last = 0;
     for (const auto& each : seen) last = std::max(last, each.version->ticket());
-    auto& board = session.home.services.causal;
+    auto& board = session.cluster().causal;
     const auto floor = board.floor_for(last);
     const bool is_shown = floor && board.has_replayed(node, *floor);
     if (!is_shown) board.want();
@@ -76,8 +76,8 @@ cache_refusal begin_recording(session_state& session, wanted_read what,
 {
     const auto& settings = *session.client.settings;
     cached_result begun;
-    begun.ticket = session.home.services.causal.last_ticket();
-    begun.made_at = session.home.loop.now();
+    begun.ticket = session.cluster().causal.last_ticket();
+    begun.made_at = session.home().loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
         auto seen = look_at_tables(session, catalog);
         if (!seen) return cache_refusal::being_written;
@@ -95,8 +95,8 @@ bool answer_from_cache(session_state& session, const unit& what, const unit_rout
     session.recorded = nullptr;
     const auto read = asked_read_of(session, what);
     if (!read) return false;
-    auto& home = session.home;
-    auto& cache = *home.services.cache;
+    auto& home = session.home();
+    auto& cache = *session.cluster().cache;
     const auto defaults = defaults_at(session, way.node);
     const auto key = key_of(session, *read, defaults);
     const auto hash = cache.results.hash_of(key);
@@ -138,15 +138,15 @@ bool answer_from_cache(session_state& session, const unit& what, const unit_rout
 std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
                             std::string_view sql)
 {
-    auto* const cache = session.home.services.cache;
+    auto* const cache = session.cluster().cache;
     if (!cache) return "memory_cache_enabled is off";
     const asked_read read{.facts = &facts, .sql = sql};
     auto why = judge_session(session, read);
     if (why == cache_refusal::none) {
         const bool is_known = cache->results.find(
-            static_cast<std::size_t>(session.home.loop.index()),
+            static_cast<std::size_t>(session.home().loop.index()),
             key_of(session, read, defaults_at(session, session.lease.main_node())),
-            session.home.loop.now(), [](const cached_result&) { return true; });
+            session.home().loop.now(), [](const cached_result&) { return true; });
         if (is_known) return "its result is in the cache";
         why = judge_read(session, read).why;
     }
@@ -159,9 +159,9 @@ void keep_recorded(session_state& session, const server_link& link)
     const bool is_judged = recorded && recorded->is_by(link.node(), link.defaults) &&
                            link.defaults > server_link::defaults_untold;
     if (!is_judged || session.work->now.has_failed) return;
-    auto& cache = *session.home.services.cache;
+    auto& cache = *session.cluster().cache;
     if (recorded->is_too_large())
-        return cache.count_miss(session.home.loop.index(), cache_refusal::too_large);
+        return cache.count_miss(session.home().loop.index(), cache_refusal::too_large);
     // Somebody has written meanwhile: it would never be given out.
     auto result = recorded->finish();
     if (!result || !result->holds()) return;

@@ -40,8 +40,8 @@ task<bool> compare_stamp(session_state& session, server_link& link, std::string 
     using finding = database_catalog::finding;
     auto& catalog = session.catalog();
     if (catalog.has_counters(counters)) co_return false;
-    const auto asked = catalog.begin_check(session.home.loop.now());
-    const auto& sql = routing::stamp_sql(session.home.services.cache != nullptr);
+    const auto asked = catalog.begin_check(session.home().loop.now());
+    const auto& sql = routing::stamp_sql(session.cluster().cache != nullptr);
     if (!co_await ask_beside_client(session, link, sql)) {
         catalog.doubt();
         co_return true;
@@ -69,7 +69,7 @@ task<> check_catalog(session_state& session, server_link* link)
             co_await note_catalog_written(session);
     }
     end_writes(session);
-    session.home.replies.ready_for_query(session.status());
+    session.home().replies.ready_for_query(session.status());
     session.client.send_replies();
 }
 

@@ -1,7 +1,7 @@
 #include "core/session/causal_reads.hpp"
 
+#include "core/session/cluster_context.hpp"
 #include "core/session/lease.hpp"
-#include "core/session/session_home.hpp"
 
 #include <algorithm>
 
@@ -18,13 +18,13 @@ bool causal_reads::may_read_elsewhere() const
 void causal_reads::note_touched()
 {
     if (client_.settings->causal_reads == causality::off) return;
-    ticket_ = client_.home.services.causal.request();
+    ticket_ = client_.cluster().causal.request();
     floor_.reset();
 }
 
 void causal_reads::take_newest_ticket()
 {
-    const auto newest = client_.home.services.causal.last_ticket();
+    const auto newest = client_.cluster().causal.last_ticket();
     if (newest == ticket_) return;
     ticket_ = newest;
     floor_.reset();
@@ -32,10 +32,10 @@ void causal_reads::take_newest_ticket()
 
 bool causal_reads::has_replayed(int node)
 {
-    auto& board = client_.home.services.causal;
+    auto& board = client_.cluster().causal;
     if (ticket_ == 0) return true;
     // The server that has told of itself may be another one than this session reads from.
-    const auto& view = *client_.home.view;
+    const auto& view = *client_.cluster().view;
     if (view.is_valid(node) && view.nodes[static_cast<std::size_t>(node)].may_be_several)
         return false;
     if (!floor_ || !board.is_current(*floor_)) {
@@ -59,21 +59,21 @@ bool causal_reads::has_replayed(int node)
 
 bool causal_reads::can_wait() const
 {
-    return std::ranges::any_of(client_.home.view->nodes, [this](const ha::node_view& node) {
-        return node.is_valid() && node.id != client_.home.view->primary && !node.may_be_several &&
-               node.replay_lsn != 0;
+    return std::ranges::any_of(client_.cluster().view->nodes, [this](const ha::node_view& node) {
+        return node.is_valid() && node.id != client_.cluster().view->primary &&
+               !node.may_be_several && node.replay_lsn != 0;
     });
 }
 
 task<> causal_reads::wait_for_sample(int node, clock::time_point until)
 {
-    auto& board = client_.home.services.causal;
+    auto& board = client_.cluster().causal;
     const auto left = until - client_.home.loop.now();
     if (left <= clock::duration::zero()) {
         board.want();
         co_return;
     }
-    client_.home.causal_waiters.push_back(client_.id);
+    client_.cluster().causal_waiters.push_back(client_.id);
     board.want();
     // A sample may have come just before this session was listed.
     if (has_replayed(node)) co_return;

@@ -1,6 +1,6 @@
 #include "core/session/client.hpp"
 
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 
 #include <algorithm>
 #include <array>
@@ -37,7 +37,7 @@ session_key client::identity() const
 
 const rules_ptr& client::rules() const
 {
-    return changed ? changed->rules() : home.rules;
+    return changed ? changed->rules() : cluster().rules;
 }
 
 void client::join(std::shared_ptr<core::pool> of, std::string_view start_name)

@@ -28,6 +28,7 @@
 
 namespace pgtorii::core {
 
+class cluster_context;
 class session_home;
 
 /// A client as its session knows it: the connection to it, who it is, what it wants, and what is
@@ -47,6 +48,10 @@ public:
     client& operator=(const client&) = delete;
 
     session_home& home;
+    /// The cluster that the startup message has selected. Requires select_cluster().
+    cluster_context& cluster() const { return *cluster_; }
+    void select_cluster(cluster_context& selected) { cluster_ = &selected; }
+    bool is_in(const cluster_context& which) const { return cluster_ == &which; }
     runtime::event_set events;
     runtime::transport socket;
     runtime::deadline deadline;
@@ -189,6 +194,7 @@ private:
     void log_copy_data();
 
     session_activity activity_ = session_activity::logging_in;  // that the figures count it under
+    cluster_context* cluster_ = nullptr;                        // null before the startup message
     std::unique_ptr<application_names> names_;                  // null: both are the pool's
     std::unique_ptr<std::string> held_notices_;                 // null: none
 };

@@ -46,7 +46,7 @@ constexpr std::chrono::seconds login_patience{5};
 /// had its time.
 int client_login::stand_in(bool takes_any) const
 {
-    const auto& view = *home_.view;
+    const auto& view = *client_.cluster().view;
     const bool is_raw = client_.settings->backend_clustering_mode == config::clustering_mode::raw;
     // Who replicates from a standby by mistake would go on there.
     if (is_raw || client_.is_replication) return -1;
@@ -66,17 +66,19 @@ int client_login::stand_in(bool takes_any) const
 /// The server that a login goes to. -1: there is none yet. `needs_primary`: see open_with_turn.
 task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up)
 {
-    const int primary = home_.view->primary;
+    const int primary = client_.cluster().view->primary;
     if (primary >= 0 && !lease_.avoids(primary) && !lease_.lets_nobody_in(primary))
         co_return primary;
     const int other = needs_primary ? -1 : stand_in(false);
     if (other >= 0) co_return other;
     const auto until = std::min(give_up, home_.loop.now() + login_patience);
-    if (co_await lease_.wait_for_primary(until)) co_return home_.view->primary;
+    if (co_await lease_.wait_for_primary(until)) co_return client_.cluster().view->primary;
     const int any = stand_in(true);
     if (any >= 0) co_return any;
     // Whatever it says, it is better than to say that there is none.
-    co_return home_.view->is_valid(home_.view->primary) ? home_.view->primary : -1;
+    co_return client_.cluster().view->is_valid(client_.cluster().view->primary)
+        ? client_.cluster().view->primary
+        : -1;
 }
 
 /// What a server that was tried means for the login. True: another one is to be tried.
@@ -151,7 +153,7 @@ task<opening> client_login::open_with_turn(bool relays)
             break;
         }
         if (node >= 0) {
-            auto made = home_.links.make(client_.pool, node);
+            auto made = client_.cluster().links.make(client_.pool, node);
             if (!made) {
                 last.what = opening::outcome::no_room;
                 last.error = no_room_error(node);
@@ -159,7 +161,7 @@ task<opening> client_login::open_with_turn(bool relays)
             }
             lease_.links.push_back(std::move(made));
             auto& link = *lease_.links.back();
-            const bool is_settled = needs_primary || node == home_.view->primary;
+            const bool is_settled = needs_primary || node == client_.cluster().view->primary;
             const bool asks = relays && (!is_stranger || is_settled);
             lease::challenge_relay relay;
             if (asks) {
@@ -195,7 +197,7 @@ task<opening> client_login::open_login_link(bool relays)
         if (client_.settings->authentication_timeout.count() > 0)
             home_.loop.arm(client_.deadline, client_.settings->authentication_timeout);
     }
-    auto& pool = home_.links;
+    auto& pool = client_.cluster().links;
     const bool is_stranger = relays && !client_.pool->credential;
     if (!lease_.has_turn() &&
         !(is_stranger ? pool.has_free_turn(*client_.pool) : lease_.take_turn_now()))
@@ -230,7 +232,7 @@ task<> client_login::tell_login_failure(opening outcome)
     std::string why;
     const bool is_wrong_secret = outcome.error.sqlstate == protocol::sqlstate::invalid_password;
     if (is_wrong_secret && client_.pool->credential) {
-        home_.links.retire(*client_.pool->credential, client_.user());
+        client_.cluster().links.retire(*client_.pool->credential, client_.user());
         if (!must_be_judged_) why = "the password that is known here is not the server's";
     }
     // 28P01 would make the client ask its user for another password.

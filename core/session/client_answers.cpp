@@ -40,7 +40,7 @@ task<> client_login::refuse_login(protocol::pg_error told, std::string why)
                 {.message = told.message, .detail = detail, .sqlstate = told.sqlstate});
     if (told.sqlstate == protocol::sqlstate::invalid_password) {
         if (!client_.settings->auth_query.empty())
-            home_.services.users.doubt(std::string{client_.user()});
+            client_.cluster().users.doubt(std::string{client_.user()});
         co_await pause_login(client_.settings->auth_delay);
     }
     client_.send_fatal(told);
@@ -99,7 +99,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
         }
         if (!std::exchange(client_.pause_has_passed, false)) continue;
         // He keeps a turn and a server connection from others, and not all of them mean to log in.
-        if (home_.links.has_waiters() || home_.links.has_strangers()) {
+        if (client_.cluster().links.has_waiters() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());
             co_return 0;
         }

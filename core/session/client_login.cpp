@@ -45,6 +45,7 @@ task<bool> client_login::log_in()
         const bool is_physical = asked.replication == protocol::replication_mode::physical;
         asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
     }
+    lease_.select_cluster(home_.cluster_for(asked.database));
     join_pool(asked);
     if (client_.settings->log_hostname) co_await learn_peer_name();
     const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
@@ -96,7 +97,8 @@ void client_login::join_pool(const protocol::startup_result& asked)
             with_client_address(asked.parameters, client_.peer_host, client_.peer_port));
     }
     const auto alias = database == asked.database ? std::string_view{} : asked.database;
-    client_.join(home_.links.find(packet, asked.user, database, {}, alias), name_in(packet));
+    client_.join(client_.cluster().links.find(packet, asked.user, database, {}, alias),
+                 name_in(packet));
     client_.mode = config::pool_mode_of(settings, asked.user, asked.database);
     // What only a server may report is not taken from the client.
     for (const auto& [name, value] : protocol::startup_settings(packet)) {
@@ -144,7 +146,7 @@ void client_login::become_server_user(const std::string& user)
     if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
     if (known && !known->can_prove()) known = nullptr;
     const auto packet = protocol::with_startup_value(client_.pool->key, "user", user);
-    client_.join(home_.links.find(packet, user, client_.database(), known, alias()),
+    client_.join(client_.cluster().links.find(packet, user, client_.database(), known, alias()),
                  std::string{client_.start_name()});
 }
 
@@ -191,7 +193,7 @@ void client_login::enter_console(const cancel_key& key)
 /// welcome is his too; else one is asked.
 task<bool> client_login::enter(const cancel_key& key)
 {
-    auto& pool = home_.links;
+    auto& pool = client_.cluster().links;
     const auto now = home_.loop.now();
     const auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);
     // The welcome holds for the links that the pool has. A new one may have other parameters.
@@ -251,7 +253,8 @@ task<bool> client_login::enter(const cancel_key& key)
     send_welcome(told, key, std::exchange(link.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the
     // next.
-    const bool is_proof = client_.pool->credential || link.node() == home_.view->primary;
+    const bool is_proof =
+        client_.pool->credential || link.node() == client_.cluster().view->primary;
     if (!lease_.is_exclusive && is_proof) lease_.keep_welcome(told);
     lease_.keep_login_link();
     co_return !client_.is_over();

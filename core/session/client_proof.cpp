@@ -83,9 +83,9 @@ void client_login::become(credential_ptr proven)
 {
     lease_.return_turn();
     if (proven && !proven->can_prove()) proven = nullptr;
-    client_.join(
-        home_.links.find(client_.pool->key, client_.user(), client_.database(), proven, alias()),
-        std::string{client_.start_name()});
+    client_.join(client_.cluster().links.find(client_.pool->key, client_.user(), client_.database(),
+                                              proven, alias()),
+                 std::string{client_.start_name()});
 }
 
 /// An md5 challenge of ours. Who has no secret here gets one as well.
@@ -118,7 +118,7 @@ task<std::optional<protocol::scram_verifier>> client_login::verifier_for(credent
 {
     auto mock = home_.login->mock_verifier(client_.user());
     if (!mock) co_return std::nullopt;
-    auto& usual = home_.services.iteration_count;
+    auto& usual = client_.cluster().iteration_count;
     if (!known || !known->is_fit_for(challenge::scram)) {
         if (home_.login->credentials.empty() && usual > 0) mock->iteration_count = usual;
         co_return *mock;
@@ -248,7 +248,8 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     bool was_open = false;  // when it was asked; the directory may learn of a server a bit later
     for (;;) {
         runtime::awaited_value<user_facts_ptr> answer{home_.loop, client_.events, event_login};
-        home_.services.users.ask(std::string{client_.user()}, answer.deliver(), answer.is_wanted());
+        client_.cluster().users.ask(std::string{client_.user()}, answer.deliver(),
+                                    answer.is_wanted());
         while (!answer.is_there()) {
             if (!co_await wait_for_login_step()) co_return std::nullopt;
         }
@@ -256,7 +257,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
         if (told || was_open || home_.loop.now() >= give_up) break;
         // The servers are starting, gone, or not looked at yet: clients without such a look-up wait
         // for them, too.
-        was_open = has_open_node(*home_.view) && home_.view->primary >= 0;
+        was_open = has_open_node(*client_.cluster().view) && client_.cluster().view->primary >= 0;
         co_await pause_login(user_retry_pause);
     }
     if (!told || (rules.names_roles && !told->knows_roles)) {
@@ -387,7 +388,7 @@ task<bool> client_login::prove_by_hba(const protocol::startup_result& asked)
 /// him, and the link that he proves himself on is all that he gets.
 task<bool> client_login::prove_as_servers_ask()
 {
-    auto& pool = home_.links;
+    auto& pool = client_.cluster().links;
     // They ask for nothing.
     if (pool.welcome_of(*client_.pool, home_.loop.now() - client_.settings->auth_cache_expire))
         co_return true;

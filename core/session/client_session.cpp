@@ -26,7 +26,7 @@ std::unique_ptr<hosted_session> make_client_session(session_home& home, std::uin
 client_session::~client_session()
 {
     // A session that was cut short (the gate is closing).
-    if (session_.client.has_key) session_.home.services.cancels.remove(session_.client.pid);
+    if (session_.client.has_key) session_.home().services.cancels.remove(session_.client.pid);
 }
 
 void client_session::start()
@@ -53,14 +53,14 @@ task<> client_session::run()
     }
     end_service();
     co_await leave();
-    session_.home.retire(session_.client.id);
+    session_.home().retire(session_.client.id);
 }
 
 /// The login, and the whole stay of those that are served in another way. False: that is all.
 task<bool> client_session::enter()
 {
     auto& client = session_.client;
-    auto& home = session_.home;
+    auto& home = session_.home();
     session_.work = home.take_work();
     home.begin_login(client.id);
     const bool is_in = !client.is_over() && co_await client_login::log_in(client, session_.lease);
@@ -103,7 +103,7 @@ void client_session::break_off(const std::exception& failure)
     auto& client = session_.client;
     client.log(config::message_level::error, "session ended by an internal error", failure.what());
     for (auto& link : session_.lease.links) link->is_spoiled = true;
-    session_.home.replies.clear();  // half an answer in it must never reach another client
+    session_.home().replies.clear();  // half an answer in it must never reach another client
     client.is_gone = true;
 }
 
@@ -112,7 +112,8 @@ task<> client_session::leave()
 {
     bool is_clean = true;
     try {
-        if (!session_.work) session_.work = session_.home.take_work();  // an exception took it away
+        if (!session_.work)
+            session_.work = session_.home().take_work();  // an exception took it away
         if (session_.client.pool) session_.lease.forget_numbers();
         if (!session_.client.is_ending) share_links(session_);
         co_await give_back_links(session_);
@@ -127,7 +128,7 @@ task<> client_session::leave()
 void client_session::end_service()
 {
     auto& client = session_.client;
-    auto& services = session_.home.services;
+    auto& services = session_.home().services;
     client.deadline.disarm();
     client.note_activity(session_activity::leaving);
     if (!client.is_gone) client.flush();
@@ -152,7 +153,7 @@ void client_session::evict_if_idle(int node, node_wait awaited)
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
     const auto* const link = session_.lease.link_to(node);
     if (limit.count() == 0 || !link || !session_.silence.is_now()) return;
-    if (session_.home.loop.now() - session_.silence.since() < limit) return;
+    if (session_.home().loop.now() - session_.silence.since() < limit) return;
     const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
                                                             : facts_now().bound_node == node;
     if (holds_up) wake(event_evicted);

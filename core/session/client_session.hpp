@@ -30,6 +30,10 @@ public:
     void on_view_changed() override;
     void evict_if_idle(int node, node_wait awaited) override;
     session_facts facts_now() const override;
+    bool is_in(const cluster_context& cluster) const override
+    {
+        return session_.client.is_in(cluster);
+    }
     bool is_of(std::string_view database) const override
     {
         return session_.client.database() == database;

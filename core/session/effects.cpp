@@ -79,8 +79,8 @@ void note_published(session_state& session)
     const bool is_wanted = session.client.rules()->parameters().disable_load_balance_on_write ==
                            config::write_effect::dml_adaptive_global;
     if (is_wanted)
-        session.home.services.tables.note(
-            session.client.database(), session.record.tracker.published(), session.home.loop.now());
+        session.cluster().tables.note(session.client.database(), session.record.tracker.published(),
+                                      session.home().loop.now());
 }
 
 void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,

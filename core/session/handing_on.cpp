@@ -27,8 +27,8 @@ constexpr std::size_t drained_bytes_max = 256 * 1024;
 /// opened before a reload that wants other links, or has reached server_lifetime.
 bool is_worn(const session_state& session, const server_link& link)
 {
-    if (link.is_for_one || session.home.links.is_outdated(link)) return true;
-    if (link.is_too_old(session.client.settings->server_lifetime, session.home.loop.now()))
+    if (link.is_for_one || session.cluster().links.is_outdated(link)) return true;
+    if (link.is_too_old(session.client.settings->server_lifetime, session.home().loop.now()))
         return true;
     const auto limit = static_cast<std::uint64_t>(session.client.settings->child_max_connections);
     return limit > 0 &&
@@ -70,7 +70,7 @@ task<> drain(session_state& session, server_link& link)
     while (goes_on && (!link.ledger.is_idle() || link.cancels_under_way > 0) && !client.is_ending) {
         // The server may ask for COPY data only now.
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
-            session.home.replies.copy_fail("the client has gone");
+            session.home().replies.copy_fail("the client has gone");
             link.ledger.copy_ended();
             send_built(session, link);
         }
@@ -101,7 +101,7 @@ task<> cancel_and_wait(session_state& session, server_link& link)
 task<bool> reset(session_state& session, server_link& link)
 {
     auto& client = session.client;
-    session.home.loop.arm(client.deadline, reset_limit);
+    session.home().loop.arm(client.deadline, reset_limit);
     client.deadline_has_passed = false;
     auto statements = client.settings->reset_query_list.items;
     // What it has shared its links for is told by their records: they must be true.
@@ -111,7 +111,7 @@ task<bool> reset(session_state& session, server_link& link)
         const bool is_abort = statement == "ABORT" || statement == "abort";
         if (is_abort && link.status == 'I') continue;
         log_node_statement(session, link, {}, statement);
-        session.home.services.counters.count(link.node(), routing::statement_class::other);
+        session.cluster().counters.count(link.node(), routing::statement_class::other);
         is_clean = co_await run_own(session, link, statement) && !client.deadline_has_passed;
         if (is_clean) continue;
         if (!client.is_ending) {
@@ -144,7 +144,7 @@ bool must_leave(const session_state& session, const server_link& link)
 {
     const bool is_closed =
         session.lease.lets_nobody_in(link.node()) && link.node() != session.lease.main_node();
-    const auto& view = *session.home.view;
+    const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
     // A standby at an old address is not watched any more: it is left as if it had been lost.
@@ -205,7 +205,7 @@ task<> give_back_links(session_state& session)
 {
     auto& lease = session.lease;
     auto& client = session.client;
-    auto& loop = session.home.loop;
+    auto& loop = session.home().loop;
     for (std::size_t i = 0; i < lease.links.size();) {
         auto& link = *lease.links[i];
         const bool is_reader_at_work =
@@ -235,7 +235,7 @@ task<> give_back_links(session_state& session)
         link.transaction_settings = 0;
         auto clean = std::move(lease.links[i]);
         lease.links.erase(lease.links.begin() + static_cast<std::ptrdiff_t>(i));
-        session.home.links.put(std::move(clean), loop.now());
+        session.cluster().links.put(std::move(clean), loop.now());
     }
     lease.close();
 }

@@ -8,6 +8,8 @@
 
 namespace pgtorii::core {
 
+class cluster_context;
+
 /// What may wake a session.
 enum session_event : std::uint32_t {
     event_client_in = 1,
@@ -51,6 +53,7 @@ public:
     virtual void evict_if_idle(int node, node_wait awaited) = 0;
     /// For a census.
     virtual session_facts facts_now() const = 0;
+    virtual bool is_in(const cluster_context& cluster) const = 0;
     virtual bool is_of(std::string_view database) const = 0;
     /// It has not logged in, and another client wants its place.
     virtual void make_room(bool is_told) = 0;

@@ -45,7 +45,7 @@ bool lose_idle_link(session_state& session, server_link& link)
     const bool is_told_why = work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
     if (is_main && has_transaction && !session.is_bound() && !is_told_why) {
         // The client hears of it with its next statement.
-        session.home.services.report_trouble(node);
+        session.cluster().report_trouble(node);
         session.drop(link);
         lose_transaction(session, node);
         return true;
@@ -58,7 +58,7 @@ bool lose_idle_link(session_state& session, server_link& link)
         return false;
     }
     // Nothing was under way: the next statement gets a new one.
-    if (!work.lost_error) session.home.services.report_trouble(node);
+    if (!work.lost_error) session.cluster().report_trouble(node);
     session.drop(link);
     if (is_main) session.binding.unpin();  // what code of users may have left there
     return true;
@@ -71,7 +71,7 @@ void note_rare_events(session_state& session, std::uint32_t events)
     auto& lease = session.lease;
     if (events & event_cancel_sent) lease.forget_cancels();
     // Who comes later has them released himself: see idle_leases.
-    if (events & event_keeping && lease.links.empty() && session.home.links.has_waiters())
+    if (events & event_keeping && lease.links.empty() && session.cluster().links.has_waiters())
         lease.forget_numbers();
     if (events & event_evicted && session.silence.is_now()) session.silence.evict();
     if (events & event_limits && session.silence.is_now()) {
@@ -84,7 +84,7 @@ task<> wait_for_rest(session_state& session)
 {
     auto& client = session.client;
     runtime::deadline pause{client.events, event_pause};
-    session.home.loop.arm(pause, rest_wait);
+    session.home().loop.arm(pause, rest_wait);
     const auto events = co_await client.events;
     client.note(events);
     note_idle(session, events);

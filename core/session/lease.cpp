@@ -1,7 +1,7 @@
 #include "core/session/lease.hpp"
 
 #include "core/links/link_opener.hpp"
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/startup.hpp"
 
@@ -52,7 +52,7 @@ bool lease::has_dead_link() const
 bool lease::is_main_in_recovery(const server_link& link) const
 {
     const auto node = static_cast<std::size_t>(link.node());
-    const auto& nodes = home_.view->nodes;
+    const auto& nodes = cluster_->view->nodes;
     const bool is_expected = client_.settings->backend_clustering_mode !=
                                  config::clustering_mode::streaming_replication ||
                              node >= nodes.size() || nodes[node].may_be_in_recovery;
@@ -66,8 +66,8 @@ bool lease::is_main_in_recovery(const server_link& link) const
 void lease::note_role(int node, std::string_view parameter, std::string_view value) const
 {
     if (parameter != "in_hot_standby" || value != "off") return;
-    const auto* const known = node_of(*home_.view, node);
-    if (known && known->pg_role == ha::node_role::standby) home_.services.report_trouble(node);
+    const auto* const known = node_of(*cluster_->view, node);
+    if (known && known->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
 }
 
 task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
@@ -76,16 +76,16 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     opening outcome;
     std::unique_ptr<server_link> parked;
     if (!must_be_unused) {
-        parked = home_.links.take(*client_.pool, node, &record_.custom_names);
-        if (!parked && is_blind) parked = home_.links.take(*client_.pool, node);
+        parked = cluster_->links.take(*client_.pool, node, &record_.custom_names);
+        if (!parked && is_blind) parked = cluster_->links.take(*client_.pool, node);
     }
     // The pool mode has changed since the last session that had it.
     if (parked && !shares_links() && !parked->is_fresh()) parked.reset();
-    if (parked && !home_.view->is_current(node, parked->node_generation)) parked.reset();
+    if (parked && !cluster_->view->is_current(node, parked->node_generation)) parked.reset();
     if (parked) {
         auto& link = *parked;
         links.push_back(std::move(parked));
-        if (!link.transport.resume(home_.loop.source(), client_.events, event_link_in,
+        if (!link.transport.resume(cluster_->loop.source(), client_.events, event_link_in,
                                    event_link_out)) {
             outcome.what = opening::outcome::ready;
         }
@@ -98,8 +98,8 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
                          .detail = fmt::format("Server {} is starting up or shutting down.", node)};
         co_return outcome;
     }
-    const bool is_main = node == home_.view->primary;  // that may change meanwhile
-    auto made = home_.links.make(client_.pool, node);
+    const bool is_main = node == cluster_->view->primary;  // that may change meanwhile
+    auto made = cluster_->links.make(client_.pool, node);
     if (!made) {
         outcome.what = opening::outcome::no_room;
         outcome.error = no_room_error(node);
@@ -108,7 +108,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     links.push_back(std::move(made));
     auto& link = *links.back();
     outcome = co_await open(link, {});
-    link.note_leased(home_.loop.now());
+    link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
     if (outcome.what == opening::outcome::ready && is_main && is_main_in_recovery(link)) {
         outcome.what = opening::outcome::unreachable;
@@ -117,7 +117,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     if (outcome.what == opening::outcome::ready) {
         for (const auto& [name, value] : link.parameters) note_role(node, name, value);
         const bool is_known = outcome.is_proven || !client_.pool->credential;
-        if (is_known && node == home_.view->primary) keep_welcome(welcome_by(link));
+        if (is_known && node == cluster_->view->primary) keep_welcome(welcome_by(link));
         co_return outcome;
     }
     drop(link);
@@ -131,10 +131,11 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
 
 task<> lease::open_ahead(bool needs_proof)
 {
-    auto& pool = home_.links;
-    const int node = home_.view->primary;
-    if (has_turn_ || !home_.view->is_valid(node) || lets_nobody_in(node) || is_held_back() ||
-        home_.idle.has(*client_.pool) || pool.has_parked(*client_.pool, node) || pool.has_waiters())
+    auto& pool = cluster_->links;
+    const int node = cluster_->view->primary;
+    if (has_turn_ || !cluster_->view->is_valid(node) || lets_nobody_in(node) || is_held_back() ||
+        cluster_->idle.has(*client_.pool) || pool.has_parked(*client_.pool, node) ||
+        pool.has_waiters())
         co_return;
     has_turn_ = pool.take_turn(client_.pool);
     auto made = has_turn_ ? pool.make(client_.pool, node) : nullptr;
@@ -166,7 +167,7 @@ bool lease::is_given_up(const server_link& link, opening& outcome) const
 
 task<opening> lease::open(server_link& link, const challenge_relay& relay)
 {
-    const auto* const node = node_of(*home_.view, link.node());
+    const auto* const node = node_of(*cluster_->view, link.node());
     if (!node || node->addresses.empty()) {
         opening failed;
         failed.error.message = "the host name does not resolve";
@@ -184,7 +185,7 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
         }
     }
     if (outcome.what == opening::outcome::ready && was_waiting) {
-        home_.services.report_connected(link.node());
+        cluster_->report_connected(link.node());
     }
     co_return outcome;
 }
@@ -198,12 +199,13 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
     auto packet = name == pool.application_name
                       ? pool.key
                       : protocol::with_startup_value(pool.key, "application_name", name);
-    const server_dial::listener told{home_.loop.source(), client_.events, event_link_in,
+    const server_dial::listener told{cluster_->loop.source(), client_.events, event_link_in,
                                      event_link_out};
     const bool relays = relay != nullptr;
-    link_opener opener{home_, link, told, event_login, std::move(packet), client_.user(), relays};
+    link_opener opener{*cluster_,         link,           told,  event_login,
+                       std::move(packet), client_.user(), relays};
     runtime::deadline patience{client_.events, event_pause};
-    if (limit.count() > 0) home_.loop.arm(patience, limit);
+    if (limit.count() > 0) cluster_->loop.arm(patience, limit);
     bool was_connected = false;
     opening outcome;
     for (;;) {
@@ -213,7 +215,7 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
         if (opener.is_connected() && !std::exchange(was_connected, true)) {
             patience.disarm();
             client_.pause_has_passed = false;
-            if (uses_timer) home_.loop.arm(client_.deadline, link_login_limit);
+            if (uses_timer) cluster_->loop.arm(client_.deadline, link_login_limit);
         }
         if (reached != step::waits) {
             if (co_await relay(link, opener.message(), reached == step::asks)) continue;
@@ -234,8 +236,8 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
 /// (target_session_attrs, targetServerType) go by this.
 welcome lease::welcome_by(const server_link& link) const
 {
-    welcome told{link.parameters, home_.loop.now()};
-    const auto& view = *home_.view;
+    welcome told{link.parameters, cluster_->loop.now()};
+    const auto& view = *cluster_->view;
     const auto node = static_cast<std::size_t>(link.node());
     if (is_exclusive || link.node() == view.primary || node >= view.nodes.size()) return told;
     const auto text_of = [](bool is_on) { return is_on ? "on" : "off"; };
@@ -263,7 +265,7 @@ void lease::keep_welcome(welcome told)
         }
     }
     told.messages = messages.take();
-    home_.links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(told)));
+    cluster_->links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(told)));
 }
 
 void lease::cancel(server_link& link)
@@ -274,9 +276,9 @@ void lease::cancel(server_link& link)
 void lease::cancel_now(server_link& link)
 {
     forget_cancels();
-    home_.replies.cancel_request(link.backend_pid, link.cancel_secret);
-    std::string request{protocol::as_text(home_.replies.bytes())};
-    home_.replies.clear();
+    client_.home.replies.cancel_request(link.backend_pid, link.cancel_secret);
+    std::string request{protocol::as_text(client_.home.replies.bytes())};
+    client_.home.replies.clear();
     ++link.cancels_under_way;
     // Found again by its node: the link may be gone by the time the request is through.
     auto done = [this, node = link.node(), pid = link.backend_pid](bool may_strike) {
@@ -287,7 +289,7 @@ void lease::cancel_now(server_link& link)
         client_.events.raise(event_cancel_sent);
     };
     auto& cancels = seldom().cancels;
-    cancels.push_front(std::make_unique<cancel_sender>(home_.loop, home_.place_of(link),
+    cancels.push_front(std::make_unique<cancel_sender>(cluster_->loop, cluster_->place_of(link),
                                                        std::move(request), std::move(done)));
     cancels.front()->start();
 }

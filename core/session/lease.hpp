@@ -6,7 +6,7 @@
 #include "core/links/server_link.hpp"
 #include "core/runtime/task.hpp"
 #include "core/session/client.hpp"
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 #include "core/session/session_record.hpp"
 #include "core/session/transaction.hpp"
 
@@ -33,7 +33,6 @@ class lease {
 public:
     lease(client& whose, session_record& record, const transaction& at_hand)
         : client_(whose),
-          home_(whose.home),
           record_(record),
           transaction_(at_hand)
     {
@@ -42,6 +41,13 @@ public:
     ~lease();
     lease(const lease&) = delete;
     lease& operator=(const lease&) = delete;
+
+    /// Selects the cluster of the client. Must be called before a slot or a connection is taken.
+    void select_cluster(cluster_context& selected)
+    {
+        client_.select_cluster(selected);
+        cluster_ = &selected;
+    }
 
     // Turns. lease_turn.cpp
     bool has_turn() const { return has_turn_; }
@@ -89,7 +95,7 @@ public:
     int main_node() const
     {
         if (is_exclusive) return links.empty() ? -1 : links.front()->node();
-        return transaction_.main_node(home_.view->primary);
+        return transaction_.main_node(cluster_->view->primary);
     }
     server_link* main_link() const { return link_to(main_node()); }
     void drop(server_link& link);
@@ -116,7 +122,7 @@ public:
     /// Its server is down, as the control plane sees it (a reload may also have taken it away).
     bool is_dead(const server_link& link) const
     {
-        return !home_.view->is_valid(link.node(), link.node_generation);
+        return !cluster_->view->is_valid(link.node(), link.node_generation);
     }
     bool has_dead_link() const;
     /// Takes a ParameterStatus. A standby that reports its promotion is probed at once.
@@ -126,7 +132,7 @@ public:
     {
         return std::ranges::any_of(links, [this](const auto& link) {
             return link->transport.is_readable() || !link->output.is_empty() ||
-                   !home_.view->is_current(link->node(), link->node_generation) ||
+                   !cluster_->view->is_current(link->node(), link->node_generation) ||
                    lets_nobody_in(link->node());
         });
     }
@@ -148,14 +154,14 @@ public:
     void avoid(int node);
     bool avoids(int node) const
     {
-        return seldom_ && seldom_->avoided_epoch == home_.view->epoch &&
+        return seldom_ && seldom_->avoided_epoch == cluster_->view->epoch &&
                std::ranges::find(seldom_->avoided, node) != seldom_->avoided.end();
     }
     /// As the control plane has found.
     bool lets_nobody_in(int node) const
     {
         const auto id = static_cast<std::size_t>(node);
-        return id < home_.view->nodes.size() && home_.view->nodes[id].is_closed;
+        return id < cluster_->view->nodes.size() && cluster_->view->nodes[id].is_closed;
     }
     /// Waits until the view has a primary that this session has not just found unreachable, or
     /// (since one refused connect is no verdict) a second has passed since; or until `or_else`.
@@ -165,7 +171,7 @@ public:
     /// It waits for a new view, whatever links it has.
     bool waits_for_view = false;
     /// PAUSE holds back who has no link. One that keeps its link goes on: PAUSE waits for its end.
-    bool is_held_back() const { return home_.paused && links.empty() && is_paused(); }
+    bool is_held_back() const { return cluster_->paused && links.empty() && is_paused(); }
     runtime::task<> wait_for_resume();
     /// Since when PAUSE holds it back; the clock's epoch: it doesn't.
     clock::time_point held_since() const
@@ -208,7 +214,7 @@ private:
     void bound_keeping();
 
     client& client_;
-    session_home& home_;
+    cluster_context* cluster_ = nullptr;  // the client's; the copy saves a load
     session_record& record_;
     const transaction& transaction_;
     std::unique_ptr<waiting_session> waiting_;  // null: it doesn't stand in the queue

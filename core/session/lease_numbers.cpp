@@ -3,7 +3,7 @@
 
 #include "core/session/lease.hpp"
 
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 
 #include <utility>
 
@@ -13,7 +13,7 @@ namespace pgtorii::core {
 /// since another session has had the link: it shall not happen again.
 void lease::note_numbers_missed()
 {
-    if (!home_.links.keep_numbers(*client_.pool)) return;
+    if (!cluster_->links.keep_numbers(*client_.pool)) return;
     client_.log(
         config::message_level::log,
         fmt::format("currval() or lastval() was called in a later transaction: sessions of user "
@@ -42,13 +42,13 @@ void lease::bound_keeping()
     if (!keeps_numbers()) return;
     auto& keeping = seldom().keeping;
     if (!keeping) keeping = std::make_unique<runtime::deadline>(client_.events, event_keeping);
-    home_.loop.arm(*keeping, idle_leases::keep_time);
+    cluster_->loop.arm(*keeping, idle_leases::keep_time);
 }
 
 /// That moment is over, DISCARD ALL has run, or the session ends.
 void lease::forget_numbers()
 {
-    if (keeps_numbers()) home_.idle.end_keeping(*client_.pool, client_.identity());
+    if (keeps_numbers()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
     has_left_numbers_ = false;
     number_keeping_ = 0;
     if (seldom_) seldom_->keeping.reset();

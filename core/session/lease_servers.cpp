@@ -2,7 +2,7 @@
 
 #include "core/session/lease.hpp"
 
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -20,8 +20,8 @@ constexpr std::chrono::seconds primary_retry_pause{1};
 
 void lease::avoid(int node)
 {
-    home_.services.report_trouble(node);
-    const auto epoch = home_.view->epoch;
+    cluster_->report_trouble(node);
+    const auto epoch = cluster_->view->epoch;
     auto& known = seldom();
     if (std::exchange(known.avoided_epoch, epoch) != epoch) known.avoided.clear();
     known.avoided.push_back(node);
@@ -33,11 +33,11 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     runtime::deadline pause{client_.events, event_pause};
     waits_for_view = true;
     while (!client_.is_over() && !client_.wants_cancel && !client_.deadline_has_passed) {
-        const auto node = home_.view->primary;
+        const auto node = cluster_->view->primary;
         is_found = node >= 0 && !avoids(node) && !lets_nobody_in(node);
         is_found = is_found || (or_else && or_else());
-        if (is_found || home_.loop.now() >= until) break;
-        if (!pause.is_armed()) home_.loop.arm(pause, primary_retry_pause);
+        if (is_found || cluster_->loop.now() >= until) break;
+        if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);
         client_.note(co_await client_.events);
         client_.flush();
         if (std::exchange(client_.pause_has_passed, false) && seldom_) seldom_->avoided.clear();
@@ -50,14 +50,14 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
 
 bool lease::is_paused() const
 {
-    const auto& paused = *home_.paused;
+    const auto& paused = *cluster_->paused;
     return paused.contains(std::string{}) || paused.contains(std::string{client_.database()});
 }
 
 task<> lease::wait_for_resume()
 {
     waits_for_view = true;
-    seldom().held_since = home_.loop.now();
+    seldom().held_since = cluster_->loop.now();
     while (is_held_back() && !client_.is_over() && !client_.wants_cancel) {
         client_.note(co_await client_.events);
         client_.flush();

@@ -2,7 +2,7 @@
 
 #include "core/session/lease.hpp"
 
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -41,8 +41,8 @@ constexpr bound_words all_bound_words[] = {
 
 void lease::tell_of_wait()
 {
-    seldom().told_of_wait_at = home_.loop.now();
-    const auto& pool = home_.links;
+    seldom().told_of_wait_at = cluster_->loop.now();
+    const auto& pool = cluster_->links;
     const auto bound = pool.bound_of(*waiting_);
     const auto& words = *std::ranges::find(all_bound_words, bound.what, &bound_words::what);
     client_.notify(
@@ -58,7 +58,7 @@ void lease::tell_of_wait()
 /// A link of the session's pool is its own now, with the record of what it has.
 void lease::note_taken_over(server_link& link)
 {
-    link.note_leased(home_.loop.now());
+    link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
     bool needs_reset = link.notice_catalog_change();
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
@@ -94,12 +94,12 @@ void lease::take_over(link_list&& more)
 bool lease::take_idle(int node)
 {
     link_list found;
-    if (keeps_numbers()) found = home_.idle.take_kept(*client_.pool, client_.identity());
+    if (keeps_numbers()) found = cluster_->idle.take_kept(*client_.pool, client_.identity());
     if (found.empty())
-        found = home_.idle.take(*client_.pool, {.settings = record_.settings.link_settings(),
-                                                .application_name = client_.application_name(),
-                                                .known = record_.custom_names,
-                                                .node = node});
+        found = cluster_->idle.take(*client_.pool, {.settings = record_.settings.link_settings(),
+                                                    .application_name = client_.application_name(),
+                                                    .known = record_.custom_names,
+                                                    .node = node});
     if (found.empty()) return false;
     has_turn_ = true;
     take_over(std::move(found));
@@ -109,29 +109,30 @@ bool lease::take_idle(int node)
 bool lease::take_turn_now()
 {
     if (shares_links() && take_idle()) return true;
-    auto& pool = home_.links;
+    auto& pool = cluster_->links;
     // Behind others it stands in the queue, and no worker keeps idle ones then.
     if (pool.has_waiters()) return false;
     // Idle ones of this worker, of whatever pool, make room.
     do {
         has_turn_ = pool.take_turn(client_.pool);
-    } while (!has_turn_ && home_.idle.release_oldest(home_.loop.now()));
+    } while (!has_turn_ && cluster_->idle.release_oldest(cluster_->loop.now()));
     return has_turn_;
 }
 
 void lease::end_being_stranger()
 {
-    if (std::exchange(has_strangers_turn_, false)) home_.links.end_strangers_turn();
+    if (std::exchange(has_strangers_turn_, false)) cluster_->links.end_strangers_turn();
 }
 
 void lease::return_turn()
 {
     end_being_stranger();
     if (std::exchange(has_extra_turn_, false)) {
-        home_.links.return_look_up_turn(*client_.pool, home_.loop.index(),
-                                        link_pool::look_up_turn::extra);
+        cluster_->links.return_look_up_turn(*client_.pool, cluster_->loop.index(),
+                                            link_pool::look_up_turn::extra);
     }
-    if (std::exchange(has_turn_, false)) home_.links.return_turn(*client_.pool, home_.loop.index());
+    if (std::exchange(has_turn_, false))
+        cluster_->links.return_turn(*client_.pool, cluster_->loop.index());
 }
 
 /// Stands in the queue no more. A turn that has been granted meanwhile is kept, for the next
@@ -139,7 +140,7 @@ void lease::return_turn()
 void lease::leave_queue()
 {
     if (!waiting_) return;
-    if (!home_.links.leave_queue(*waiting_)) {
+    if (!cluster_->links.leave_queue(*waiting_)) {
         has_turn_ = true;
         has_strangers_turn_ = waiting_->is_stranger;
         take_over(std::move(waiting_->links));
@@ -150,18 +151,18 @@ void lease::leave_queue()
 task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
 {
     if (has_turn_ || (!is_stranger && take_turn_now())) co_return turn_outcome::taken;
-    auto& pool = home_.links;
+    auto& pool = cluster_->links;
     waiting_ = std::make_unique<waiting_session>();
     waiting_->of = client_.pool;
     waiting_->is_stranger = is_stranger;
-    waiting_->worker = home_.loop.index();
-    waiting_->since = home_.loop.now();
+    waiting_->worker = cluster_->loop.index();
+    waiting_->since = cluster_->loop.now();
     // It captures no more than a std::function holds without an allocation. The session is there:
     // it can't end without leaving the queue.
     waiting_->granted = [this](bool is_here) {
         if (is_here) return client_.events.raise(event_turn);
-        home_.loop.post(
-            [&owner = home_, session = client_.id] { owner.wake(session, event_turn); });
+        cluster_->loop.post(
+            [&owner = client_.home, session = client_.id] { owner.wake(session, event_turn); });
     };
     const auto outcome = pool.take_turn_or_queue(*waiting_);
     if (outcome != link_pool::turn::queued) {
@@ -171,18 +172,18 @@ task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
         co_return has_turn_ ? turn_outcome::taken : turn_outcome::refused;
     }
     const auto since = waiting_->since;
-    home_.services.recall_idle();
+    cluster_->recall_idle();
     runtime::deadline pause{client_.events, event_pause};  // client_.deadline bounds the whole
     if (may_tell) {
         // Where links are shared, a short wait is nothing to speak of.
         if (!shares_links()) {
             tell_of_wait();
         } else if (!seldom_ || seldom_->told_of_wait_at == clock::time_point{} ||
-                   home_.loop.now() - seldom_->told_of_wait_at >= long_wait_reminder) {
-            home_.loop.arm(pause, long_wait);
+                   cluster_->loop.now() - seldom_->told_of_wait_at >= long_wait_reminder) {
+            cluster_->loop.arm(pause, long_wait);
         }
         if (client_.settings->query_wait_timeout.count() > 0) {
-            home_.loop.arm(client_.deadline, client_.settings->query_wait_timeout);
+            cluster_->loop.arm(client_.deadline, client_.settings->query_wait_timeout);
         }
     }
     bool is_granted = false;
@@ -196,8 +197,8 @@ task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
         client_.flush();
     }
     leave_queue();
-    const auto waited = home_.loop.now() - since;
-    home_.figures.turn_waits.add(waited);
+    const auto waited = cluster_->loop.now() - since;
+    client_.home.figures.turn_waits.add(waited);
     if (client_.figures) {
         client_.figures->wait_time.add(static_cast<std::uint64_t>(
             std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
@@ -215,25 +216,25 @@ task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
 void lease::keep_login_link()
 {
     if (has_extra_turn_) {
-        for (auto& link : links) home_.links.put(std::move(link), home_.loop.now());
+        for (auto& link : links) cluster_->links.put(std::move(link), cluster_->loop.now());
         links.clear();
         return return_turn();
     }
     const bool is_own = is_exclusive || (!links.empty() && links.back()->has_login_trigger);
     if (!is_own && client_.settings->connection_cache) {
         has_turn_ = false;
-        home_.links.return_turn(*client_.pool, home_.loop.index(), std::exchange(links, {}),
-                                home_.loop.now());
+        cluster_->links.return_turn(*client_.pool, cluster_->loop.index(), std::exchange(links, {}),
+                                    cluster_->loop.now());
     }
     if (links.empty()) return;
-    links.back()->note_leased(home_.loop.now());
+    links.back()->note_leased(cluster_->loop.now());
     links.back()->note_sharer(client_.began);
 }
 
 void lease::take_extra_turn()
 {
     using look_up_turn = link_pool::look_up_turn;
-    const auto taken = home_.links.take_look_up_turn(*client_.pool);
+    const auto taken = cluster_->links.take_look_up_turn(*client_.pool);
     has_turn_ = taken == look_up_turn::session;
     has_extra_turn_ = taken == look_up_turn::extra;
 }
@@ -242,7 +243,7 @@ void lease::hand_on(int node)
 {
     has_turn_ = false;
     const auto keeper = keeper_of_numbers();
-    home_.idle.put(*client_.pool, std::move(links), home_.loop.now(), node, keeper);
+    cluster_->idle.put(*client_.pool, std::move(links), cluster_->loop.now(), node, keeper);
     links.clear();
     bound_keeping();
 }

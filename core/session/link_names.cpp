@@ -86,7 +86,7 @@ bool is_bare_transaction(const session_state& session, const server_link& link)
 {
     const auto& record = session.record;
     return session.status() != 'I' && link.node() == session.lease.main_node() &&
-           link.node() == session.home.view->primary && !may_have_state(session, link) &&
+           link.node() == session.cluster().view->primary && !may_have_state(session, link) &&
            !session.transaction.touches_data && !needs_portal_of_before(session) &&
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
@@ -120,13 +120,14 @@ task<> bring_names(session_state& session, server_link& link)
 
 task<const custom_settings::known*> ask_custom_settings(session_state& session, server_link& link)
 {
-    auto& home = session.home;
+    auto& home = session.home();
     const std::string name{session.client.database()};
     const std::uint64_t generation = session.catalog().generation;
-    const auto* const known = home.custom.find(name, generation, home.loop.now());
+    const auto* const known = session.cluster().custom.find(name, generation, home.loop.now());
     if (known) co_return known;
     if (!co_await run_own(session, link, custom_settings::question())) co_return nullptr;
-    co_return &home.custom.learn(name, generation, home.loop.now(), session.work->own.value);
+    co_return &session.cluster().custom.learn(name, generation, home.loop.now(),
+                                              session.work->own.value);
 }
 
 task<> learn_names(session_state& session, server_link& link)

@@ -80,7 +80,7 @@ task<bool> learn_isolation(session_state& session, server_link& link)
 
 bool lacks_defaults(const session_state& session, const server_link& link)
 {
-    return link.defaults == server_link::defaults_unknown && session.home.services.cache;
+    return link.defaults == server_link::defaults_unknown && session.cluster().cache;
 }
 
 /// Other sessions have left statements there that the unit at hand may mean. False: the link is

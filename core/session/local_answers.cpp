@@ -21,7 +21,7 @@ std::optional<protocol::pg_error>
 answer_command(session_state& session, protocol::message_buffer& out, const census* everybody)
 {
     auto& client = session.client;
-    auto& home = session.home;
+    auto& home = session.home();
     const auto& statement = session.work->facts->first();
     const bool is_change = statement.kind == statement_kind::pgpool_set ||
                            statement.kind == statement_kind::pgpool_reset;
@@ -31,10 +31,10 @@ answer_command(session_state& session, protocol::message_buffer& out, const cens
                                          .settings = *client.settings,
                                          .configured = *home.settings,
                                          .changes = client.changed ? client.changed->changes : none,
-                                         .view = home.view,
+                                         .view = session.cluster().view,
                                          .balanced_node = session.balanced_node,
                                          .everybody = everybody,
-                                         .cache = home.services.cache,
+                                         .cache = session.cluster().cache,
                                          .user = client.pool->user,
                                          .database = client.pool->database,
                                          .login_user = client.login_user(),
@@ -55,7 +55,7 @@ answer_command(session_state& session, protocol::message_buffer& out, const cens
 void answer_locally(session_state& session, const unit& what, const census* everybody)
 {
     auto& work = *session.work;
-    auto& out = session.home.replies;
+    auto& out = session.home().replies;
     if (what.type == unit::kind::query) {
         end_unnamed(session);
         if (session.status() == 'E') {
@@ -66,7 +66,7 @@ void answer_locally(session_state& session, const unit& what, const census* ever
             out.row_description({"QUERY PLAN"});
             auto lines = explain_route(session);
             const auto& asked = work.facts->first();
-            if (asked.inner && session.home.services.cache)
+            if (asked.inner && session.cluster().cache)
                 lines.push_back("Cache: " + explain_caching(session, asked.inner, asked.value));
             for (const auto& line : lines) out.data_row(std::span<const std::string>{&line, 1});
             out.command_complete("EXPLAIN");
@@ -99,13 +99,13 @@ void answer_locally(session_state& session, const unit& what, const census* ever
 bool needs_census(const session_state& session, const unit& what)
 {
     return what.type == unit::kind::query && session.status() != 'E' &&
-           session.home.services.commands.needs_census(session.work->facts->first());
+           session.home().services.commands.needs_census(session.work->facts->first());
 }
 
 task<> answer_after_census(session_state& session, const unit& what)
 {
     auto& client = session.client;
-    auto& home = session.home;
+    auto& home = session.home();
     const auto& services = home.services;
     const auto taking =
         start_census(services, [&services, asker = home.loop.index(), id = client.id] {
@@ -127,8 +127,8 @@ task<> answer_after_census(session_state& session, const unit& what)
         co_return;
     }
     const census seen{.sessions = taking->collect(),
-                      .parked = services.pool.parked_links(),
-                      .link_count_max = services.pool.link_count_max()};
+                      .parked = session.cluster().links.parked_links(),
+                      .link_count_max = session.cluster().links.link_count_max()};
     answer_locally(session, what, &seen);
 }
 
@@ -136,20 +136,20 @@ bool tells_of_servers(const session_state& session, const unit& what)
 {
     return what.type == unit::kind::query &&
            session.work->facts->first().kind == statement_kind::pool_show &&
-           !session.home.view->is_settled();
+           !session.cluster().view->is_settled();
 }
 
 task<> wait_for_verdicts(session_state& session)
 {
     auto& client = session.client;
-    auto& home = session.home;
-    for (const auto& node : home.view->nodes) {
-        if (node.is_doubtful) home.services.report_trouble(node.id);
+    auto& home = session.home();
+    for (const auto& node : session.cluster().view->nodes) {
+        if (node.is_doubtful) session.cluster().report_trouble(node.id);
     }
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, verdict_patience);
     session.lease.waits_for_view = true;
-    while (!home.view->is_settled() && !client.is_over() && !client.pause_has_passed)
+    while (!session.cluster().view->is_settled() && !client.is_over() && !client.pause_has_passed)
         client.note(co_await client.events);
     session.lease.waits_for_view = false;
     client.pause_has_passed = false;

@@ -65,9 +65,9 @@ void end_lost_unit(session_state& session, const loss_situation& now,
     const bool may_be_done = work.now.is_query && loss_of(now) == loss::rolled_back;
     const auto* const end = may_be_done ? plain_end(session) : nullptr;
     if (end && end->kind == statement_kind::rollback)
-        session.home.replies.command_complete("ROLLBACK");
+        session.home().replies.command_complete("ROLLBACK");
     else if (!work.now.has_failed)
-        session.home.replies.error_response(told);
+        session.home().replies.error_response(told);
     session.client.send_replies();
     work.now.has_failed = true;
     drop_unended_parts(session);
@@ -81,7 +81,7 @@ void drop_lost_rest(session_state& session)
     session.stream.drop_rest();
     const bool has_rest = std::exchange(work.now.is_open_ended, false);
     if (has_rest && !work.now.is_query) return session.stream.drop_until_sync();
-    session.home.replies.ready_for_query(session.status());
+    session.home().replies.ready_for_query(session.status());
     session.client.send_replies();
 }
 
@@ -91,10 +91,10 @@ task<bool> is_gone(session_state& session, int node)
 {
     auto& lease = session.lease;
     auto& client = session.client;
-    auto& home = session.home;
-    home.services.report_trouble(node);
+    auto& home = session.home();
+    session.cluster().report_trouble(node);
     const auto is_away = [&, node] {
-        return !home.view->is_valid(node) || lease.lets_nobody_in(node);
+        return !session.cluster().view->is_valid(node) || lease.lets_nobody_in(node);
     };
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, verdict_patience);
@@ -169,7 +169,7 @@ task<bool> lose_link(session_state& session, server_link& link)
     leave_writes(session, link);
     bool is_by_hand = false;
     if (!said) {
-        session.home.services.report_trouble(node);
+        session.cluster().report_trouble(node);
     } else if (is_main) {
         is_by_hand = !co_await is_gone(session, node);
         if (client.is_over()) co_return false;

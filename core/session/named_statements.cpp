@@ -30,7 +30,7 @@ std::uint64_t content_of(session_state& session, const prepared_statement& state
     add(session.client.pool->key);
     // DDL makes a statement's answer another one: a plan of before would be refused (0A000).
     add(std::to_string(session.catalog().generation));
-    return session.home.statement_ids.content_of(std::move(key));
+    return session.home().statement_ids.content_of(std::move(key));
 }
 
 /// All that the session has at this place of the unit that is read, in the order in which the
@@ -100,7 +100,7 @@ prepared_ptr as_read_now(session_state& session, prepared_ptr known)
     made->search_path = std::move(search_path);
     if (known->shared_name.empty()) return made;
     // What shares the name may have been read at another moment.
-    made->id = session.home.statement_ids.next();
+    made->id = session.home().statement_ids.next();
     made->content = content_of(session, *made);
     made->shared_name = made->content == 0 ? std::string{} : shared_name_of(made->content);
     return made;
@@ -125,12 +125,12 @@ prepared_ptr statement_of(session_state& session, const protocol::parse_message&
             return known;
     }
     auto made = std::make_shared<prepared_statement>();
-    made->id = session.home.statement_ids.next();
+    made->id = session.home().statement_ids.next();
     made->name = significant_part(parse.statement);
     made->text = parse.query;
     for (std::size_t i = 0; i < parse.type_count; ++i)
         made->parameter_types.push_back(parse.type(i));
-    made->facts = session.home.facts.find_or_analyze(parse.query, client.text_rules);
+    made->facts = session.home().facts.find_or_analyze(parse.query, client.text_rules);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
     // One that means others by name, or lists them, is the session's own: what hides the others
@@ -208,11 +208,11 @@ void note_prepared(session_state& session, server_link& link, const std::string&
 {
     auto& record = session.record;
     auto made = std::make_shared<prepared_statement>();
-    made->id = session.home.statement_ids.next();
+    made->id = session.home().statement_ids.next();
     made->name = name;
     made->text = text;
     made->is_sql = true;
-    made->facts = session.home.facts.find_or_analyze(text, session.client.text_rules);
+    made->facts = session.home().facts.find_or_analyze(text, session.client.text_rules);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
     link.statements[name] = {made->id, 0};

@@ -14,15 +14,15 @@ constexpr std::string_view own_name = "pgtorii: brings a statement";
 
 void send_built(session_state& session, server_link& link)
 {
-    auto& built = session.home.replies;
+    auto& built = session.home().replies;
     link.send(built.bytes());
     built.clear();
 }
 
 void send_own_query(session_state& session, server_link& link, std::string_view sql)
 {
-    always_assert(session.home.replies.is_empty());
-    session.home.replies.query(sql);
+    always_assert(session.home().replies.is_empty());
+    session.home().replies.query(sql);
     send_built(session, link);
     link.statements.erase(std::string{});
     link.ledger.expect(protocol::expected_kind::query, own_tag, true);
@@ -30,7 +30,7 @@ void send_own_query(session_state& session, server_link& link, std::string_view 
 
 void send_own_sync(session_state& session, server_link& link)
 {
-    session.home.replies.sync();
+    session.home().replies.sync();
     send_built(session, link);
     link.ledger.expect(protocol::expected_kind::sync, own_tag, true);
 }
@@ -38,7 +38,7 @@ void send_own_sync(session_state& session, server_link& link)
 void run_within(session_state& session, server_link& link, std::string_view sql, std::uint32_t tag)
 {
     using protocol::expected_kind;
-    auto& out = session.home.replies;
+    auto& out = session.home().replies;
     // One that has failed has left it there.
     out.close_statement(own_name);
     out.parse(own_name, sql).bind(own_name, own_name).execute(own_name);
@@ -51,14 +51,14 @@ void run_within(session_state& session, server_link& link, std::string_view sql,
 void parse_within(session_state& session, server_link& link, std::string_view sql)
 {
     using protocol::expected_kind;
-    session.home.replies.close_statement(own_name).parse(own_name, sql).close_statement(own_name);
+    session.home().replies.close_statement(own_name).parse(own_name, sql).close_statement(own_name);
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::close})
         link.ledger.expect(kind, own_tag, true);
 }
 
 void close_on_link(session_state& session, server_link& link, const std::string& name)
 {
-    session.home.replies.close_statement(name);
+    session.home().replies.close_statement(name);
     send_built(session, link);
     link.note_close_sent(name);
     link.ledger.expect(protocol::expected_kind::close, own_tag, true);
@@ -67,7 +67,7 @@ void close_on_link(session_state& session, server_link& link, const std::string&
 void ask_for_replies(session_state& session, server_link& link)
 {
     if (std::exchange(session.work->now.replies_are_asked_for, true)) return;
-    session.home.replies.flush();
+    session.home().replies.flush();
     send_built(session, link);
 }
 

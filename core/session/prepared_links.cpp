@@ -75,7 +75,7 @@ void prepare_by_name(session_state& session, server_link& link, const prepared_s
     if (wanted.is_sql) {
         run_within(session, link, wanted.text, own_tag);
     } else {
-        session.home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
+        session.home().replies.parse(wanted.name, wanted.text, wanted.parameter_types);
         link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
     }
     for (const auto& way : detour.back) run_within(session, link, way, own_tag);
@@ -101,7 +101,9 @@ void ask_of_shape(session_state& session, server_link& link, const prepared_stat
     if (!name.empty() && link.statements.contains(name)) close_on_link(session, link, name);
     const auto detour = detour_for(session, link, wanted);
     for (const auto& way : detour.there) run_within(session, link, way, own_tag);
-    session.home.replies.parse(name, wanted.text, wanted.parameter_types).describe_statement(name);
+    session.home()
+        .replies.parse(name, wanted.text, wanted.parameter_types)
+        .describe_statement(name);
     link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
     link.ledger.expect(protocol::expected_kind::describe_statement, own_tag, true);
     for (const auto& way : detour.back) run_within(session, link, way, own_tag);
@@ -144,7 +146,7 @@ task<bool> bring_statements(session_state& session, server_link& link)
         close_on_link(session, link, each->name);
         if (only_names) {
             // Anything may take the name, whether its own statement is still possible or not.
-            session.home.replies.parse(each->name, "ROLLBACK");
+            session.home().replies.parse(each->name, "ROLLBACK");
             link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
             send_own_sync(session, link);
             if (co_await finish_own(session, link)) link.statements[each->name] = {};

@@ -52,7 +52,7 @@ bool on_end(session_state& session, server_link& link, const protocol::error_fie
     const bool is_main = &link == session.lease.main_link();
     // The server may end, or only this connection: see lose_link.
     const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
-    if (is_unclear) session.home.services.report_shutdown(link.node());
+    if (is_unclear) session.cluster().report_shutdown(link.node());
     // The session's transaction_timeout ends it on any server. A standby's idle timeouts do not:
     // the session may have been at work on another server.
     const bool ends_session =
@@ -72,7 +72,7 @@ void on_refusal_of_primary(session_state& session, const server_link& link,
 {
     // It is in recovery, and so not what the view says; or the statement writes in a way that the
     // text does not show.
-    if (said.sqlstate == "25006") session.home.services.report_trouble(link.node());
+    if (said.sqlstate == "25006") session.cluster().report_trouble(link.node());
     if (said.sqlstate == "34000") tell_cursor_is_away(session, link, said);
 }
 
@@ -85,7 +85,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     const bool is_ours = reply.what == protocol::verdict::swallow;
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
-    session.home.services.counters.count_error(link.node(), fields.severity_or_empty());
+    session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
     const bool is_brought = reply.tag == brought_tag ||
                             (reply.kind == protocol::expected_kind::parse && reply.tag != own_tag);
     if (is_ours && !is_brought) {
@@ -116,7 +116,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     if (&link == session.lease.main_link()) on_refusal_of_primary(session, link, fields);
     // The schema has changed behind our back: what is prepared from now on is another statement.
     if (code == "0A000" && fields.routine == "RevalidateCachedQuery")
-        session.home.forget_catalog(session.client.database());
+        session.cluster().forget_catalog(session.client.database());
     if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
         const auto lost = code == "25P02" ? session.transaction.take_untold_loss()
                                           : session.transaction.tell_loss();

@@ -58,9 +58,9 @@ task<bool> remake_transaction(session_state& session, unit& what)
         client.log_received(client.input.bytes().first(what.bytes));
         const auto lost = transaction.take_untold_loss();
         if (must_tell)
-            session.home.replies.error_response(rolled_back_error(*lost));
+            session.home().replies.error_response(rolled_back_error(*lost));
         else
-            session.home.replies.command_complete("ROLLBACK");
+            session.home().replies.command_complete("ROLLBACK");
         if (end) transaction.end_gone();
         client.send_replies();
         if (is_query) end_unnamed(session);

@@ -27,15 +27,15 @@ std::uint64_t fingerprint(const session_state& session, std::string_view sql)
 
 bool is_remembered_write(const session_state& session, std::string_view sql)
 {
-    auto& home = session.home;
-    return !home.repaired.is_empty() &&
-           home.repaired.contains(fingerprint(session, sql), home.loop.now());
+    auto& home = session.home();
+    return !session.cluster().repaired.is_empty() &&
+           session.cluster().repaired.contains(fingerprint(session, sql), home.loop.now());
 }
 
 void remember_write(session_state& session, std::string_view sql)
 {
-    session.home.repaired.remember(
-        fingerprint(session, sql), session.home.loop.now(),
+    session.cluster().repaired.remember(
+        fingerprint(session, sql), session.home().loop.now(),
         session.client.settings->repair_memory_expire,
         static_cast<std::size_t>(session.client.settings->repair_memory_size));
 }

@@ -54,13 +54,13 @@ task<server_link*> run_repair(session_state& session, const unit& what)
     session.transaction.move_unit(-1);
     unit_route way =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
-    const auto* const cache = session.home.services.cache;
+    const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, what, true);
     auto* const link = co_await link_for(session, way);
     if (client.is_over()) co_return nullptr;
     if (!link) {
         end_writes(session);  // that were announced
-        session.home.replies.ready_for_query(session.status());
+        session.home().replies.ready_for_query(session.status());
         client.send_replies();
         co_return nullptr;
     }

@@ -23,7 +23,7 @@ namespace {
 void choose_balanced_node(session_state& session)
 {
     auto& client = session.client;
-    auto& home = session.home;
+    auto& home = session.home();
     // Inside a transaction the reader that has joined goes on: another one would be one more
     // participant.
     const bool draws_anew = client.settings->statement_level_load_balance &&
@@ -35,14 +35,16 @@ void choose_balanced_node(session_state& session)
         !is_fit(session, session.balanced_node)) {
         const auto* const wish = client.rules()->redirect(
             client.login_user(), client.login_database(), client.login_application());
-        session.balanced_node = routing::choose_node(*home.view, wish, draw());
+        session.balanced_node = routing::choose_node(*session.cluster().view, wish, draw());
     }
     if (!client.settings->prefer_lower_delay_standby || session.status() != 'I' ||
         !is_fit(session, session.balanced_node))
         return;
-    const auto& node = home.view->nodes[static_cast<std::size_t>(session.balanced_node)];
-    if (node.id == home.view->primary || !client.rules()->is_late(node)) return;
-    const int nearer = routing::choose_least_delayed(*home.view, *client.rules(), draw());
+    const auto& node =
+        session.cluster().view->nodes[static_cast<std::size_t>(session.balanced_node)];
+    if (node.id == session.cluster().view->primary || !client.rules()->is_late(node)) return;
+    const int nearer =
+        routing::choose_least_delayed(*session.cluster().view, *client.rules(), draw());
     if (nearer >= 0) session.balanced_node = nearer;
 }
 
@@ -50,17 +52,16 @@ void choose_balanced_node(session_state& session)
 /// the read must see.
 void choose_reader(session_state& session)
 {
-    auto& home = session.home;
     choose_balanced_node(session);
     session.work->way.reader_node = session.balanced_node;
     if (!session.causal.is_on() || !is_fit(session, session.balanced_node) ||
-        session.balanced_node == home.view->primary)
+        session.balanced_node == session.cluster().view->primary)
         return;
     if (session.causal.has_replayed(session.balanced_node) || session.status() != 'I' ||
         session.transaction.is_in_unit())
         return;
-    for (const auto& node : home.view->nodes) {
-        const bool may_serve = node.id != home.view->primary && node.weight > 0 &&
+    for (const auto& node : session.cluster().view->nodes) {
+        const bool may_serve = node.id != session.cluster().view->primary && node.weight > 0 &&
                                is_fit(session, node.id) && !session.client.rules()->is_late(node);
         if (!may_serve || !session.causal.has_replayed(node.id)) continue;
         session.work->way.reader_node = node.id;
@@ -87,7 +88,7 @@ routing::session_traits traits_for(session_state& session, const routing::query_
                                    bool is_extended)
 {
     auto& work = *session.work;
-    auto& home = session.home;
+    auto& home = session.home();
     choose_reader(session);
     auto known = session.record.tracker.traits();
     known.session_pinned =
@@ -102,13 +103,14 @@ routing::session_traits traits_for(session_state& session, const routing::query_
     known.prepared = prepared.get();
     known.catalog = catalog_of(session, facts, prepared);
     known.balanced_node = work.way.reader_node;
-    known.is_remembered_write = !home.repaired.is_empty() && is_remembered_write(session, sql);
+    known.is_remembered_write =
+        !session.cluster().repaired.is_empty() && is_remembered_write(session, sql);
     known.is_not_replayed = session.causal.is_on() && is_fit(session, work.way.reader_node) &&
-                            work.way.reader_node != home.view->primary &&
+                            work.way.reader_node != session.cluster().view->primary &&
                             !session.causal.has_replayed(work.way.reader_node);
     if (session.client.rules()->parameters().disable_load_balance_on_write ==
         config::write_effect::dml_adaptive_global) {
-        known.table_clock = &home.services.tables;
+        known.table_clock = &session.cluster().tables;
         known.database = session.client.database();
         known.now = home.loop.now();
     }
@@ -119,16 +121,15 @@ routing::session_traits traits_for(session_state& session, const routing::query_
 
 const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql)
 {
-    session.work->facts = session.home.facts.find_or_analyze(sql, session.client.text_rules);
+    session.work->facts = session.home().facts.find_or_analyze(sql, session.client.text_rules);
     return session.work->facts;
 }
 
 bool is_fit(const session_state& session, int node)
 {
-    auto& home = session.home;
-    return node >= 0 && static_cast<std::size_t>(node) < home.view->nodes.size() &&
-           home.view->nodes[static_cast<std::size_t>(node)].is_valid() &&
-           node != home.view->leaving && !session.lease.avoids(node);
+    return node >= 0 && static_cast<std::size_t>(node) < session.cluster().view->nodes.size() &&
+           session.cluster().view->nodes[static_cast<std::size_t>(node)].is_valid() &&
+           node != session.cluster().view->leaving && !session.lease.avoids(node);
 }
 
 const routing::catalog_facts* catalog_of(session_state& session,
@@ -157,7 +158,7 @@ routing::decision judge(session_state& session, const routing::query_facts_ptr& 
     session.work->way.plain_read =
         routing::is_plain_read(*facts, known.catalog) ? facts.get() : nullptr;
     const auto decided =
-        routing::decide(*facts, known, *session.home.view, *session.client.rules());
+        routing::decide(*facts, known, *session.cluster().view, *session.client.rules());
     if (!known.catalog && !session.work->question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
@@ -190,10 +191,9 @@ bool wants_primary_audited(session_state& session, const unit_route& way)
     const auto& facts = session.work->facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
-    const bool has_others = session.home.view->nodes.size() > 1;
+    const bool has_others = session.cluster().view->nodes.size() > 1;
     return is_read && session.status() == 'I' &&
-           (session.home.services.cache ||
-            (has_others && way.choice.reason == reason::session_pinned));
+           (session.cluster().cache || (has_others && way.choice.reason == reason::session_pinned));
 }
 
 bool has_standby_to_audit(const session_state& session)
@@ -250,7 +250,7 @@ unit_route route_query(session_state& session, const unit& what)
     work.question = nullptr;
     work.way.plain_read = nullptr;
     if (!what.is_whole) {
-        work.facts = session.home.unreadable_facts;
+        work.facts = session.home().unreadable_facts;
         return resolve(session, {target::primary, reason::unparsed});
     }
     work.needed_statements.clear();
@@ -283,7 +283,7 @@ std::vector<std::string> explain_route(session_state& session)
     const auto known = traits_for(session, asked.inner, asked.value, prepared, false);
     const auto way = resolve(session, judge(session, asked.inner, asked.value, false));
     const auto verdicts =
-        routing::explain(*asked.inner, known, *session.home.view, *session.client.rules());
+        routing::explain(*asked.inner, known, *session.cluster().view, *session.client.rules());
     const bool has_node = way.choice.target != target::local;
     auto lines = routing::lines_of(way.choice, has_node ? way.node : -1, verdicts);
     const bool is_on_primary = way.choice.target != target::balanced;
@@ -297,9 +297,10 @@ std::vector<std::string> explain_route(session_state& session)
 int spare_reader(session_state& session)
 {
     if (session.status() != 'I' || session.lease.is_exclusive) return -1;
-    for (const auto& node : session.home.view->nodes) {
-        const bool may_serve = node.id != session.home.view->primary && is_fit(session, node.id) &&
-                               !node.is_closed && !session.client.rules()->is_late(node);
+    for (const auto& node : session.cluster().view->nodes) {
+        const bool may_serve = node.id != session.cluster().view->primary &&
+                               is_fit(session, node.id) && !node.is_closed &&
+                               !session.client.rules()->is_late(node);
         if (may_serve && (!session.causal.is_on() || session.causal.has_replayed(node.id)))
             return node.id;
     }
@@ -319,7 +320,7 @@ bool serve_elsewhere(session_state& session, unit_route& way)
 
 bool has_moved(const session_state& session, const unit_route& way, const server_link& link)
 {
-    const auto& view = *session.home.view;
+    const auto& view = *session.cluster().view;
     const int node = link.node();
     const bool is_free = session.status() == 'I' && !session.lease.is_exclusive &&
                          !session.client.is_replication &&

@@ -62,7 +62,7 @@ void count_statements(session_state& session, const server_link& link,
                       const routing::query_facts& facts)
 {
     for (const auto& each : facts.statements)
-        session.home.services.counters.count(link.node(), each.stats_class);
+        session.cluster().counters.count(link.node(), each.stats_class);
 }
 
 /// The primary comes into a unit whose reads are on other servers, and something in it sets up the
@@ -196,7 +196,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
 {
     auto& work = *session.work;
     const bool is_main = link.node() == session.lease.main_node();
-    const bool is_plain = facts->is_plain_read && !session.home.services.cache &&
+    const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
                           !session.doubts.void_facts() &&
                           (facts.get() == work.way.plain_read ||
                            routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
@@ -221,7 +221,7 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
     if (facts->is_plain_read && !context.catalog) ask_sometimes(session, facts);
     for (const auto& each : facts->statements) {
         // Our own idle links must not keep it from being done (of DROP Pgpool-II: the same).
-        if (each.wants_database_alone) session.home.services.leave_database(each.name);
+        if (each.wants_database_alone) session.cluster().leave_database(each.name);
         if (may_end_refusal(each)) work.now.may_end_refusal = true;
         if (!facts->is_stateless) note_names_told(session, link, each);
         if (!is_main && takes_snapshot(each)) session.transaction.reader_has_queried = true;
@@ -286,7 +286,7 @@ void send_query(session_state& session, server_link& link, const unit& what,
         log_node_statement(session, link, {}, sql);
     } else {
         // Too long to be looked at: a write.
-        work.facts = session.home.unreadable_facts;
+        work.facts = session.home().unreadable_facts;
         count_statements(session, link, *work.facts);
         note_sent(session, link, work.facts);
         work.long_text.emplace();
@@ -318,7 +318,7 @@ void write_renamed(session_state& session, server_link& link, const unit_item& i
         static_cast<std::size_t>(std::ranges::find(own, std::byte{}) - own.begin());
     const auto header = protocol::peek_header(bytes);
     const auto length = static_cast<std::uint32_t>(header->length - own_length + name.size());
-    auto& out = session.home.replies;
+    auto& out = session.home().replies;
     out.head(item.type, length);
     out.raw(bytes.subspan(protocol::frame_header::size, before - protocol::frame_header::size));
     out.raw(std::as_bytes(std::span{name}));

@@ -48,7 +48,7 @@ const protocol::pg_error shutting_down_in_doubt{
 void count_query(session_state& session, clock::time_point began, bool was_in_transaction)
 {
     auto& figures = *session.client.figures;
-    const auto micros = [now = session.home.loop.now()](clock::time_point since) {
+    const auto micros = [now = session.home().loop.now()](clock::time_point since) {
         return static_cast<std::uint64_t>(
             std::chrono::duration_cast<std::chrono::microseconds>(now - since).count());
     };
@@ -63,7 +63,7 @@ void count_query(session_state& session, clock::time_point began, bool was_in_tr
 /// The unit has been answered without a server. Returns `goes_on`.
 bool count_own_answer(session_state& session, bool goes_on)
 {
-    if (goes_on) count_query(session, session.home.loop.now(), session.status() != 'I');
+    if (goes_on) count_query(session, session.home().loop.now(), session.status() != 'I');
     return goes_on;
 }
 
@@ -72,7 +72,7 @@ void note_answered(session_state& session, server_link* link, unit_watch& watch,
                    bool was_in_transaction)
 {
     if (link && session.recorded) keep_recorded(session, *link);
-    watch.finish(session.home.loop.now());
+    watch.finish(session.home().loop.now());
     count_query(session, watch.began(), was_in_transaction);
     if (!link) return;
     if (!session.lease.shares_links() || session.status() != 'I' || session.binding.is_pinned())
@@ -178,7 +178,7 @@ unit next_unit(session_state& session)
         case drop: client.input.consume(next.bytes); break;
         case answer:
             client.input.consume(next.bytes);
-            session.home.replies.ready_for_query(session.status());
+            session.home().replies.ready_for_query(session.status());
             client.send_replies();
             if (!client.output.is_empty()) return {};
             break;
@@ -246,7 +246,7 @@ task<bool> end_failed_unit(session_state& session)
     }
     if (session.status() == 'I') session.work->portals.close_all();
     if (!session.stream.drops_until_sync()) {
-        session.home.replies.ready_for_query(session.status());
+        session.home().replies.ready_for_query(session.status());
         session.client.send_replies();
     }
     co_return true;
@@ -316,8 +316,8 @@ server_link* link_at_once(session_state& session, const unit& what, const unit_r
     if (!lease.has_turn() && lease.shares_links()) (void)lease.take_idle(way.node);
     auto* link = way.node >= 0 ? lease.link_to(way.node) : nullptr;
     if (!link) return nullptr;
-    const bool is_plain = session.work->way.plain_read && what.type == unit::kind::query &&
-                          !session.home.services.cache;
+    const bool is_plain =
+        session.work->way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
     if (!is_plain || !is_as_left(session, *link)) {
         link = ready_link(session, way.node);
         if (!link || asks_of_shape(session, what, *link)) return nullptr;
@@ -385,7 +385,7 @@ task<bool> serve_unit(session_state& session, unit what)
     client.log_received(client.input.bytes().first(what.bytes));
     if (way.choice.target == routing::target::local)
         co_return count_own_answer(session, co_await answer_here(session, what));
-    auto* const cache = session.home.services.cache;
+    auto* const cache = session.cluster().cache;
     if (cache && !cache->shared && answer_from_cache(session, what, way))
         co_return count_own_answer(session, true);
     if (cache && cache->shared && co_await answer_with_others(session, what, way))
@@ -403,7 +403,7 @@ task<bool> serve_unit(session_state& session, unit what)
     if (!link || client.is_over()) co_return leave_unserved(session, what);
 
     const bool was_in_transaction = session.status() != 'I';
-    unit_watch watch{session.home.figures, link->node(), way.choice, session.home.loop.now()};
+    unit_watch watch{session.home().figures, link->node(), way.choice, session.home().loop.now()};
     send_unit(session, *link, what);
     bool is_lost = false;
     while (link) {
@@ -481,7 +481,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
         return {};
     }
     // A client that never pauses lets others have their turn, too.
-    if (session.lease.shares_links() && (session.home.links.has_waiters() || session.home.paused)) {
+    if (session.lease.shares_links() &&
+        (session.cluster().links.has_waiters() || session.cluster().paused)) {
         note_hidden_pin(session);
         if (is_audit_due(session)) return audit(session);
         share_links(session);
@@ -512,7 +513,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     client.note_activity(session.status() == 'I' ? session_activity::idle
                                                  : session_activity::idle_in_transaction);
     if (session.stream.has_begun_unit(client.input.size())) return wait_for_message(session);
-    if (session.status() == 'I' && session.work->is_done()) session.home.rest(session.work);
+    if (session.status() == 'I' && session.work->is_done()) session.home().rest(session.work);
     return {};
 }
 
@@ -521,7 +522,7 @@ void take_events(session_state& session, std::uint32_t events)
     if (session.work)
         session.work->stop_resting();
     else
-        session.work = session.home.take_work();
+        session.work = session.home().take_work();
     session.client.note(events);
     note_idle(session, events);
 }

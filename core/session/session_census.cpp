@@ -3,7 +3,7 @@
 #include "core/session/session_census.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "core/session/session_home.hpp"
+#include "core/session/cluster_context.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -52,7 +52,8 @@ std::shared_ptr<census_taking> start_census(const gate_services& services,
     auto taking = std::make_shared<census_taking>(services.worker_count);
     for (int worker = 0; worker < services.worker_count; ++worker) {
         services.run_on(worker, [taking, on_complete](session_home& there) {
-            there.idle.release_all(there.loop.now());  // they are counted as parked
+            // Idle connections are counted in the shared pool.
+            for (auto* const cluster : there.clusters) cluster->idle.release_all(there.loop.now());
             if (taking->hand_in(there.loop.index(), facts_of_sessions(there))) on_complete();
         });
     }

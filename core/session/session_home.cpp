@@ -1,37 +1,27 @@
 #include "core/session/session_home.hpp"
 
-#include "core/cache/query_cache.hpp"
-#include "core/catalog/catalog_service.hpp"
 #include "core/links/connection_budget.hpp"
-#include "core/session/unfinished_writes.hpp"
 #include "core/state/session_limits.hpp"
 
 namespace pgtorii::core {
 
 session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
                            settings_ptr first_settings, login_rules_ptr first_login,
-                           runtime::tls_contexts first_tls, ha::cluster_view_ptr first_view)
-    : link_home(worker_loop, shared.pool, shared.calculations, std::move(first_settings),
-                std::move(first_tls), std::move(first_view)),
+                           runtime::tls_contexts first_tls)
+    : loop(worker_loop),
+      settings(std::move(first_settings)),
+      tls(std::move(first_tls)),
       services(shared),
       figures(shared.figures.of_worker(worker_loop.index())),
-      rules(std::make_shared<const routing::rules>(routing::make_rules(*settings))),
       login(std::move(first_login)),
       facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)}, {},
             std::uint64_t{std::random_device{}()} << 32 | std::random_device{}()),
       statement_ids(worker_loop.index(), static_cast<std::size_t>(settings->fact_cache_size) / 2),
-      audited(static_cast<std::size_t>(settings->fact_cache_size) / 8),
       unreadable_facts(std::make_shared<const routing::query_facts>(routing::unreadable({}))),
-      random(std::random_device{}()),
-      catalog_(std::make_unique<catalog_service>(
-          *this, shared.generations, [this](std::uint64_t id) { wake(id, event_catalog); },
-          [this] { invalidate_results({}); })),
-      unfinished_(std::make_unique<unfinished_writes>(*this, shared.causal, *catalog_))
+      random(std::random_device{}())
 {
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
 }
-
-session_home::~session_home() = default;
 
 std::unique_ptr<unit_at_work> session_home::take_work()
 {
@@ -127,45 +117,9 @@ void session_home::publish(settings_ptr new_settings, login_rules_ptr new_login)
     login = std::move(new_login);
     const bool wakes_idle = has_other_idle_limits(*settings, *new_settings);
     settings = std::move(new_settings);
-    catalog_->reconfigure();
-    rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
-    idle.release_all(loop.now());
     if (!wakes_idle) return;
     for (auto& [id, session] : sessions_) session->wake(event_limits);
-}
-
-void session_home::publish(ha::cluster_view_ptr new_view)
-{
-    view = std::move(new_view);
-    idle.drop_if([this](const server_link& link) {
-        const auto node = static_cast<std::size_t>(link.node());
-        return !view->is_current(link.node(), link.node_generation) || view->nodes[node].is_closed;
-    });
-    catalog_->on_view_changed();
-    for (auto& [id, session] : sessions_) session->on_view_changed();
-    on_causal_sample();  // who waits for a standby that has gone chooses another
-}
-
-void session_home::publish(paused_databases now_paused)
-{
-    paused = std::move(now_paused);
-    if (paused) idle.release_all(loop.now());
-    for (auto& [id, session] : sessions_) session->on_view_changed();
-}
-
-void session_home::end_sessions_of(std::string_view database)
-{
-    for (auto& [id, session] : sessions_) {
-        if (session->is_of(database)) session->wake(event_end);
-    }
-}
-
-void session_home::on_causal_sample()
-{
-    for (const auto id : std::exchange(causal_waiters, {})) {
-        if (auto* const session = find(id)) session->wake(event_causal);
-    }
 }
 
 void session_home::end_sessions()
@@ -176,16 +130,6 @@ void session_home::end_sessions()
 void session_home::finish_sessions()
 {
     for (auto& [id, session] : sessions_) session->wake(event_finish);
-}
-
-void session_home::evict_idle_sessions(int node, node_wait awaited)
-{
-    for (auto& [id, session] : sessions_) session->evict_if_idle(node, awaited);
-}
-
-void session_home::invalidate_results(std::string_view database)
-{
-    if (services.cache) services.cache->invalidate(database, services.causal.request());
 }
 
 }  // namespace pgtorii::core

@@ -2,34 +2,24 @@
 
 #include "config/parameters/session_change.hpp"
 #include "config/parameters/settings.hpp"
-#include "core/catalog/catalog_generations.hpp"
 #include "core/links/cancel_registry.hpp"
-#include "core/links/link_home.hpp"
 #include "core/login/login_rules.hpp"
-#include "core/login/user_directory.hpp"
 #include "core/runtime/awaited_value.hpp"
 #include "core/runtime/side_threads.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "core/runtime/worker.hpp"
 #include "core/session/console_question.hpp"
 #include "core/session/hosted_session.hpp"
-#include "core/state/audited_settings.hpp"
 #include "core/state/census.hpp"
-#include "core/state/custom_settings.hpp"
-#include "core/state/node_counters.hpp"
-#include "core/state/pin_board.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/session_figures.hpp"
+#include "core/state/shared_settings.hpp"
 #include "core/state/unit_at_work.hpp"
-#include "ha/causal/causal_board.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "protocol/pg_error.hpp"
 #include "protocol/writer.hpp"
 #include "routing/catalog_facts.hpp"
 #include "routing/fact_cache.hpp"
-#include "routing/repair_memory.hpp"
-#include "routing/rules.hpp"
-#include "routing/written_table_clock.hpp"
 
 #include <array>
 #include <atomic>
@@ -46,10 +36,9 @@
 
 namespace pgtorii::core {
 
-class catalog_service;
+class cluster_context;
 class query_cache;
 class session_settings;
-class unfinished_writes;
 
 /// Answers the statements that pgtorii serves itself (SHOW POOL_*, PGPOOL SHOW ...). The admin
 /// folder gives it: core knows nothing of admin.
@@ -84,37 +73,14 @@ using session_maker = std::unique_ptr<hosted_session> (*)(class session_home& ho
                                                           runtime::descriptor socket,
                                                           std::string peer_host, int peer_port);
 
-/// What sessions of all workers share. Outlives them.
+/// What exists once in the process and is used by sessions of all workers. Outlives them.
 struct gate_services {
     session_maker make_session;
-    link_pool& pool;
     cancel_registry& cancels;
-    node_counters& counters;
     figures_board& figures;
-    catalog_generations& generations;
     const local_commands& commands;
-    query_cache* cache = nullptr;  ///< Null: memory_cache_enabled is off.
-    /// A session saw trouble with a node (a failed connect, a lost link): look at it now. Any
-    /// thread.
-    std::function<void(int node)> report_trouble;
-    /// The server has ended a connection with 57P01 or 57P02.
-    std::function<void(int node)> report_shutdown = [](int) {};
-    /// A first session has a link to a node that was `waiting`. Any thread.
-    std::function<void(int node)> report_connected;
     /// Runs a function on the home of that worker. Any thread.
     std::function<void(int worker, std::function<void(class session_home&)>)> run_on;
-    /// Somebody waits for a turn: workers that keep idle ones give them back. Any thread.
-    std::function<void()> recall_idle;
-    /// Closes the idle links to a database, for a statement that wants it for itself. Any thread.
-    std::function<void(const std::string& database)> leave_database;
-    /// What is known of floors and replay positions; its head says what a session must do.
-    ha::causal_board& causal;
-    /// What was written lately: for disable_load_balance_on_write = dml_adaptive_global.
-    routing::written_table_clock& tables;
-    /// Sessions that keep their links in a pool mode that shares them.
-    pin_board& pins;
-    /// What a server says of users.
-    user_directory& users;
     /// For derivations of keys, which take milliseconds.
     runtime::side_threads& calculations;
     /// For PAM and LDAP, which may take seconds.
@@ -129,30 +95,27 @@ struct gate_services {
     std::function<void(console_question, std::function<void(std::string)>)> ask_console;
     /// Those who have asked for a session, which max_client_connections bounds.
     std::atomic<std::size_t> client_count{0};
-    /// Of the first verifier that auth_query gave: strangers are told the same. Zero: none yet.
-    std::atomic<std::uint32_t> iteration_count{0};
     /// Those who have not logged in yet, and those who have only just connected.
     std::atomic<std::size_t> login_count{0};
 };
 
-/// Everything of one worker that its sessions use.
-class session_home : public link_home {
+/// The sessions of one worker, and what they share whichever cluster they use. See cluster_context
+/// for the rest.
+class session_home {
 public:
     session_home(runtime::worker& worker_loop, gate_services& shared, settings_ptr first_settings,
-                 login_rules_ptr first_login, runtime::tls_contexts first_tls,
-                 ha::cluster_view_ptr first_view);
-    ~session_home();
+                 login_rules_ptr first_login, runtime::tls_contexts first_tls);
+    session_home(const session_home&) = delete;
+    session_home& operator=(const session_home&) = delete;
 
+    runtime::worker& loop;
+    settings_ptr settings;
+    runtime::tls_contexts tls;  ///< For new clients.
     gate_services& services;
     worker_figures& figures;
-    rules_ptr rules;
     login_rules_ptr login;
-    paused_databases paused;
     routing::fact_cache facts;
-    routing::repair_memory repaired;
     core::statement_ids statement_ids;
-    audited_settings audited;
-    custom_settings custom;
     const routing::query_facts_ptr
         unreadable_facts;  ///< Of a text that is too long to be looked at.
     std::minstd_rand random;
@@ -171,6 +134,11 @@ public:
     protocol::message_buffer replies;
     std::string cache_key;  ///< Scratch, too.
 
+    /// Each context adds itself. A process serves one cluster.
+    std::vector<cluster_context*> clusters;
+    /// Returns the cluster that serves the database name of a startup message.
+    cluster_context& cluster_for(std::string_view /*database*/) const { return *clusters.front(); }
+
     /// Starts a session for an accepted socket.
     void adopt(runtime::descriptor socket, std::string peer_host, int peer_port);
     /// A client begins to log in. With more of them than login_count_max, the one that began first
@@ -186,36 +154,24 @@ public:
     /// Raises a session_event, if the session is still there.
     void wake(std::uint64_t session, std::uint32_t event);
     template <class Visit>
+    void for_each_session_in(const cluster_context& cluster, Visit visit)
+    {
+        for (auto& [id, session] : sessions_) {
+            if (session->is_in(cluster)) visit(*session);
+        }
+    }
+    template <class Visit>
     void for_each_session(Visit visit) const
     {
         for (const auto& [id, session] : sessions_) visit(std::as_const(*session));
     }
 
-    catalog_service& catalog() { return *catalog_; }
-    /// For the query cache.
-    unfinished_writes& unfinished() { return *unfinished_; }
-    /// The schema of this database has changed, and the change is committed: what any worker knows
-    /// of it holds no more.
-    void forget_catalog(std::string_view database) { services.generations.of(database)->changed(); }
-    /// Ends the cached results of a database, here and in memcached. Empty: of all databases.
-    void invalidate_results(std::string_view database);
-
     void publish(settings_ptr new_settings, login_rules_ptr new_login);
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
-    void publish(ha::cluster_view_ptr new_view);
-    void publish(paused_databases now_paused);
-    void end_sessions_of(std::string_view database);
-    /// The causal board has news: tells the sessions in `causal_waiters`, and empties it.
-    void on_causal_sample();
-    /// Sessions that wait for a standby to replay their floor. One that still waits after a sample
-    /// puts itself in again; one that has ended meanwhile is no harm.
-    std::vector<std::uint64_t> causal_waiters;
     /// Tells every session to end at once.
     void end_sessions();
     /// Tells every session to end as soon as it has no open transaction.
     void finish_sessions();
-    /// See hosted_session::evict_if_idle.
-    void evict_idle_sessions(int node, node_wait awaited);
     /// The number of sessions: read by the acceptor of the control thread to choose a worker.
     std::atomic<std::size_t> session_count{0};
 
@@ -235,8 +191,6 @@ private:
     void end_for_another(hosted_session& stranger);
     clock::time_point told_of_room_at_{};
     std::set<std::uint64_t> logins_;  // the oldest first
-    std::unique_ptr<catalog_service> catalog_;
-    std::unique_ptr<unfinished_writes> unfinished_;
 };
 
 }  // namespace pgtorii::core

@@ -33,12 +33,10 @@ namespace pgtorii::core {
 struct session_state {
     session_state(session_home& where, std::uint64_t id, runtime::descriptor socket,
                   std::string peer_host, int peer_port)
-        : home(where),
-          client(where, id, std::move(socket), std::move(peer_host), peer_port)
+        : client(where, id, std::move(socket), std::move(peer_host), peer_port)
     {
     }
 
-    session_home& home;
     core::client client;
     session_record record;
     core::transaction transaction{record.tracker};
@@ -56,11 +54,14 @@ struct session_state {
     std::unique_ptr<recording> recorded;     ///< The answer at hand, which may be kept.
     std::unique_ptr<pending_writes> writes;  ///< Of the transaction.
 
+    session_home& home() const { return client.home; }
+    /// Requires that the login has read the startup message.
+    cluster_context& cluster() const { return client.cluster(); }
     /// Of its database.
     database_catalog& catalog()
     {
         if (!known_catalog) [[unlikely]]
-            known_catalog = home.services.generations.of(client.database()).get();
+            known_catalog = cluster().generations.of(client.database()).get();
         return *known_catalog;
     }
     /// As the last ReadyForQuery told it: I, T or E.

@@ -21,7 +21,7 @@ namespace {
 task<shared_results::sight> look(session_state& session, const routing::catalog_facts& catalog,
                                  std::string item)
 {
-    auto& cache = *session.home.services.cache;
+    auto& cache = *session.cluster().cache;
     const auto& database = session.client.database();
     std::vector<std::string> tables;
     std::vector known{cache.tables.of({}, {})};
@@ -35,7 +35,7 @@ task<shared_results::sight> look(session_state& session, const routing::catalog_
     // What another pgtorii has written a standby of ours may not have yet.
     for (std::size_t i = 0; i < found.versions.size(); ++i) {
         if (known[i]->is_new_elsewhere(std::hash<std::string>{}(found.versions[i])))
-            known[i]->note_written_elsewhere(session.home.services.causal.request());
+            known[i]->note_written_elsewhere(session.cluster().causal.request());
     }
     co_return found;
 }
@@ -44,7 +44,7 @@ task<shared_results::sight> look(session_state& session, const routing::catalog_
 task<cache_refusal> answer(session_state& session, const unit& what, const unit_route& way,
                            bool& is_told)
 {
-    auto& cache = *session.home.services.cache;
+    auto& cache = *session.cluster().cache;
     auto read = *asked_read_of(session, what);
     const auto judged = judge_read(session, read);
     if (judged.why != cache_refusal::none) co_return judged.why;
@@ -88,12 +88,13 @@ task<bool> answer_from_shared(session_state& session, const unit& what, const un
     if (why == cache_refusal::catalog_unknown && session.work->way.has_looked_at_shared) {
         // memcached has told of DDL through another pgtorii.
         const auto text = *asked_read_of(session, what)->facts;
-        const auto until = session.home.loop.now() + session.client.settings->catalog_wait_timeout;
+        const auto until =
+            session.home().loop.now() + session.client.settings->catalog_wait_timeout;
         while (lacks_facts(session, text) && co_await wait_for_facts(session, text, until)) {
         }
         if (!session.client.is_over()) why = co_await answer(session, what, way, is_told);
     }
-    if (!is_told) session.home.services.cache->count_miss(session.home.loop.index(), why);
+    if (!is_told) session.cluster().cache->count_miss(session.home().loop.index(), why);
     co_return is_told;
 }
 

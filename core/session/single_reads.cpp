@@ -134,7 +134,7 @@ bool send_single_read(session_state& session, server_link& link, std::span<const
     const auto& statement = *first.statement;
     const bool makes_it = first.type == 'P';
     const bool is_plain =
-        statement.facts.get() == work.way.plain_read && !session.home.services.cache &&
+        statement.facts.get() == work.way.plain_read && !session.cluster().cache &&
         !is_logged(*session.client.settings) &&
         (makes_it || !lacks_statement(session, link, statement, statement.link_name()));
     if (!is_plain) return false;
@@ -154,7 +154,7 @@ bool send_single_read(session_state& session, server_link& link, std::span<const
     }
     ledger.expect(expected_kind::execute);
     ledger.expect(expected_kind::sync);
-    session.home.services.counters.count(link.node(), statement.facts->first().stats_class);
+    session.cluster().counters.count(link.node(), statement.facts->first().stats_class);
     note_sent(session, link, statement.facts);
     if (is_named_anew) {
         link.is_corked = true;  // one call for all of it

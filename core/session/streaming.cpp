@@ -29,7 +29,7 @@ void prepare_query_within(session_state& session, server_link& link,
     if (is_whole) {
         analyze(session, body.substr(0, body.find('\0')));
     } else {
-        work.facts = session.home.unreadable_facts;
+        work.facts = session.home().unreadable_facts;
     }
     if (link.ledger.is_skipping() || session.status() == 'E') return;
     for (const auto& name : foreign_statements(session, link, *work.facts))

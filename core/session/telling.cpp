@@ -68,14 +68,14 @@ session_facts facts_of(const session_state& session)
         facts.activity = session.status() == 'I' ? session_activity::idle
                                                  : session_activity::idle_in_transaction;
         facts.idle_duration = std::chrono::duration_cast<std::chrono::seconds>(
-            session.home.loop.now() - session.silence.since());
+            session.home().loop.now() - session.silence.since());
     }
     for (const auto& link : session.lease.links) facts.links.push_back(link->facts());
     const bool is_held = session.lease.held_since() != clock::time_point{};
     if (const auto* const waits = session.lease.waits_since(); waits || is_held) {
         const auto since = is_held ? session.lease.held_since() : *waits;
-        facts.turn_wait =
-            std::chrono::duration_cast<std::chrono::microseconds>(session.home.loop.now() - since);
+        facts.turn_wait = std::chrono::duration_cast<std::chrono::microseconds>(
+            session.home().loop.now() - since);
     }
     if (facts.activity == session_activity::serving && session.transaction.is_in_unit()) {
         facts.statement = running_statement(session);

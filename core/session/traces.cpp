@@ -66,7 +66,7 @@ void pin_for_state(session_state& session, const verdict& found)
 void pin_for_doubt(session_state& session, doubt why)
 {
     const auto& work = *session.work;
-    const bool is_long = work.facts == session.home.unreadable_facts;
+    const bool is_long = work.facts == session.home().unreadable_facts;
     const bool is_asked = routing::is_unlikely(why) ||
                           (why == doubt::unparsed && is_trusted(session, doubt::function));
     pin(session, is_long ? "a text longer than analyze_bytes_max" : cause_of(why),
@@ -193,7 +193,7 @@ bool close_verdicts(session_state& session, server_link& link, char status)
         std::exchange(doubts.has_generation, false) &&
         doubts.generation != static_cast<std::uint32_t>(session.catalog().generation);
     if (is_overtaken) {
-        session.home.invalidate_results(session.client.database());
+        session.cluster().invalidate_results(session.client.database());
         if (!has_ddl) session.catalog().doubt();  // one check for all who were overtaken
     }
     if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))

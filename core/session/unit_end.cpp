@@ -22,13 +22,13 @@ void skip_unit(session_state& session, const unit& what)
         return;
     }
     session.stream.drop(total - what.bytes);
-    session.home.replies.ready_for_query(session.status());
+    session.home().replies.ready_for_query(session.status());
     client.send_replies();
 }
 
 void end_unit_elsewhere(session_state& session, const server_link* at)
 {
-    auto& home = session.home;
+    auto& home = session.home();
     for (const auto& each : session.lease.links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
         if (session.work->now.has_failed && !each->ledger.is_skipping()) {

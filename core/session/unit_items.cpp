@@ -124,7 +124,7 @@ unit_item read_item_head(session_state& session, protocol::frame_header header)
     item.name_bytes = static_cast<std::uint32_t>(first_end);
     if (header.type == 'P') {
         auto made = std::make_shared<prepared_statement>();
-        made->id = session.home.statement_ids.next();
+        made->id = session.home().statement_ids.next();
         made->name = significant_part(text.substr(0, first_end));
         const auto sql = text.substr(first_end + 1);
         made->text = runtime::log::beginning_of(sql.substr(0, sql.find('\0')));

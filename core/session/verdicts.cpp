@@ -40,7 +40,7 @@ bool do_facts_hold(const session_state& session, const routing::query_facts& tex
 bool is_study_due(session_state& session, const routing::query_facts& text, bool is_on_primary)
 {
     const bool is_urgent =
-        text.runs_hidden_code || session.lease.shares_links() || session.home.services.cache;
+        text.runs_hidden_code || session.lease.shares_links() || session.cluster().cache;
     if (is_on_primary && is_urgent) return true;
     constexpr unsigned audits_of_study = 64;
     thread_local unsigned count = 0;
@@ -78,7 +78,7 @@ verdict verdict_at(session_state& session, const routing::query_facts_ptr& text,
     }
     auto found = routing::verdict_of(*text, known, by_name);
     if (wants_study && is_study_due(session, *text, is_on_primary))
-        session.home.catalog().study(asker_of(session), text);
+        session.cluster().catalog().study(asker_of(session), text);
     return found;
 }
 
@@ -86,14 +86,14 @@ verdict verdict_at(session_state& session, const routing::query_facts_ptr& text,
 
 const routing::catalog_facts* facts_of(session_state& session, const routing::query_facts_ptr& text)
 {
-    return session.home.catalog().facts_for(asker_of(session), text);
+    return session.cluster().catalog().facts_for(asker_of(session), text);
 }
 
 const routing::catalog_facts* ask_behind(session_state& session,
                                          const routing::query_facts_ptr& text)
 {
     const auto* const known = facts_of(session, text);
-    if (!known) (void)session.home.catalog().ask(asker_of(session), text, session.client.id);
+    if (!known) (void)session.cluster().catalog().ask(asker_of(session), text, session.client.id);
     return known;
 }
 
@@ -104,9 +104,9 @@ bool needs_verdicts(session_state& session)
     const bool is_trusting =
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
     const bool moves = session.lease.shares_links() || (session.client.rules()->is_balancing() &&
-                                                        session.home.view->nodes.size() > 1);
+                                                        session.cluster().view->nodes.size() > 1);
     const bool relies =
-        !session.lease.is_exclusive && (session.home.services.cache || (moves && !is_trusting));
+        !session.lease.is_exclusive && (session.cluster().cache || (moves && !is_trusting));
     if (relies) catalog.rely_on();
     return relies;
 }
@@ -124,11 +124,11 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
                                    clock::time_point until)
 {
     auto& client = session.client;
-    auto& home = session.home;
+    auto& home = session.home();
     const auto left = until - home.loop.now();
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_verdicts(session);  // which voids a question that is under way
-    if (!home.catalog().ask(asker_of(session), text, client.id)) co_return false;
+    if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
     co_return co_await client.wait_for(event_catalog, left);
 }
 
@@ -148,14 +148,14 @@ verdict verdict_now(session_state& session, const routing::query_facts_ptr& text
 
 void ask_sometimes(session_state& session, const routing::query_facts_ptr& text)
 {
-    session.home.catalog().ask_sometimes(asker_of(session), text);
+    session.cluster().catalog().ask_sometimes(asker_of(session), text);
 }
 
 void note_namespace(session_state& session, const routing::aftermath& said)
 {
     auto& settings = session.record.settings;
     settings.observe_namespace({});
-    if (session.home.catalog().has_signature(asker_of(session), said.signature)) return;
+    if (session.cluster().catalog().has_signature(asker_of(session), said.signature)) return;
     std::vector<std::string> statements;
     statements.reserve(said.names_settings.size());
     for (const auto& [name, value] : said.names_settings)
@@ -165,7 +165,7 @@ void note_namespace(session_state& session, const routing::aftermath& said)
 
 bool is_catalog_confirmed(session_state& session)
 {
-    return session.home.catalog().is_confirmed(asker_of(session));
+    return session.cluster().catalog().is_confirmed(asker_of(session));
 }
 
 }  // namespace pgtorii::core

@@ -267,7 +267,7 @@ task<server_link*> make_link_ready(session_state& session, unit_route& way)
     // What came with the turn has most often all that is needed.
     const bool has_node = way.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, way.node) : nullptr) co_return link;
-    link_search search{.until = session.home.loop.now() + client.settings->failover_hold_timeout,
+    link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
                        .is_read = is_read_of_any(way.choice.reason)};
     while (!client.is_over()) {
         if (way.node < 0 && !co_await find_server(session, way, search)) co_return nullptr;

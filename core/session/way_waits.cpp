@@ -14,7 +14,7 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
     auto& work = *session.work;
     auto& client = session.client;
     auto way = route_unit(session, what);
-    const auto start = session.home.loop.now();
+    const auto start = session.home().loop.now();
     const auto catalog_until = start + client.settings->catalog_wait_timeout;
     const auto replay_until = start + client.settings->causal_reads_timeout;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, way)) {
@@ -24,7 +24,7 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
         } else {
             co_await session.causal.wait_for_sample(work.way.reader_node, replay_until);
-            work.way.has_waited = session.home.loop.now() >= replay_until;
+            work.way.has_waited = session.home().loop.now() >= replay_until;
         }
         way = route_unit(session, what);
     }

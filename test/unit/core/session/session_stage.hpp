@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <poll.h>
 #include <span>
 #include <string>
@@ -95,8 +96,9 @@ public:
     explicit session_stage(config::settings values = quick_settings())
         : settings_(std::make_shared<const config::settings>(std::move(values))),
           view_(one_server()),
-          home_(loop_, services_, settings_, std::make_shared<const login_rules>(), {}, view_)
+          home_(loop_, services_, settings_, std::make_shared<const login_rules>(), {})
     {
+        cluster_.emplace(home_, links_, shared_, view_);
         const auto packet = protocol::startup_packet("u", "d", {});
         pool_ = links_.find(packet, "u", "d");
         links_.set_welcome(*pool_, std::make_shared<const welcome>(welcome{{}, clock::now()}));
@@ -197,30 +199,32 @@ private:
     runtime::side_threads aside_{1, 1};
     gate_services services_{
         .make_session = make_client_session,
-        .pool = links_,
         .cancels = cancels_,
-        .counters = counters_,
         .figures = figures_,
-        .generations = generations_,
         .commands = commands_,
-        .report_trouble = [](int) {},
-        .report_connected = [](int) {},
         .run_on =
             [this](int, std::function<void(session_home&)> work) {
                 loop_.post([this, work = std::move(work)] { work(home_); });
             },
-        .recall_idle = [] {},
-        .leave_database = [](const std::string&) {},
-        .causal = causal_,
-        .tables = tables_,
-        .pins = pins_,
-        .users = users_,
         .calculations = aside_,
         .look_ups = aside_,
         .names = aside_,
         .worker_count = 1,
         .descriptor_count_max = 1'000,
         .ask_console = [](const console_question&, const std::function<void(std::string)>&) {}};
+    std::atomic<std::uint32_t> iteration_count_{0};
+    cluster_services shared_{.counters = counters_,
+                             .generations = generations_,
+                             .causal = causal_,
+                             .tables = tables_,
+                             .pins = pins_,
+                             .users = users_,
+                             .iteration_count = iteration_count_,
+                             .report_trouble = [](int) {},
+                             .report_connected = [](int) {},
+                             .recall_idle = [] {},
+                             .leave_database = [](const std::string&) {}};
+    std::optional<cluster_context> cluster_;  // outlives the sessions of home_
     session_home home_;
     std::shared_ptr<core::pool> pool_;
     // Watches the server's link until the session takes it.
