@@ -137,6 +137,8 @@ if(CMAKE_UNITY_BUILD)
 endif()
 # It opens the namespace "route", whose names others of the folder have too.
 set_source_files_properties(admin/route/route_verb.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+# It must come before any other header of Boost.URL.
+set_source_files_properties(admin/rest/url_library.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 foreach(name config protocol routing)
   target_precompile_headers(pgtorii_${name} PRIVATE core/base/precompiled.hpp)

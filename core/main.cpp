@@ -289,10 +289,10 @@ int run(const core::command_line& call, const std::string& program)
         return pgtorii::admin::run_passwd(call.verb_arguments, core::read_surroundings(),
                                           pgtorii::admin::ask_on_terminal, std::cout, std::cerr);
     case core::verb::upgrade_config:
-        return pgtorii::admin::run_upgrade(call.verb_arguments, std::cout, std::cerr);
+        return pgtorii::admin::run_upgrade_config(call.verb_arguments, std::cout, std::cerr);
     case core::verb::import_pgbouncer:
-        return pgtorii::admin::run_import(call.verb_arguments, std::cout, std::cerr);
-    case core::verb::check: return pgtorii::admin::run_doctor(call, std::cout);
+        return pgtorii::admin::run_import_pgbouncer(call.verb_arguments, std::cout, std::cerr);
+    case core::verb::check: return pgtorii::admin::run_check(call, std::cout);
     case core::verb::check_config: return pgtorii::admin::check_config(call, std::cout);
     case core::verb::stop:
     case core::verb::reload: {

@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 namespace {
 
@@ -38,9 +38,9 @@ int children_that_fit(config::settings values, const ha::node_view& node)
 }
 
 /// Judges the servers that answer, in streaming replication.
-class cluster_judge {
+class cluster_checker {
 public:
-    cluster_judge(const configuration& of, const cluster_facts& facts) : of_(of)
+    cluster_checker(const configuration& of, const cluster_facts& facts) : of_(of)
     {
         for (const auto& each : facts.servers) {
             if (each.look.seen.verdict == ha::verdict::answered) servers_.push_back(&each);
@@ -50,15 +50,15 @@ public:
 
     std::vector<diagnostic> take()
     {
-        judge_budgets();
+        check_budgets();
         const bool is_streaming =
             of_.values.backend_clustering_mode == config::clustering_mode::streaming_replication;
         if (!is_streaming || servers_.empty()) return std::move(found_);
         drop_foreign();
         drop_repeated();
-        judge_roles();
-        judge_rights();
-        for (const auto* each : servers_) judge_standby(*each);
+        check_roles();
+        check_rights();
+        for (const auto* each : servers_) check_standby(*each);
         return std::move(found_);
     }
 
@@ -76,7 +76,7 @@ private:
         say(level, place_of(of_.node(on->node)), message, hint);
     }
 
-    void judge_budgets()
+    void check_budgets()
     {
         for (const auto* each : servers_) {
             ha::node_view node;
@@ -138,7 +138,7 @@ private:
         });
     }
 
-    void judge_roles()
+    void check_roles()
     {
         std::vector<int> primaries;
         for (const auto* each : servers_) {
@@ -164,7 +164,7 @@ private:
     }
 
     /// Roles are the same on all servers of a cluster: one line is enough.
-    void judge_rights()
+    void check_rights()
     {
         const auto* const asked = primary_ ? primary_ : servers_.front();
         if (!asked->rights) return;
@@ -185,7 +185,7 @@ private:
         }
     }
 
-    void judge_standby(const server_facts& standby)
+    void check_standby(const server_facts& standby)
     {
         const auto& facts = told_by(&standby);
         if (!facts.in_recovery) return;
@@ -211,10 +211,10 @@ private:
                             "the way.",
                             lead));
         }
-        if (primary_) judge_name(standby);
+        if (primary_) check_name(standby);
     }
 
-    void judge_name(const server_facts& standby)
+    void check_name(const server_facts& standby)
     {
         const auto& name = of_.node(standby.node).application_name;
         const auto& rows = told_by(primary_).receivers;
@@ -256,12 +256,12 @@ private:
 
 }  // namespace
 
-std::vector<diagnostic> judge_cluster(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_cluster(const configuration& of, const cluster_facts& facts)
 {
-    return cluster_judge{of, facts}.take();
+    return cluster_checker{of, facts}.take();
 }
 
-std::vector<diagnostic> judge_cache(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_cache(const configuration& of, const cluster_facts& facts)
 {
     if (facts.memcached_failure.empty()) return {};
     return {finding(
@@ -272,7 +272,7 @@ std::vector<diagnostic> judge_cache(const configuration& of, const cluster_facts
         "Start it, or correct memqcache_memcached_host and memqcache_memcached_port.")};
 }
 
-std::vector<diagnostic> judge_pooling(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_pooling(const configuration& of, const cluster_facts& facts)
 {
     if (facts.login_trigger_databases.empty()) return {};
     return {finding(severity::warning, place_of(of.node(facts.asked_node)),
@@ -283,7 +283,7 @@ std::vector<diagnostic> judge_pooling(const configuration& of, const cluster_fac
                     "ALTER ROLE ... SET.")};
 }
 
-std::vector<diagnostic> judge_recovery(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_recovery(const configuration& of, const cluster_facts& facts)
 {
     std::vector<diagnostic> found;
     if (!facts.recovery) return found;
@@ -305,15 +305,15 @@ std::vector<diagnostic> judge_recovery(const configuration& of, const cluster_fa
             fmt::format("Run there, in that database, CREATE EXTENSION pgpool_recovery (ALTER "
                         "EXTENSION pgpool_recovery UPDATE, if it has an older one)."));
     }
-    const auto judge_script = [&](std::optional<bool> is_there, std::string_view name) {
+    const auto check_script = [&](std::optional<bool> is_there, std::string_view name) {
         if (is_there != false) return;
         say(fmt::format("online recovery will fail: the data directory has no script {}",
                         config::in_quotes(name)),
             "Put it there, executable for the user that runs PostgreSQL.");
     };
-    judge_script(told.has_first_stage, of.values.recovery_1st_stage_command);
-    judge_script(told.has_remote_start, "pgpool_remote_start");
+    check_script(told.has_first_stage, of.values.recovery_1st_stage_command);
+    check_script(told.has_remote_start, "pgpool_remote_start");
     return found;
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

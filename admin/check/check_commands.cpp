@@ -19,7 +19,7 @@
 #include <system_error>
 #include <unistd.h>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 namespace {
 
@@ -246,7 +246,7 @@ program_facts look_at_program(const std::string& program, const runner& who)
     return {program_fault::unknown, program};
 }
 
-std::optional<config::diagnostic> judge_program(const std::string& file, std::string_view parameter,
+std::optional<config::diagnostic> check_program(const std::string& file, std::string_view parameter,
                                                 const program_facts& told, const runner& who)
 {
     const auto say = [&](std::string_view why, std::string_view hint) {
@@ -285,12 +285,12 @@ std::optional<config::diagnostic> judge_program(const std::string& file, std::st
     return std::nullopt;
 }
 
-std::optional<config::diagnostic> judge_command(const std::string& file, const command& what,
+std::optional<config::diagnostic> check_command(const std::string& file, const command& what,
                                                 const runner& who)
 {
     const auto program = program_of(what.text);
     if (!program) return std::nullopt;
-    if (auto wrong = judge_program(file, what.parameter, look_at_program(*program, who), who))
+    if (auto wrong = check_program(file, what.parameter, look_at_program(*program, who), who))
         return wrong;
     if (who.user == 0 || who.rights.can_gain) return std::nullopt;
     const auto name = fs::path{*program}.filename().string();
@@ -302,13 +302,13 @@ std::optional<config::diagnostic> judge_command(const std::string& file, const c
                    "Remove NoNewPrivileges, and the settings that imply it, from the service.");
 }
 
-std::vector<config::diagnostic> judge_commands(const configuration& of, const runner& who)
+std::vector<config::diagnostic> check_commands(const configuration& of, const runner& who)
 {
     std::vector<config::diagnostic> found;
     for (const auto& each : commands_of(of.values)) {
-        if (auto wrong = judge_command(of.file, each, who)) found.push_back(std::move(*wrong));
+        if (auto wrong = check_command(of.file, each, who)) found.push_back(std::move(*wrong));
     }
     return found;
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

@@ -12,7 +12,7 @@
 #include <vector>
 
 /// Whether the commands of pgpool.conf can be run.
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// A command of the configuration. Views into the settings.
 struct command {
@@ -73,14 +73,14 @@ runner find_runner(const std::filesystem::path& pid_file);
 program_facts look_at_program(const std::string& program, const runner& who);
 
 /// What to say about a command. Nothing: it can be run.
-std::optional<config::diagnostic> judge_program(const std::string& file, std::string_view parameter,
+std::optional<config::diagnostic> check_program(const std::string& file, std::string_view parameter,
                                                 const program_facts& told, const runner& who);
 
 /// Checks the first program of one command. Returns nullopt if no fault is found.
-std::optional<config::diagnostic> judge_command(const std::string& file, const command& what,
+std::optional<config::diagnostic> check_command(const std::string& file, const command& what,
                                                 const runner& who);
 
 /// All of it, for all commands.
-std::vector<config::diagnostic> judge_commands(const configuration& of, const runner& who);
+std::vector<config::diagnostic> check_commands(const configuration& of, const runner& who);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 std::vector<login> logins_at(const configuration& of, const ha::node_config& node)
 {
@@ -33,4 +33,4 @@ bool recovers(const config::settings& values)
            (!values.recovery_user.empty() || !values.recovery_1st_stage_command.empty());
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

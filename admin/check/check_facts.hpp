@@ -12,7 +12,7 @@
 #include <vector>
 
 /// What `pgtorii check` finds out, without a judgement.
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// What servers are told of who asks.
 inline constexpr const char* application_name = "pgtorii check";
@@ -103,4 +103,4 @@ bool recovers(const config::settings& values);
 /// As whom pgtorii logs in at this server, each user and database once; the look at its role first.
 std::vector<login> logins_at(const configuration& of, const ha::node_config& node);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

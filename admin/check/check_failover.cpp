@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 namespace {
 
 using config::severity;
@@ -25,7 +25,7 @@ ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& f
     return seen;
 }
 
-void judge_candidate(const ha::cluster_evidence& seen, const ha::server_evidence& primary,
+void check_candidate(const ha::cluster_evidence& seen, const ha::server_evidence& primary,
                      const ha::server_evidence& standby, std::vector<config::diagnostic>& found)
 {
     const auto setting = standby.facts.synchronous_names.value_or("");
@@ -52,7 +52,7 @@ void judge_candidate(const ha::cluster_evidence& seen, const ha::server_evidence
 
 }  // namespace
 
-std::vector<config::diagnostic> judge_failover(const configuration& of, const cluster_facts& facts)
+std::vector<config::diagnostic> check_failover(const configuration& of, const cluster_facts& facts)
 {
     std::vector<config::diagnostic> found;
     for (const auto& failure : facts.patroni_failures)
@@ -81,9 +81,9 @@ std::vector<config::diagnostic> judge_failover(const configuration& of, const cl
                                 "change synchronous_standby_names."));
     }
     for (const auto& each : seen.servers) {
-        if (each.is_standby()) judge_candidate(seen, *primary, each, found);
+        if (each.is_standby()) check_candidate(seen, *primary, each, found);
     }
     return found;
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

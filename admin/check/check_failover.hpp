@@ -5,9 +5,9 @@
 
 #include <vector>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// Finds what would block a failover, or stop commits after it.
-std::vector<config::diagnostic> judge_failover(const configuration& of, const cluster_facts& facts);
+std::vector<config::diagnostic> check_failover(const configuration& of, const cluster_facts& facts);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

@@ -8,7 +8,7 @@
 
 #include <utility>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 config::diagnostic finding(config::severity level, std::string place, std::string_view message,
                            std::string_view hint)
@@ -48,4 +48,4 @@ std::string passwd_call(const configuration& of, std::string_view user)
                        ha::shell_word(of.file));
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

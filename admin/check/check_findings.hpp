@@ -7,7 +7,7 @@
 #include <string_view>
 
 /// How the findings of `pgtorii check` are worded.
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// A finding on a file or a server. Control characters of its texts become escapes, so texts of
 /// servers may be part of them. `place`: a path, or place_of().
@@ -29,4 +29,4 @@ std::string sql_name(std::string_view name);
 /// The command that puts a user's password into pool_passwd.
 std::string passwd_call(const configuration& of, std::string_view user);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

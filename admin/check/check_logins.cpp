@@ -13,7 +13,7 @@
 #include <optional>
 #include <string_view>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 namespace {
 
@@ -161,7 +161,7 @@ std::string advice_on_absence(const ha::observation& seen, int node)
                        node);
 }
 
-diagnostic judge(const configuration& of, const ha::node_config& node, const attempt& tried)
+diagnostic finding_of(const configuration& of, const ha::node_config& node, const attempt& tried)
 {
     const auto& as = tried.by.as;
     if (tried.seen.verdict == verdict::absent) {
@@ -177,8 +177,8 @@ diagnostic judge(const configuration& of, const ha::node_config& node, const att
 }
 
 /// Nothing: the secret serves, or that can't be told.
-std::optional<diagnostic> judge(const configuration& of, const ha::node_config& node,
-                                const secret_facts& secret)
+std::optional<diagnostic> finding_of(const configuration& of, const ha::node_config& node,
+                                     const secret_facts& secret)
 {
     const auto& seen = secret.seen;
     const auto who = config::in_quotes(secret.user);
@@ -222,15 +222,15 @@ std::optional<diagnostic> judge(const configuration& of, const ha::node_config& 
 
 }  // namespace
 
-std::vector<diagnostic> judge_logins(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_logins(const configuration& of, const cluster_facts& facts)
 {
     std::vector<diagnostic> found;
     for (const auto& server : facts.servers) {
         const auto& node = of.node(server.node);
         if (server.look.seen.verdict != verdict::answered)
-            found.push_back(judge(of, node, server.look));
+            found.push_back(finding_of(of, node, server.look));
         for (const auto& each : server.others) {
-            if (each.seen.verdict != verdict::answered) found.push_back(judge(of, node, each));
+            if (each.seen.verdict != verdict::answered) found.push_back(finding_of(of, node, each));
         }
     }
     if (!facts.directory_refusal.empty()) {
@@ -245,7 +245,7 @@ std::vector<diagnostic> judge_logins(const configuration& of, const cluster_fact
     return found;
 }
 
-std::vector<diagnostic> judge_unknown_passwords(const configuration& of, const cluster_facts& facts,
+std::vector<diagnostic> check_unknown_passwords(const configuration& of, const cluster_facts& facts,
                                                 const core::login_rules& rules)
 {
     const auto& values = of.values;
@@ -273,11 +273,11 @@ std::vector<diagnostic> judge_unknown_passwords(const configuration& of, const c
                     passwd_call(of, "NAME")))};
 }
 
-std::vector<diagnostic> judge_secrets(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_secrets(const configuration& of, const cluster_facts& facts)
 {
     std::vector<diagnostic> found;
     for (const auto& each : facts.secrets) {
-        if (auto wrong = judge(of, of.node(facts.asked_node), each))
+        if (auto wrong = finding_of(of, of.node(facts.asked_node), each))
             found.push_back(std::move(*wrong));
     }
     if (facts.untried_secret_count > 0) {
@@ -289,4 +289,4 @@ std::vector<diagnostic> judge_secrets(const configuration& of, const cluster_fac
     return found;
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

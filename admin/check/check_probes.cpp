@@ -26,7 +26,7 @@
 #include <string>
 #include <utility>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 namespace {
 
@@ -74,9 +74,9 @@ bool has_server_user_everywhere(const config::settings& values)
     return has_one("*") && std::ranges::all_of(values.server_user_list, left_has_one);
 }
 
-class round {
+class prober {
 public:
-    round(const configuration& of, const core::login_rules_ptr& users, runtime::tls_contexts tls)
+    prober(const configuration& of, const core::login_rules_ptr& users, runtime::tls_contexts tls)
         : of_(of),
           users_(users),
           tls_(tls.servers),
@@ -162,10 +162,7 @@ private:
     awaitable<ha::observation> look(int id, const ha::check_login& as, ha::look_for what)
     {
         const auto node = node_of(id, as);
-        ha::address_source names(home_, node.hostname, node.port);
-        auto looked = co_await ha::look_at(home_, node, what, names, tls_);
-        if (looked.connection) looked.connection->close();
-        co_return std::move(looked.seen);
+        co_return co_await probe_once(home_, node, what, tls_);
     }
 
     awaitable<server_challenge> challenge_of(const ha::check_login& as)
@@ -372,10 +369,10 @@ private:
 
 }  // namespace
 
-cluster_facts ask_servers(const configuration& of, const core::login_rules_ptr& users,
-                          runtime::tls_contexts tls)
+cluster_facts probe_servers(const configuration& of, const core::login_rules_ptr& users,
+                            runtime::tls_contexts tls)
 {
-    return round{of, users, std::move(tls)}.run();
+    return prober{of, users, std::move(tls)}.run();
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

@@ -4,12 +4,12 @@
 #include "core/login/login_rules.hpp"
 #include "core/runtime/tls_context.hpp"
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// Asks all servers side by side, then one of them about recovery, auth_query and the secrets of
 /// pool_passwd. Changes nothing there; a server that stops answering is asked nothing more.
 /// `users`: null if there are none.
-cluster_facts ask_servers(const configuration& of, const core::login_rules_ptr& users,
-                          runtime::tls_contexts tls);
+cluster_facts probe_servers(const configuration& of, const core::login_rules_ptr& users,
+                            runtime::tls_contexts tls);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

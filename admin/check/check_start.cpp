@@ -15,7 +15,7 @@
 #include <system_error>
 #include <unistd.h>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 namespace {
 
@@ -32,11 +32,11 @@ std::string write_failure(const std::filesystem::path& path)
     return std::strerror(errno);
 }
 
-class start_judge {
+class start_checker {
 public:
-    start_judge(const configuration& of, const runner& who) : of_(of), who_(who) {}
+    start_checker(const configuration& of, const runner& who) : of_(of), who_(who) {}
 
-    void judge_files()
+    void check_paths()
     {
         const auto& values = of_.values;
         const auto pid_file = runtime::pid_file_path(values.pid_file_name, of_.file);
@@ -53,7 +53,7 @@ public:
         need(config::severity::error, "log_directory", log, own_directory());
     }
 
-    void judge_client_sockets()
+    void check_client_sockets()
     {
         const auto& values = of_.values;
         if (values.listen_addresses.empty() && values.unix_socket_directories.empty()) {
@@ -75,7 +75,7 @@ public:
     }
 
     /// A start goes on without them.
-    void judge_admin_ports()
+    void check_admin_ports()
     {
         const auto& values = of_.values;
         const auto look = [&](const config::string_list& hosts, int port, std::string_view name) {
@@ -91,7 +91,7 @@ public:
         look(values.rest_listen_addresses, values.rest_port, "rest_port");
     }
 
-    void judge_member()
+    void check_watchdog_node()
     {
         try {
             const auto member = ha::read_watchdog_config(of_.values, of_.file);
@@ -153,20 +153,20 @@ private:
 
 }  // namespace
 
-std::vector<config::diagnostic> judge_start(const configuration& of, const core::command_line& call,
+std::vector<config::diagnostic> check_start(const configuration& of, const core::command_line& call,
                                             const runner& who)
 {
-    start_judge judge{of, who};
+    start_checker checker{of, who};
     if (!who.is_running) {
-        judge.judge_files();
-        if (!call.is_witness) judge.judge_client_sockets();
-        judge.judge_admin_ports();
+        checker.check_paths();
+        if (!call.is_witness) checker.check_client_sockets();
+        checker.check_admin_ports();
     }
     if (of.values.use_watchdog)
-        judge.judge_member();
+        checker.check_watchdog_node();
     else if (call.is_witness)
-        judge.fail("a witness needs a watchdog, and use_watchdog is off", {});
-    return judge.take();
+        checker.fail("a witness needs a watchdog, and use_watchdog is off", {});
+    return checker.take();
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

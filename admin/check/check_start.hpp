@@ -7,11 +7,11 @@
 
 #include <vector>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// What a start by this user would fail for on this host: files that it can't create, ports that
 /// are taken, the watchdog's node id. Creates nothing, and listens nowhere.
-std::vector<config::diagnostic> judge_start(const configuration& of, const core::command_line& call,
+std::vector<config::diagnostic> check_start(const configuration& of, const core::command_line& call,
                                             const runner& who);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

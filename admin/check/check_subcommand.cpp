@@ -24,8 +24,8 @@ namespace pgtorii::admin {
 
 namespace {
 
-doctor::configuration configuration_of(const core::command_line& call,
-                                       const config::settings& written)
+check::configuration configuration_of(const core::command_line& call,
+                                      const config::settings& written)
 {
     const auto files = core::login_files_of(call);
     auto values = written;
@@ -40,7 +40,7 @@ doctor::configuration configuration_of(const core::command_line& call,
 
 }  // namespace
 
-int run_doctor(const core::command_line& call, std::ostream& out)
+int run_check(const core::command_line& call, std::ostream& out)
 {
     auto read = check_files(call);
     auto& outcome = read.configuration;
@@ -55,20 +55,20 @@ int run_doctor(const core::command_line& call, std::ostream& out)
               {}}});
     } else {
         const auto of = configuration_of(call, outcome.values);
-        const auto facts = doctor::ask_servers(of, read.login, read.tls);
+        const auto facts = check::probe_servers(of, read.login, read.tls);
         const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
-        const auto who = doctor::find_runner(pid_file);
-        add(doctor::judge_start(of, call, who));
-        add(doctor::judge_commands(of, who));
-        if (!call.is_witness) add(doctor::judge_watchdog(of, who));
-        add(doctor::judge_secrets(of, facts));
-        add(doctor::judge_cluster(of, facts));
-        add(doctor::judge_cache(of, facts));
-        add(doctor::judge_pooling(of, facts));
-        add(doctor::judge_unknown_passwords(of, facts, *read.login));
-        add(doctor::judge_failover(of, facts));
-        add(doctor::judge_logins(of, facts));
-        add(doctor::judge_recovery(of, facts));
+        const auto who = check::find_runner(pid_file);
+        add(check::check_start(of, call, who));
+        add(check::check_commands(of, who));
+        if (!call.is_witness) add(check::check_watchdog(of, who));
+        add(check::check_secrets(of, facts));
+        add(check::check_cluster(of, facts));
+        add(check::check_cache(of, facts));
+        add(check::check_pooling(of, facts));
+        add(check::check_unknown_passwords(of, facts, *read.login));
+        add(check::check_failover(of, facts));
+        add(check::check_logins(of, facts));
+        add(check::check_recovery(of, facts));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
     auto files = core::rule_files_in_use(call, outcome.values);

@@ -7,17 +7,17 @@
 
 #include <net/if.h>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 namespace {
 
 using config::severity;
 
 /// Checks a command that pgtorii runs because it lacks `capability`, or can't replace the command.
-std::optional<config::diagnostic> judge_privileged(const std::string& file, const command& what,
+std::optional<config::diagnostic> check_privileged(const std::string& file, const command& what,
                                                    const runner& who, std::string_view capability,
                                                    bool has_it)
 {
-    const auto wrong = judge_command(file, what, who);
+    const auto wrong = check_command(file, what, who);
     if (has_it) return wrong;
     const auto program = std::filesystem::path{program_of(what.text).value_or("")};
     const auto name = program.filename();
@@ -36,7 +36,7 @@ std::optional<config::diagnostic> judge_privileged(const std::string& file, cons
 
 }  // namespace
 
-std::vector<config::diagnostic> judge_watchdog(const configuration& of, const runner& who)
+std::vector<config::diagnostic> check_watchdog(const configuration& of, const runner& who)
 {
     std::vector<config::diagnostic> found;
     const auto& values = of.values;
@@ -44,10 +44,10 @@ std::vector<config::diagnostic> judge_watchdog(const configuration& of, const ru
     const auto add = [&found](std::optional<config::diagnostic> wrong) {
         if (wrong) found.push_back(std::move(*wrong));
     };
-    add(judge_command(of.file, {"wd_escalation_command", values.wd_escalation_command}, who));
-    add(judge_command(of.file, {"wd_de_escalation_command", values.wd_de_escalation_command}, who));
+    add(check_command(of.file, {"wd_escalation_command", values.wd_escalation_command}, who));
+    add(check_command(of.file, {"wd_de_escalation_command", values.wd_de_escalation_command}, who));
     if (!values.trusted_servers.empty())
-        add(judge_command(of.file, {"trusted_server_command", values.trusted_server_command}, who));
+        add(check_command(of.file, {"trusted_server_command", values.trusted_server_command}, who));
     if (values.work_dir == "/tmp" || values.work_dir == "/tmp/" ||
         values.work_dir.starts_with("/run/") || values.work_dir.starts_with("/var/run/")) {
         add(finding(
@@ -68,13 +68,13 @@ std::vector<config::diagnostic> judge_watchdog(const configuration& of, const ru
     if (!sets_it_itself) {
         for (const auto& each : {command{"if_up_cmd", address.up_command},
                                  command{"if_down_cmd", address.down_command}})
-            add(judge_privileged(of.file, each, who, "CAP_NET_ADMIN", who.rights.has_net_admin));
+            add(check_privileged(of.file, each, who, "CAP_NET_ADMIN", who.rights.has_net_admin));
     }
     if (!sets_it_itself || !who.rights.has_net_raw || !address.is_arping) {
-        add(judge_privileged(of.file, {"arping_cmd", address.announce_command}, who, "CAP_NET_RAW",
+        add(check_privileged(of.file, {"arping_cmd", address.announce_command}, who, "CAP_NET_RAW",
                              who.rights.has_net_raw));
     }
     return found;
 }
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

@@ -4,10 +4,10 @@
 
 #include <vector>
 
-namespace pgtorii::admin::doctor {
+namespace pgtorii::admin::check {
 
 /// Checks whether this host can lead the watchdog: the virtual IP, the commands around it,
 /// trusted_servers and work_dir. Runs no command and changes no address.
-std::vector<config::diagnostic> judge_watchdog(const configuration& of, const runner& who);
+std::vector<config::diagnostic> check_watchdog(const configuration& of, const runner& who);
 
-}  // namespace pgtorii::admin::doctor
+}  // namespace pgtorii::admin::check

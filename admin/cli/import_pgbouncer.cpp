@@ -87,7 +87,7 @@ std::string name_in_conf(const std::string& pool_passwd)
     return std::filesystem::absolute(pool_passwd).lexically_normal().string();
 }
 
-void check(const std::optional<config::problem>& failure)
+void throw_if_failed(const std::optional<config::problem>& failure)
 {
     if (failure) throw import_refusal{failure->message};
 }
@@ -119,11 +119,11 @@ int run(const import_options& asked, std::ostream& out, std::ostream& terminal)
     // PgBouncer's user is mostly pgtorii's, too.
     if (!asked.pool_passwd.empty()) {
         config::create_file_like(asked.pool_passwd, asked.file);
-        check(config::update_pool_passwd(asked.pool_passwd, made.passwords));
+        throw_if_failed(config::update_pool_passwd(asked.pool_passwd, made.passwords));
     }
     if (!asked.hba_file.empty()) {
         config::create_file_like(asked.hba_file, asked.file);
-        check(config::replace_file(asked.hba_file, made.hba));
+        throw_if_failed(config::replace_file(asked.hba_file, made.hba));
     }
     out << made.conf << std::flush;
     if (!out.good()) return 1;
@@ -133,7 +133,8 @@ int run(const import_options& asked, std::ostream& out, std::ostream& terminal)
 
 }  // namespace
 
-int run_import(std::span<const std::string> arguments, std::ostream& out, std::ostream& terminal)
+int run_import_pgbouncer(std::span<const std::string> arguments, std::ostream& out,
+                         std::ostream& terminal)
 {
     try {
         const auto asked = parse_options(arguments);

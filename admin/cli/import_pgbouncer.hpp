@@ -10,6 +10,7 @@ namespace pgtorii::admin {
 /// options pool_hba.conf and pool_passwd, too. `arguments` is what stands behind the verb. Returns
 /// the exit code; when it is not 0, nothing has been written to `out`. Not for several threads at
 /// once (getopt).
-int run_import(std::span<const std::string> arguments, std::ostream& out, std::ostream& terminal);
+int run_import_pgbouncer(std::span<const std::string> arguments, std::ostream& out,
+                         std::ostream& terminal);
 
 }  // namespace pgtorii::admin

@@ -76,15 +76,6 @@ void refuse_if_failed(const std::optional<config::problem>& failure)
                   (is_denied ? "; run this as root, or as the owner of the directory" : "")};
 }
 
-runtime::awaitable<bool> is_wrong_password(runtime::executor home, const ha::node_config& node,
-                                           runtime::tls_context_ptr tls)
-{
-    ha::address_source names(home, node.hostname, node.port);
-    const auto looked = co_await ha::look_at(home, node, ha::look_for::life, names, tls);
-    if (looked.connection) looked.connection->close();
-    co_return looked.seen.sqlstate == "28P01";
-}
-
 /// Salt and rounds of the user's verifier on the first server that asks for SCRAM. The password is
 /// tried there, since no later check can tell from the verifier that it was mistyped.
 std::optional<protocol::scram_client::derivation>
@@ -104,8 +95,10 @@ salt_on_servers(const config::settings& values, std::string_view user, const sec
         if (!asked.scram) continue;
         node.login.password = password.view();
         node.health_login = node.login;
-        if (run_blocking<bool>(
-                [&](runtime::executor home) { return is_wrong_password(home, node, tls); }))
+        const auto probed = run_blocking<ha::observation>([&](runtime::executor home) {
+            return probe_once(home, node, ha::look_for::life, tls);
+        });
+        if (probed.sqlstate == "28P01")
             throw refused{fmt::format("node {} refuses this password of {}", node.id,
                                       config::in_quotes(user))};
         return std::move(asked.scram);

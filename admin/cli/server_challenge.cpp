@@ -13,9 +13,9 @@ namespace pgtorii::admin {
 namespace {
 
 /// The first steps of a login, for ha::converse.
-class challenge_talk {
+class challenge_conversation {
 public:
-    challenge_talk(const ha::check_login& as, std::string nonce)
+    challenge_conversation(const ha::check_login& as, std::string nonce)
         : scram_(protocol::scram_binding{}, std::move(nonce))
     {
         output_.startup_message(as.user, as.database, {});
@@ -65,6 +65,15 @@ private:
 
 }  // namespace
 
+runtime::awaitable<ha::observation> probe_once(runtime::executor home, const ha::node_config& node,
+                                               ha::look_for what, runtime::tls_context_ptr tls)
+{
+    ha::address_source names(home, node.hostname, node.port);
+    auto probed = co_await ha::look_at(home, node, what, names, tls);
+    if (probed.connection) probed.connection->close();
+    co_return std::move(probed.seen);
+}
+
 runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, ha::node_config node,
                                                        runtime::tls_context_ptr tls)
 {
@@ -75,14 +84,14 @@ runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, h
     auto nonce = protocol::scram_client::make_nonce();
     if (!addresses || !nonce) co_return server_challenge{};
     const auto with = std::make_shared<ha::probe_connection>(home);
-    challenge_talk talk{node.login, std::move(*nonce)};
+    challenge_conversation conversation{node.login, std::move(*nonce)};
     if (!co_await ha::connect(*with, *addresses, node.hostname, tls, node.connect_timeout, until))
-        (void)co_await ha::converse(*with, talk);
-    if (talk.found.wants_password)
+        (void)co_await ha::converse(*with, conversation);
+    if (conversation.found.wants_password)
         with->drop();  // a Terminate would be logged as a wrong answer
     else
         with->close();
-    co_return std::move(talk.found);
+    co_return std::move(conversation.found);
 }
 
 }  // namespace pgtorii::admin

@@ -2,6 +2,7 @@
 
 #include "core/runtime/executor.hpp"
 #include "core/runtime/tls_context.hpp"
+#include "ha/client/probe.hpp"
 #include "ha/view/cluster_config.hpp"
 #include "protocol/scram_client.hpp"
 
@@ -9,7 +10,11 @@
 
 namespace pgtorii::admin {
 
-/// What a server asks of a user who wants to log in.
+/// Logs in to `node`, runs the probe `what`, and disconnects. `node` must outlive the call.
+runtime::awaitable<ha::observation> probe_once(runtime::executor home, const ha::node_config& node,
+                                               ha::look_for what, runtime::tls_context_ptr tls);
+
+/// The authentication that a server requires of a user.
 struct server_challenge {
     bool wants_password = false;
     /// Of the verifier that it keeps. Nullopt: it does not ask by SCRAM.

@@ -30,7 +30,8 @@ written.
 
 }  // namespace
 
-int run_upgrade(std::span<const std::string> arguments, std::ostream& out, std::ostream& terminal)
+int run_upgrade_config(std::span<const std::string> arguments, std::ostream& out,
+                       std::ostream& terminal)
 {
     if (arguments.size() == 1 && (arguments[0] == "--help" || arguments[0] == "-h")) {
         out << upgrade_help;

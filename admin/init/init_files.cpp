@@ -1,5 +1,6 @@
 #include "admin/init/init_files.hpp"
 
+#include "admin/check/check_findings.hpp"
 #include "config/auth/password_cipher.hpp"
 #include "config/pgbouncer/conf_writer.hpp"
 #include "core/runtime/self_signed.hpp"
@@ -160,9 +161,7 @@ std::string sql_identifier(std::string_view name)
 {
     if (name.find_first_of("\n\r") != name.npos)
         throw failure{"the database name has a line break"};
-    std::string made{'"'};
-    for (const char each : name) made.append(each == '"' ? 2 : 1, each);
-    return made + '"';
+    return check::sql_name(name);
 }
 
 }  // namespace

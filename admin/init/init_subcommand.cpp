@@ -255,7 +255,7 @@ int check_written(const fs::path& directory, std::ostream& terminal)
 {
     const auto file = (directory / "pgpool.conf").string();
     const char* const arguments[] = {"pgtorii", "check", "-f", file.c_str()};
-    return run_doctor(core::parse_command_line(arguments, core::read_surroundings()), terminal);
+    return run_check(core::parse_command_line(arguments, core::read_surroundings()), terminal);
 }
 
 int initialize(const request& asked, const secret_prompt& ask, std::ostream& out,

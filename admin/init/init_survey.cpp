@@ -2,6 +2,7 @@
 
 #include "admin/check/check_findings.hpp"
 #include "admin/cli/blocking.hpp"
+#include "admin/cli/server_challenge.hpp"
 #include "config/text/text.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/client/conninfo.hpp"
@@ -57,8 +58,9 @@ public:
     ha::observation look(const address& at) const
     {
         const auto node = node_at(at);
-        return run_blocking<ha::observation>(
-            [&](runtime::executor home) { return look_once(home, node); });
+        return run_blocking<ha::observation>([&](runtime::executor home) {
+            return probe_once(home, node, ha::look_for::role, tls_);
+        });
     }
 
     /// The last row of the answer, with four columns.
@@ -79,15 +81,6 @@ private:
         node.login = node.health_login = where_.login;
         node.connect_timeout = node.check_timeout = server_limit;
         return node;
-    }
-
-    runtime::awaitable<ha::observation> look_once(runtime::executor home,
-                                                  const ha::node_config& node) const
-    {
-        ha::address_source names(home, node.hostname, node.port);
-        auto looked = co_await ha::look_at(home, node, ha::look_for::role, names, tls_);
-        if (looked.connection) looked.connection->close();
-        co_return std::move(looked.seen);
     }
 
     runtime::awaitable<std::vector<std::string>> ask_once(runtime::executor home, const address& at,
@@ -179,7 +172,7 @@ private:
             why += fmt::format("\n{}: {}", at.text(),
                                seen.verdict == ha::verdict::answered
                                    ? "it is a standby; name its primary"
-                                   : config::printable(doctor::cause_of(seen)));
+                                   : config::printable(check::cause_of(seen)));
         }
         throw failure{"could not connect to a primary" + why};
     }
@@ -204,7 +197,7 @@ private:
     {
         if (std::ranges::count(found_.servers, at, &found_server::where) > 0) return {};
         const auto seen = servers_.look(at);
-        if (seen.verdict != ha::verdict::answered) return config::printable(doctor::cause_of(seen));
+        if (seen.verdict != ha::verdict::answered) return config::printable(check::cause_of(seen));
         if (seen.facts.system_identifier != visited_.front().facts.system_identifier)
             return "it belongs to another cluster";
         if (!seen.facts.in_recovery) return "it is not a standby";

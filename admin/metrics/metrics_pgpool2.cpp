@@ -4,26 +4,17 @@
 #include "admin/metrics/metrics.hpp"
 #include "admin/metrics/metrics_page.hpp"
 #include "admin/show/pool_tables.hpp"
+#include "ha/view/number_text.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <optional>
 
 namespace pgtorii::admin {
 
 namespace {
-
-std::optional<double> number_in(std::string_view text)
-{
-    double number = 0;
-    const auto* const end = text.data() + text.size();
-    const auto [behind, failure] = std::from_chars(text.data(), end, number);
-    if (failure != std::errc{} || behind != end) return std::nullopt;
-    return number;
-}
 
 /// A result_table by the names of its columns.
 class table_view {
@@ -36,7 +27,6 @@ public:
         return row[static_cast<std::size_t>(found - table_.columns.begin())];
     }
     const std::vector<std::vector<std::string>>& rows() const { return table_.rows; }
-    const std::vector<std::string>& columns() const { return table_.columns; }
 
 private:
     const result_table& table_;
@@ -62,7 +52,7 @@ void add_servers(metrics_page& page, std::string_view prefix, const result_table
     add("status", "gauge", [](std::string_view word) -> std::optional<double> {
         return word == "up" || word == "waiting" ? 1 : 0;
     });
-    for (const auto column : columns) add(column, type, number_in);
+    for (const auto column : columns) add(column, type, ha::fraction_from);
 }
 
 void add_frontends(metrics_page& page, const result_table& of)
@@ -161,7 +151,7 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
     for (const auto& row : table.rows()) {
         // One that is measured as time has a unit behind it.
         const auto text = table.at(row, "replication_delay");
-        const auto delay = number_in(text.substr(0, text.find(' ')));
+        const auto delay = ha::fraction_from(text.substr(0, text.find(' ')));
         if (!delay) continue;
         page.add({{"hostname", table.at(row, "hostname")},
                   {"port", table.at(row, "port")},
@@ -183,7 +173,7 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
     for (std::size_t i = 0; i < cache.columns.size(); ++i) {
         page.begin(fmt::format("pgpool2_pool_cache_{}", cache.columns[i]), "gauge",
                    "A column of SHOW pool_cache.");
-        page.add({}, number_in(cache.rows.front()[i]).value_or(0));
+        page.add({}, ha::fraction_from(cache.rows.front()[i]).value_or(0));
     }
     page.begin("pgpool2_scrapes_total", "counter", "Requests for this page.");
     page.add({}, this_one.number);

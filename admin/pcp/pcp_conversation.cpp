@@ -2,6 +2,7 @@
 
 #include "config/text/text.hpp"
 #include "core/base/always_assert.hpp"
+#include "ha/view/number_text.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
@@ -10,7 +11,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstring>
 #include <utility>
 
@@ -39,9 +39,9 @@ constexpr command_form command_forms[] = {
 /// A number and nothing else. Pgpool-II takes a text that is none for 0, and would detach node 0.
 bool read_number(std::string_view text, int& into)
 {
-    const auto* const end = text.data() + text.size();
-    const auto [behind, failure] = std::from_chars(text.data(), end, into);
-    return failure == std::errc{} && behind == end;
+    const auto number = ha::number_from<int>(text, 10);
+    into = number.value_or(0);
+    return number.has_value();
 }
 
 /// False: the body is no argument of this kind.

@@ -7,11 +7,7 @@
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <iterator>
-#include <span>
 #include <sys/random.h>
-#include <sys/socket.h>
 #include <utility>
 
 namespace pgtorii::admin {
@@ -23,15 +19,14 @@ using config::message_level;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-constexpr unsigned socket_permissions = 0777;
 /// Where authentication_timeout is off.
 constexpr std::chrono::seconds login_limit{60};
 
-void log(message_level level, std::string_view message, std::string_view detail = {},
-         std::string_view hint = {})
+std::string too_many_pcp_clients()
 {
-    runtime::log::write(level, {.application = "pcp_main", .process_kind = "PCP CHILD"},
-                        {.message = message, .detail = detail, .hint = hint});
+    std::string packet;
+    add_pcp_error(packet, {.message = "sorry, too many PCP clients already", .is_fatal = true});
+    return packet;
 }
 
 pcp_conversation::salt random_salt()
@@ -45,133 +40,87 @@ pcp_conversation::salt random_salt()
 }  // namespace
 
 /// A client, for as long as its task exists.
-struct pcp_server::guest {
-    guest(guest_list& among, const std::shared_ptr<guest_line>& connection,
-          pcp_conversation::surroundings around)
-        : place(among, connection),
-          line(*connection),
-          talk(std::move(around))
-    {
-    }
-
-    guest_list::stay place;
-    guest_line& line;
-    pcp_conversation talk;
-    std::string input;
-    std::string out;
+struct pcp_server::client_state {
+    admin_connection& connection;
+    pcp_conversation conversation;
+    std::string input{};
+    std::string out{};
 };
 
 pcp_server::pcp_server(core::operations& gate, std::string users_file)
     : gate_(gate),
-      users_file_(std::move(users_file))
+      users_file_(std::move(users_file)),
+      listener_({.name = "PCP",
+                 .origin = {.application = "pcp_main", .process_kind = "PCP CHILD"},
+                 .too_many_clients = too_many_pcp_clients,
+                 .serve = [this](auto& admitted) { return serve(admitted); }})
 {
 }
 
 void pcp_server::start()
 {
-    open_listeners();
-    for (const auto& each : listeners_) {
-        log(message_level::log, fmt::format("listening on {} for PCP", each.name()));
-        gate_.admin_tasks().spawn([this, &each] {
-            return core::accept_from(each, [this](core::arrival who) { take_in(std::move(who)); });
-        });
-    }
-}
-
-void pcp_server::open_listeners()
-{
     const auto& settings = *gate_.settings();
-    const auto warn = [](const core::listen_failure& wrong) {
-        log(message_level::warning, fmt::format("PCP: {}", wrong.what()), {}, wrong.hint);
-    };
-    for (const auto& directory : settings.pcp_socket_dir) {
-        try {
-            listeners_.push_back(core::listening_socket::open_unix(
-                directory, settings.pcp_port, core::steady_backlog, socket_permissions, {}));
-        } catch (const core::listen_failure& wrong) {
-            warn(wrong);
-        }
-    }
-    auto by_tcp = core::listening_socket::open_tcp(settings.pcp_listen_addresses.items,
-                                                   settings.pcp_port, core::steady_backlog);
-    std::ranges::move(by_tcp.opened, std::back_inserter(listeners_));
-    std::ranges::for_each(by_tcp.failures, warn);
+    for (const auto& directory : settings.pcp_socket_dir)
+        listener_.open_unix(directory, settings.pcp_port);
+    listener_.open_tcp(settings.pcp_listen_addresses.items, settings.pcp_port);
+    listener_.start(gate_.admin_tasks());
 }
 
-void pcp_server::take_in(core::arrival client)
+awaitable<> pcp_server::serve(admin_listener::client& admitted)
 {
-    if (!guests_.has_room()) {
-        std::string words;
-        add_pcp_error(words, {.message = "sorry, too many PCP clients already", .is_fatal = true});
-        const auto told = runtime::send_some(client.socket.get(), std::as_bytes(std::span{words}));
-        static_cast<void>(told);
-        return;
-    }
-    auto& tasks = gate_.admin_tasks();
-    pcp_conversation::surroundings around{
-        .load_users = [this] { return config::load_pcp_conf(users_file_); },
-        .make_salt = random_salt,
-        .users_file = users_file_};
-    try {
-        const auto line = std::make_shared<guest_line>(std::move(client.socket),
-                                                       std::move(client.from), tasks.home());
-        const auto who = std::make_shared<guest>(guests_, line, std::move(around));
-        tasks.spawn([this, who] { return serve(who); });
-    } catch (const boost::system::system_error& wrong) {
-        log(message_level::warning, fmt::format("PCP: a client can't be served: {}", wrong.what()));
-    }
-}
-
-awaitable<> pcp_server::serve(std::shared_ptr<guest> who)
-{
+    client_state client{
+        admitted.connection(),
+        pcp_conversation{{.load_users = [this] { return config::load_pcp_conf(users_file_); },
+                          .make_salt = random_salt,
+                          .users_file = users_file_}}};
     const auto settings = gate_.settings();
     if (settings->log_pcp_processes) {
-        log_guest(*who, message_level::log,
-                  {.message = "new PCP connection", .is_asked_for = true});
+        log_client(client, message_level::log,
+                   {.message = "new PCP connection", .is_asked_for = true});
     }
     const bool has_limit = settings->authentication_timeout.count() > 0;
-    who->line.arm(has_limit ? settings->authentication_timeout : login_limit);
+    client.connection.arm(has_limit ? settings->authentication_timeout : login_limit);
     for (bool goes_on = true; goes_on;) {
-        goes_on = co_await take_step(*who);
-        who->place.refresh();
-        // One that never stops asking leaves turns to others.
+        goes_on = co_await take_step(client);
+        admitted.refresh();
+        // Yield, so that a client that keeps sending does not starve other tasks.
         co_await asio::post(gate_.admin_tasks().home(), asio::deferred);
     }
     if (settings->log_pcp_processes) {
-        log_guest(*who, message_level::log,
-                  {.message = "PCP connection closed", .is_asked_for = true});
+        log_client(client, message_level::log,
+                   {.message = "PCP connection closed", .is_asked_for = true});
     }
 }
 
 /// Takes the client's next packet, or waits for more of it. False: the connection ends with that.
-awaitable<bool> pcp_server::take_step(guest& who)
+awaitable<bool> pcp_server::take_step(client_state& client)
 {
-    const auto step = who.talk.next(who.input, who.out);
-    who.line.is_known = who.talk.is_logged_in();
-    if (who.line.is_known) who.line.disarm();
+    const auto step = client.conversation.next(client.input, client.out);
+    client.connection.is_authenticated = client.conversation.is_logged_in();
+    if (client.connection.is_authenticated) client.connection.disarm();
     switch (step) {
-    case pcp_conversation::step::wait: co_return co_await who.line.receive(who.input);
-    case pcp_conversation::step::answer: co_return co_await who.line.send(who.out);
+    case pcp_conversation::step::wait: co_return co_await client.connection.receive(client.input);
+    case pcp_conversation::step::answer: co_return co_await client.connection.send(client.out);
     case pcp_conversation::step::command: {
-        const bool goes_on = co_await obey(who);
-        if (!co_await who.line.send(who.out)) co_return false;
+        const bool goes_on = co_await obey(client);
+        if (!co_await client.connection.send(client.out)) co_return false;
         co_return goes_on;
     }
     case pcp_conversation::step::leave: co_return false;
     case pcp_conversation::step::refuse:
     case pcp_conversation::step::deny: break;
     }
-    co_await tell_refusal(who, step == pcp_conversation::step::deny);
-    const bool is_told = co_await who.line.send(who.out);
+    co_await tell_refusal(client, step == pcp_conversation::step::deny);
+    const bool is_told = co_await client.connection.send(client.out);
     static_cast<void>(is_told);
     co_return false;
 }
 
-/// Logs why a client has to go. One that guesses passwords waits for it.
-awaitable<> pcp_server::tell_refusal(guest& who, bool is_denial)
+/// Logs why the client is disconnected. After a wrong password, waits for auth_delay.
+awaitable<> pcp_server::tell_refusal(client_state& client, bool is_denial)
 {
-    const auto& told = who.talk.told();
-    log_guest(who, message_level::fatal, {.message = told.message, .detail = told.detail});
+    const auto& told = client.conversation.told();
+    log_client(client, message_level::fatal, {.message = told.message, .detail = told.detail});
     if (!is_denial) co_return;
     runtime::timer pause{gate_.admin_tasks().home(), gate_.settings()->auth_delay};
     const auto passed = co_await pause.async_wait(tuple_token);
@@ -179,34 +128,36 @@ awaitable<> pcp_server::tell_refusal(guest& who, bool is_denial)
 }
 
 /// Carries out a command, and tells how. False: the connection ends with that.
-awaitable<bool> pcp_server::obey(guest& who)
+awaitable<bool> pcp_server::obey(client_state& client)
 {
-    const auto asked = who.talk.request();
+    const auto asked = client.conversation.request();
     if (const auto deed = deed_of(asked); !deed.empty()) {
-        log_guest(who, message_level::log,
-                  {.message = fmt::format("PCP user \"{}\" asks to {}", who.talk.user(), deed)});
+        log_client(client, message_level::log,
+                   {.message = fmt::format("PCP user \"{}\" asks to {}", client.conversation.user(),
+                                           deed)});
     }
-    who.line.is_served = true;
-    const auto refused = co_await carry_out(gate_, asked, who.out);
-    who.line.is_served = false;
+    client.connection.is_busy = true;
+    const auto refused = co_await carry_out(gate_, asked, client.out);
+    client.connection.is_busy = false;
     if (refused) {
-        log_guest(who, refused->is_fatal ? message_level::fatal : message_level::error,
-                  {.message = refused->message, .detail = refused->detail});
-        add_pcp_error(who.out, *refused);
+        log_client(client, refused->is_fatal ? message_level::fatal : message_level::error,
+                   {.message = refused->message, .detail = refused->detail});
+        add_pcp_error(client.out, *refused);
         co_return !refused->is_fatal;
     }
     if (const auto mode = stop_wanted_by(asked)) {
         // The answer comes first: this task ends with the gate.
-        const bool is_sent = co_await who.line.send(who.out);
+        const bool is_sent = co_await client.connection.send(client.out);
         gate_.stop(*mode);
         co_return is_sent;
     }
     co_return true;
 }
 
-void pcp_server::log_guest(const guest& who, message_level level, runtime::log::entry what)
+void pcp_server::log_client(const client_state& client, message_level level,
+                            runtime::log::entry what)
 {
-    const auto& address = who.line.address();
+    const auto& address = client.connection.address();
     const auto context = fmt::format("PCP client host={} port={}", address.host, address.port);
     what.context = context;
     runtime::log::write(level,

@@ -1,15 +1,12 @@
 #pragma once
 
 #include "admin/pcp/pcp_conversation.hpp"
-#include "admin/server/admin_connection.hpp"
-#include "core/listener.hpp"
+#include "admin/server/admin_listener.hpp"
 #include "core/operations.hpp"
 #include "core/runtime/log.hpp"
 
-#include <memory>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace pgtorii::admin {
 
@@ -19,24 +16,22 @@ public:
     /// `users_file`: pcp.conf, which is read at every login. `gate` must outlive this object.
     pcp_server(core::operations& gate, std::string users_file);
 
-    /// Opens the sockets, and serves until the gate stops. A socket that can't be had is a warning.
+    /// Opens the sockets, and serves clients until pgtorii stops.
     void start();
 
 private:
-    struct guest;
+    struct client_state;
 
-    void open_listeners();
-    void take_in(core::arrival client);
-    runtime::awaitable<> serve(std::shared_ptr<guest> who);
-    runtime::awaitable<bool> take_step(guest& who);
-    runtime::awaitable<bool> obey(guest& who);
-    runtime::awaitable<> tell_refusal(guest& who, bool is_denial);
-    static void log_guest(const guest& who, config::message_level level, runtime::log::entry what);
+    runtime::awaitable<> serve(admin_listener::client& admitted);
+    runtime::awaitable<bool> take_step(client_state& client);
+    runtime::awaitable<bool> obey(client_state& client);
+    runtime::awaitable<> tell_refusal(client_state& client, bool is_denial);
+    static void log_client(const client_state& client, config::message_level level,
+                           runtime::log::entry what);
 
     core::operations& gate_;
     std::string users_file_;
-    std::vector<core::listening_socket> listeners_;
-    guest_list guests_;
+    admin_listener listener_;
 };
 
 }  // namespace pgtorii::admin

@@ -33,14 +33,14 @@ void ask_server(const program& what, const call& asked, const secret_prompt& ask
 {
     const auto server = connect_to(asked.host, asked.port);
     auto* const trace = asked.is_debug ? &out : nullptr;
-    talk conversation{asked.user, password_for(asked, server, ask, terminal),
-                      make_request(what, asked)};
-    hold(conversation, server.socket, trace);
+    conversation exchange{asked.user, password_for(asked, server, ask, terminal),
+                          make_request(what, asked)};
+    run_conversation(exchange, server.socket, trace);
     std::ostringstream answer;  // all of it, or nothing if a part makes no sense
-    if (conversation.failure().empty()) what.print(conversation.rows(), asked, answer);
+    if (exchange.failure().empty()) what.print(exchange.rows(), asked, answer);
     out << answer.view();
-    take_leave(server.socket, trace);
-    if (!conversation.failure().empty()) throw refused{conversation.failure()};
+    send_terminate(server.socket, trace);
+    if (!exchange.failure().empty()) throw refused{exchange.failure()};
 }
 
 }  // namespace

@@ -59,7 +59,7 @@ request make_request(const program& what, const call& asked)
             .answer = what.answer};
 }
 
-talk::talk(std::string user, const config::secret& password, request asked)
+conversation::conversation(std::string user, const config::secret& password, request asked)
     : user_(std::move(user)),
       asked_(std::move(asked))
 {
@@ -69,7 +69,7 @@ talk::talk(std::string user, const config::secret& password, request asked)
     protocol::add_pcp_packet(output_, 'M', {});
 }
 
-talk::state talk::take(std::string_view bytes)
+conversation::state conversation::take(std::string_view bytes)
 {
     input_ += bytes;
     std::size_t taken = 0;
@@ -89,7 +89,7 @@ talk::state talk::take(std::string_view bytes)
     return state_;
 }
 
-talk::state talk::take_packet(const protocol::pcp_packet& packet)
+conversation::state conversation::take_packet(const protocol::pcp_packet& packet)
 {
     const auto letter = config::printable({&packet.type, 1});
     trace_ += fmt::format("DEBUG: recv: tos=\"{}\", len={}\n", letter, packet.size - 1);
@@ -105,7 +105,7 @@ talk::state talk::take_packet(const protocol::pcp_packet& packet)
     return fail(fmt::format("ERROR: invalid PCP packet type =\"{}\"", letter));
 }
 
-talk::state talk::take_salt(std::string_view salt)
+conversation::state conversation::take_salt(std::string_view salt)
 {
     const auto digest = protocol::pcp_digest(stored_hash_.view(), user_, salt);
     if (digest.empty()) return fail(invalid_response().what());
@@ -113,7 +113,7 @@ talk::state talk::take_salt(std::string_view salt)
     return state::wants_login;
 }
 
-talk::state talk::take_login(std::string_view body)
+conversation::state conversation::take_login(std::string_view body)
 {
     const auto verdict = body.substr(0, body.find('\0'));
     if (verdict != "AuthenticationOK")
@@ -124,7 +124,7 @@ talk::state talk::take_login(std::string_view body)
     return state::wants_answer;
 }
 
-talk::state talk::take_answer(std::string_view body)
+conversation::state conversation::take_answer(std::string_view body)
 {
     constexpr std::array row_tags{"NodeInfo", "ProcessInfo", "ProcessConfig", "Failover"};
     const auto tag = body.substr(0, body.find('\0'));
@@ -140,7 +140,7 @@ talk::state talk::take_answer(std::string_view body)
     return is_last ? state::done : state::wants_answer;
 }
 
-talk::state talk::fail(std::string why)
+conversation::state conversation::fail(std::string why)
 {
     failure_ = std::move(why);
     return state::failed;

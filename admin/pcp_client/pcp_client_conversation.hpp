@@ -21,7 +21,7 @@ request make_request(const program& what, const call& asked);
 
 /// The conversation of a program with a PCP server, without I/O: it logs in, asks one thing and
 /// takes the answer. Any bytes of the server are legal input.
-class talk {
+class conversation {
 public:
     enum class state : std::uint8_t {
         wants_salt,
@@ -31,7 +31,7 @@ public:
         failed,  ///< failure() tells why.
     };
 
-    talk(std::string user, const config::secret& password, request asked);
+    conversation(std::string user, const config::secret& password, request asked);
 
     /// Takes what the server has sent. Nothing more is taken when it is done or has failed.
     state take(std::string_view bytes);

@@ -119,21 +119,21 @@ connection connect_to(const std::string& host, int port)
     return made;
 }
 
-void hold(talk& conversation, const descriptor& socket, std::ostream* trace)
+void run_conversation(conversation& exchange, const descriptor& socket, std::ostream* trace)
 {
     std::string buffer(read_bytes, '\0');
-    for (auto state = talk::state::wants_salt;
-         state != talk::state::done && state != talk::state::failed;) {
-        send_all(socket, conversation.take_output());
+    for (auto state = conversation::state::wants_salt;
+         state != conversation::state::done && state != conversation::state::failed;) {
+        send_all(socket, exchange.take_output());
         const auto count = ::recv(socket.get(), buffer.data(), buffer.size(), 0);
         if (count < 0 && errno == EINTR) continue;
         if (count <= 0) throw refused{"ERROR: unable to read data from socket."};
-        state = conversation.take({buffer.data(), static_cast<std::size_t>(count)});
-        if (trace != nullptr) *trace << conversation.take_trace();
+        state = exchange.take({buffer.data(), static_cast<std::size_t>(count)});
+        if (trace != nullptr) *trace << exchange.take_trace();
     }
 }
 
-void take_leave(const descriptor& socket, std::ostream* trace)
+void send_terminate(const descriptor& socket, std::ostream* trace)
 {
     std::string packet;
     protocol::add_pcp_packet(packet, 'X', {});

@@ -21,9 +21,10 @@ connection connect_to(const std::string& host, int port);
 
 /// Waits until the conversation is done. `trace` is shown what --debug wants, if it is not null.
 /// Throws refused if the connection ends before.
-void hold(talk& conversation, const runtime::descriptor& socket, std::ostream* trace);
+void run_conversation(conversation& exchange, const runtime::descriptor& socket,
+                      std::ostream* trace);
 
 /// Tells the server that nothing more will come.
-void take_leave(const runtime::descriptor& socket, std::ostream* trace);
+void send_terminate(const runtime::descriptor& socket, std::ostream* trace);
 
 }  // namespace pgtorii::admin::pcp_client

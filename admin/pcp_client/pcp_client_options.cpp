@@ -1,11 +1,11 @@
 #include "admin/pcp_client/pcp_client_options.hpp"
 
 #include "admin/cli/own_account.hpp"
+#include "ha/view/number_text.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <getopt.h>
 
 namespace pgtorii::admin::pcp_client {
@@ -63,13 +63,11 @@ std::string advice(const program& what)
 
 std::int64_t read_number(const program& what, const number_rule& rule, const std::string& text)
 {
-    std::int64_t value = 0;
-    const auto* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data(), end, value);
-    if (read.ec != std::errc{} || read.ptr != end || value < rule.min || value > rule.max)
+    const auto value = ha::number_from<std::int64_t>(text, 10);
+    if (!value || *value < rule.min || *value > rule.max)
         throw refused{
             fmt::format("{}: Invalid {} \"{}\", {}", what.name, rule.name, text, rule.must)};
-    return value;
+    return *value;
 }
 
 /// The first letter of the word, which may stand alone.

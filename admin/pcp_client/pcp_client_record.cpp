@@ -2,12 +2,12 @@
 
 #include "config/text/text.hpp"
 #include "core/base/always_assert.hpp"
+#include "ha/view/number_text.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <ostream>
 
 namespace pgtorii::admin::pcp_client {
@@ -15,13 +15,10 @@ namespace pgtorii::admin::pcp_client {
 namespace {
 
 template <class Number>
-Number number_in(const std::string& text)
+Number valid_number(std::optional<Number> read)
 {
-    Number value{};
-    const auto* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data(), end, value);
-    if (read.ec != std::errc{} || read.ptr != end) throw invalid_response();
-    return value;
+    if (!read) throw invalid_response();
+    return *read;
 }
 
 }  // namespace
@@ -56,12 +53,12 @@ const std::string& row_reader::operator[](std::size_t index) const
 
 std::int64_t row_reader::next_number()
 {
-    return number_in<std::int64_t>(next());
+    return valid_number(ha::number_from<std::int64_t>(next(), 10));
 }
 
 double row_reader::next_real()
 {
-    return number_in<double>(next());
+    return valid_number(ha::fraction_from(next()));
 }
 
 void print_record(std::span<const std::string_view> titles, std::span<const std::string> values,

@@ -5,15 +5,16 @@
 #include <boost/asio/buffer.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
-#include <boost/beast/http/status.hpp>
 #include <boost/beast/http/string_body.hpp>
+#include <boost/beast/http/write.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <boost/url/pct_string_view.hpp>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <fmt/ostream.h>
 
 #include <algorithm>
-#include <charconv>
 #include <ctime>
 
 namespace pgtorii::admin {
@@ -30,21 +31,11 @@ std::string text_of(boost::beast::string_view view)
 /// Undoes %41 and the like; nullopt if a percent sign stands before anything else.
 std::optional<std::string> decode(std::string_view text, bool has_plus)
 {
-    std::string clear;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (text[i] != '%') {
-            clear += has_plus && text[i] == '+' ? ' ' : text[i];
-            continue;
-        }
-        unsigned value = 0;
-        const auto digits = text.substr(i + 1, 2);
-        const auto [end, failure] =
-            std::from_chars(digits.data(), digits.data() + digits.size(), value, 16);
-        if (failure != std::errc{} || end != digits.data() + 2) return std::nullopt;
-        clear += static_cast<char>(value);
-        i += 2;
-    }
-    return clear;
+    const auto encoded = boost::urls::make_pct_string_view(text);
+    if (!encoded) return std::nullopt;
+    boost::urls::encoding_opts options;
+    options.space_as_plus = has_plus;
+    return encoded->decode(options);
 }
 
 }  // namespace
@@ -73,16 +64,17 @@ web_answer web_error(unsigned status, std::string_view message, std::string_view
 
 std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head)
 {
-    auto bytes = fmt::format(
-        "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nConnection: {}\r\n"
-        "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n",
-        answer.status, text_of(http::obsolete_reason(static_cast<http::status>(answer.status))),
-        answer.type, answer.body.size(), keeps_alive ? "keep-alive" : "close");
-    bytes += fmt::format("Date: {:%a, %d %b %Y %H:%M:%S} GMT\r\n", fmt::gmtime(std::time(nullptr)));
-    for (const auto& [name, value] : answer.fields) bytes += fmt::format("{}: {}\r\n", name, value);
-    bytes += "\r\n";
-    if (!is_head) bytes += answer.body;
-    return bytes;
+    http::response_header<> head;
+    head.result(answer.status);
+    head.set(http::field::content_type, answer.type);
+    head.set(http::field::content_length, std::to_string(answer.body.size()));
+    head.set(http::field::connection, keeps_alive ? "keep-alive" : "close");
+    head.set(http::field::cache_control, "no-store");
+    head.set("X-Content-Type-Options", "nosniff");
+    head.set(http::field::date,
+             fmt::format("{:%a, %d %b %Y %H:%M:%S} GMT", fmt::gmtime(std::time(nullptr))));
+    for (const auto& [name, value] : answer.fields) head.insert(name, value);
+    return fmt::format("{}{}", fmt::streamed(head), is_head ? std::string_view{} : answer.body);
 }
 
 bool web_reader::is_within() const
@@ -96,6 +88,7 @@ web_reader::step web_reader::refuse(unsigned status, std::string_view why)
     return step::refuse;
 }
 
+// Boost.URL's parsers would refuse targets that clients send unescaped, such as /metrics?a[]=1.
 bool web_reader::read_target(std::string_view target)
 {
     // The absolute form, which proxies send. Its host counts, not the field (RFC 9112, 3.2.2).

@@ -2,10 +2,10 @@
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
+#include "ha/view/number_text.hpp"
 
 #include <boost/json/array.hpp>
 
-#include <charconv>
 #include <map>
 #include <utility>
 
@@ -104,11 +104,10 @@ awaitable<web_answer> get_sessions(web_call& call)
 {
     std::size_t limit = 1'000;
     if (const auto asked = call.request.query.find("limit"); asked != call.request.query.end()) {
-        const auto& text = asked->second;
-        const auto* const end = text.data() + text.size();
-        const auto [behind, failure] = std::from_chars(text.data(), end, limit);
-        if (failure != std::errc{} || behind != end || limit > 100'000)
+        const auto number = ha::number_from<std::size_t>(asked->second, 10);
+        if (!number || *number > 100'000)
             co_return web_error(400, "limit must be a number up to 100000");
+        limit = *number;
     }
     const auto everybody = co_await call.house.gate.take_census();
     if (!everybody) co_return not_counted();

@@ -14,13 +14,13 @@ using boost::asio::posix::descriptor_base;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// A client that does not take its answer for so long is gone.
+/// A client that does not read its answer for this long is disconnected.
 constexpr std::chrono::seconds send_limit{30};
 
 }  // namespace
 
-guest_line::guest_line(runtime::descriptor from, core::peer_address where,
-                       const runtime::executor& home)
+admin_connection::admin_connection(runtime::descriptor from, core::peer_address where,
+                                   const runtime::executor& home)
     : socket_(std::move(from)),
       address_(std::move(where)),
       watched_(home, socket_.get()),
@@ -28,13 +28,13 @@ guest_line::guest_line(runtime::descriptor from, core::peer_address where,
 {
 }
 
-guest_line::~guest_line()
+admin_connection::~admin_connection()
 {
     if (tls_) tls_->shut_down();
     watched_.release();
 }
 
-void guest_line::arm(clock::duration limit)
+void admin_connection::arm(clock::duration limit)
 {
     until_ = clock::now() + limit;
     timer_.expires_at(until_);
@@ -43,26 +43,26 @@ void guest_line::arm(clock::duration limit)
     });
 }
 
-void guest_line::disarm()
+void admin_connection::disarm()
 {
     until_ = clock::time_point::max();
     timer_.cancel();
 }
 
-void guest_line::end()
+void admin_connection::end()
 {
     is_leaving_ = true;
     ::shutdown(socket_.get(), SHUT_RDWR);
 }
 
-awaitable<bool> guest_line::wait(bool for_writing)
+awaitable<bool> admin_connection::wait(bool for_writing)
 {
     const auto [failure] = co_await watched_.async_wait(
         for_writing ? descriptor_base::wait_write : descriptor_base::wait_read, tuple_token);
     co_return !failure;
 }
 
-awaitable<bool> guest_line::encrypt(runtime::tls_context_ptr context)
+awaitable<bool> admin_connection::encrypt(runtime::tls_context_ptr context)
 {
     tls_ = std::make_unique<runtime::tls_stream>(socket_.get());
     if (tls_->accept(*context, {}, runtime::tls_protocol::http)) co_return false;
@@ -74,17 +74,17 @@ awaitable<bool> guest_line::encrypt(runtime::tls_context_ptr context)
     }
 }
 
-result<std::size_t> guest_line::read_some(std::span<std::byte> into)
+result<std::size_t> admin_connection::read_some(std::span<std::byte> into)
 {
     return tls_ ? tls_->read(into) : runtime::receive_some(socket_.get(), into);
 }
 
-result<std::size_t> guest_line::write_some(std::span<const std::byte> bytes)
+result<std::size_t> admin_connection::write_some(std::span<const std::byte> bytes)
 {
     return tls_ ? tls_->write(bytes) : runtime::send_some(socket_.get(), bytes);
 }
 
-awaitable<bool> guest_line::receive(std::string& input)
+awaitable<bool> admin_connection::receive(std::string& input)
 {
     for (;;) {
         std::array<std::byte, 4096> part;
@@ -98,7 +98,7 @@ awaitable<bool> guest_line::receive(std::string& input)
     }
 }
 
-awaitable<bool> guest_line::send(std::string& out)
+awaitable<bool> admin_connection::send(std::string& out)
 {
     std::size_t sent_count = 0;
     while (sent_count < out.size()) {
@@ -106,46 +106,46 @@ awaitable<bool> guest_line::send(std::string& out)
         if (sent.has_error()) co_return false;
         sent_count += *sent;
         if (*sent > 0) continue;
-        if (is_known) arm(send_limit);
+        if (is_authenticated) arm(send_limit);
         if (!co_await wait(!tls_ || tls_->wants_write())) co_return false;
     }
     out.clear();
     co_return true;
 }
 
-bool guest_list::has_room()
+bool admin_connection_list::has_room()
 {
-    if (guests_.size() < count_max) return true;
-    // Those who have to make room are gone in a moment.
-    if (guests_.size() >= 2 * count_max) return false;
-    const auto is_stranger = [](const guest_ptr& each) {
-        return !each->is_leaving() && !each->is_known;
+    if (connections_.size() < count_max) return true;
+    // Connections that were closed to make room stay in the list until their tasks end.
+    if (connections_.size() >= 2 * count_max) return false;
+    const auto is_unauthenticated = [](const connection_ptr& each) {
+        return !each->is_leaving() && !each->is_authenticated;
     };
-    const auto is_idle = [](const guest_ptr& each) {
-        return !each->is_leaving() && !each->is_served;
+    const auto is_idle = [](const connection_ptr& each) {
+        return !each->is_leaving() && !each->is_busy;
     };
-    auto found = std::ranges::find_if(guests_, is_stranger);
-    if (found == guests_.end()) found = std::ranges::find_if(guests_, is_idle);
-    if (found == guests_.end()) return false;
+    auto found = std::ranges::find_if(connections_, is_unauthenticated);
+    if (found == connections_.end()) found = std::ranges::find_if(connections_, is_idle);
+    if (found == connections_.end()) return false;
     (*found)->end();
     return true;
 }
 
-guest_list::stay::stay(guest_list& at, guest_ptr who)
-    : at_(at),
-      place_(at.guests_.insert(at.guests_.end(), std::move(who)))
+admin_connection_list::entry::entry(admin_connection_list& list, connection_ptr who)
+    : list_(list),
+      position_(list.connections_.insert(list.connections_.end(), std::move(who)))
 {
 }
 
-guest_list::stay::~stay()
+admin_connection_list::entry::~entry()
 {
-    (*place_)->disarm();
-    at_.guests_.erase(place_);
+    (*position_)->disarm();
+    list_.connections_.erase(position_);
 }
 
-void guest_list::stay::refresh()
+void admin_connection_list::entry::refresh()
 {
-    at_.guests_.splice(at_.guests_.end(), at_.guests_, place_);
+    list_.connections_.splice(list_.connections_.end(), list_.connections_, position_);
 }
 
 }  // namespace pgtorii::admin

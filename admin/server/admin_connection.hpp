@@ -18,33 +18,34 @@
 
 namespace pgtorii::admin {
 
-/// The connection of a client that administers, with a limit for its silence. Its task and its
-/// timer share it. Belongs to the control thread.
-class guest_line : public std::enable_shared_from_this<guest_line> {
+/// The connection of a PCP or REST client, with a timeout. Shared by the client's task and its
+/// timer. Belongs to the control thread.
+class admin_connection : public std::enable_shared_from_this<admin_connection> {
 public:
-    guest_line(runtime::descriptor from, core::peer_address where, const runtime::executor& home);
-    ~guest_line();
-    guest_line(const guest_line&) = delete;
-    guest_line& operator=(const guest_line&) = delete;
+    admin_connection(runtime::descriptor from, core::peer_address where,
+                     const runtime::executor& home);
+    ~admin_connection();
+    admin_connection(const admin_connection&) = delete;
+    admin_connection& operator=(const admin_connection&) = delete;
 
     const core::peer_address& address() const { return address_; }
 
     /// The connection ends `limit` from now, unless disarm() comes before.
     void arm(clock::duration limit);
     void disarm();
-    /// Its task finds the connection closed, and ends by itself.
+    /// Shuts the socket down. The client's task then fails to read, and ends.
     void end();
     bool is_leaving() const { return is_leaving_; }
 
-    /// From here on the stream is TLS. Returns false if the client does not speak it.
+    /// Performs the TLS handshake. Returns false if it fails.
     runtime::awaitable<bool> encrypt(runtime::tls_context_ptr context);
-    /// Waits for more of what the client says. Returns false if it has gone.
+    /// Appends the next bytes to `input`. Returns false if the client has disconnected.
     runtime::awaitable<bool> receive(std::string& input);
     /// Sends all of `out`, and empties it. Returns false if the client has gone, or does not read.
     runtime::awaitable<bool> send(std::string& out);
 
-    bool is_known = false;   ///< It has shown who it is.
-    bool is_served = false;  ///< A command of it is being carried out.
+    bool is_authenticated = false;
+    bool is_busy = false;  ///< A command of this client is running.
 
 private:
     result<std::size_t> read_some(std::span<std::byte> into);
@@ -61,36 +62,36 @@ private:
     bool is_leaving_ = false;
 };
 
-/// The clients that a server of administrators has. There are at most `count_max`, so that a flood
-/// of them uses up neither memory nor file descriptors. With one more, the client that has been
-/// silent longest is sent away, first one that has not logged in.
-class guest_list {
+/// The connections of one admin server. There are at most `count_max`, so that a flood uses up
+/// neither memory nor file descriptors.
+class admin_connection_list {
 public:
-    using guest_ptr = std::shared_ptr<guest_line>;
+    using connection_ptr = std::shared_ptr<admin_connection>;
     static constexpr std::size_t count_max = 50;
 
-    /// Returns false if all of them wait for us, and there is no place for another one.
+    /// If the list is full, closes the connection that has been idle longest, preferring an
+    /// unauthenticated one. Returns false if none can be closed.
     bool has_room();
 
     /// Keeps a client in the list for as long as its task exists, however that ends.
-    class stay {
+    class entry {
     public:
-        stay(guest_list& at, guest_ptr who);
-        ~stay();
-        stay(const stay&) = delete;
-        stay& operator=(const stay&) = delete;
+        entry(admin_connection_list& list, connection_ptr who);
+        ~entry();
+        entry(const entry&) = delete;
+        entry& operator=(const entry&) = delete;
 
-        guest_line& line() const { return **place_; }
-        /// It was heard.
+        admin_connection& connection() const { return **position_; }
+        /// Marks the connection as the most recently active one.
         void refresh();
 
     private:
-        guest_list& at_;
-        std::list<guest_ptr>::iterator place_;
+        admin_connection_list& list_;
+        std::list<connection_ptr>::iterator position_;
     };
 
 private:
-    std::list<guest_ptr> guests_;  // the one that was heard last at the end
+    std::list<connection_ptr> connections_;  // the most recently active one last
 };
 
 }  // namespace pgtorii::admin

@@ -38,17 +38,17 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     call asked;
     asked.program_name = program.name;
     asked.is_verbose = data[0] >= 128;
-    talk conversation{"me", config::secret{"secret"}, make_request(program, asked)};
+    conversation exchange{"me", config::secret{"secret"}, make_request(program, asked)};
     constexpr std::string_view login{"m\0\0\0\x08saltr\0\0\0\x15"
                                      "AuthenticationOK\0",
                                      31};
-    conversation.take(login);
-    const auto state = conversation.take(answer);
-    require(is_safe(conversation.failure()) && is_safe(conversation.take_trace()));
-    if (state != talk::state::done) return 0;
+    exchange.take(login);
+    const auto state = exchange.take(answer);
+    require(is_safe(exchange.failure()) && is_safe(exchange.take_trace()));
+    if (state != conversation::state::done) return 0;
     std::ostringstream out;
     try {
-        program.print(conversation.rows(), asked, out);
+        program.print(exchange.rows(), asked, out);
     } catch (const refused&) {
         return 0;
     }

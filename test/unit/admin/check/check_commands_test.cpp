@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 using namespace pgtorii;
-using namespace pgtorii::admin::doctor;
+using namespace pgtorii::admin::check;
 using namespace pgtorii::test;
 namespace fs = std::filesystem;
 
@@ -75,11 +75,11 @@ TEST_CASE("Why a program can't be run")
 
 TEST_CASE("A fault is told with the command that mends it")
 {
-    const auto told = judge_program("pgpool.conf", "failover_command",
+    const auto told = check_program("pgpool.conf", "failover_command",
                                     {program_fault::not_executable, "/etc/failover.sh"}, stranger);
     REQUIRE(told);
     CHECK(to_text(*told) ==
           "pgpool.conf: error: failover_command can't be run: /etc/failover.sh is "
           "not executable for user joe; hint: Run chmod +x /etc/failover.sh");
-    CHECK_FALSE(judge_program("pgpool.conf", "failover_command", {}, stranger));
+    CHECK_FALSE(check_program("pgpool.conf", "failover_command", {}, stranger));
 }

@@ -6,7 +6,7 @@
 #include <catch2/catch.hpp>
 
 using namespace pgtorii;
-using namespace pgtorii::admin::doctor;
+using namespace pgtorii::admin::check;
 
 namespace {
 
@@ -54,8 +54,8 @@ struct world {
     std::string findings() const
     {
         std::string lines;
-        for (const auto& part : {judge_secrets(of, facts), judge_cluster(of, facts),
-                                 judge_logins(of, facts), judge_recovery(of, facts)}) {
+        for (const auto& part : {check_secrets(of, facts), check_cluster(of, facts),
+                                 check_logins(of, facts), check_recovery(of, facts)}) {
             for (const auto& each : part) lines += to_text(each) + "\n";
         }
         return lines;

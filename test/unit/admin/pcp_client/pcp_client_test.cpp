@@ -55,7 +55,7 @@ std::string packet(char type, std::initializer_list<std::string_view> texts)
 
 const auto salt = "m\0\0\0\x08\x6e\xc8\x34\xd6"s;
 
-talk talk_of(std::string_view name, const std::vector<const char*>& words = {})
+conversation conversation_of(std::string_view name, const std::vector<const char*>& words = {})
 {
     return {"pgpool", config::secret{"secret"}, make_request(named(name), parsed(name, words))};
 }
@@ -64,12 +64,12 @@ talk talk_of(std::string_view name, const std::vector<const char*>& words = {})
 std::string printed(std::string_view name, const std::string& answer,
                     const std::vector<const char*>& words = {})
 {
-    auto conversation = talk_of(name, words);
-    conversation.take(salt + packet('r', {"AuthenticationOK"}) + answer);
-    if (!conversation.failure().empty()) return conversation.failure();
+    auto exchange = conversation_of(name, words);
+    exchange.take(salt + packet('r', {"AuthenticationOK"}) + answer);
+    if (!exchange.failure().empty()) return exchange.failure();
     std::ostringstream out;
     try {
-        named(name).print(conversation.rows(), parsed(name, words), out);
+        named(name).print(exchange.rows(), parsed(name, words), out);
     } catch (const refused& wrong) {
         return wrong.what();
     }
@@ -132,18 +132,18 @@ TEST_CASE("A program of PCP logs in, asks and takes the answer, however the byte
 {
     const auto answer = salt + packet('r', {"AuthenticationOK"}) +
                         packet('N', {"SNOTICE", "Mx", ""}) + packet('l', {"CommandComplete", "2"});
-    auto conversation = talk_of("pcp_node_count");
-    std::string sent = conversation.take_output();
+    auto exchange = conversation_of("pcp_node_count");
+    std::string sent = exchange.take_output();
     for (const char each : answer) {
-        CHECK(conversation.take({}) < talk::state::done);
-        conversation.take({&each, 1});
-        sent += conversation.take_output();
+        CHECK(exchange.take({}) < conversation::state::done);
+        exchange.take({&each, 1});
+        sent += exchange.take_output();
     }
     CHECK(sent == "M\0\0\0\4"s + packet('R', {"pgpool", "d5ee9f08fa1679790beef769df9128e4"}) +
                       packet('L', {}));
-    CHECK(conversation.take({}) == talk::state::done);
-    CHECK(conversation.rows() == answer_rows{"2\0"s});
-    CHECK(conversation.take_trace() ==
+    CHECK(exchange.take({}) == conversation::state::done);
+    CHECK(exchange.rows() == answer_rows{"2\0"s});
+    CHECK(exchange.take_trace() ==
           "DEBUG: recv: tos=\"m\", len=8\nDEBUG: recv: tos=\"r\", len=21\n"
           "DEBUG: send: tos=\"L\", len=4\nDEBUG: recv: tos=\"N\", len=16\nBACKEND NOTICE:  x\n"
           "DEBUG: recv: tos=\"l\", len=22\n");
@@ -151,45 +151,45 @@ TEST_CASE("A program of PCP logs in, asks and takes the answer, however the byte
 
 TEST_CASE("What is no answer ends the conversation with an error")
 {
-    auto conversation = talk_of("pcp_node_count");
+    auto exchange = conversation_of("pcp_node_count");
     SECTION("an error packet, in any order of its fields")
     {
-        conversation.take(packet('E', {"Dwhy", "XX", "Mno", "SFATAL", "", "Mlater"}));
-        CHECK(conversation.failure() == "FATAL:  no\nDETAIL:  why\n");
+        exchange.take(packet('E', {"Dwhy", "XX", "Mno", "SFATAL", "", "Mlater"}));
+        CHECK(exchange.failure() == "FATAL:  no\nDETAIL:  why\n");
     }
     SECTION("an error packet without fields")
     {
-        conversation.take(packet('E', {}));
-        CHECK(conversation.failure() == "ERROR:  Unknown Error\n");
+        exchange.take(packet('E', {}));
+        CHECK(exchange.failure() == "ERROR:  Unknown Error\n");
     }
     SECTION("an answer before the login")
     {
-        conversation.take(packet('l', {"CommandComplete", "2"}));
-        CHECK(conversation.failure() == "ERROR: invalid PCP packet type =\"l\"");
+        exchange.take(packet('l', {"CommandComplete", "2"}));
+        CHECK(exchange.failure() == "ERROR: invalid PCP packet type =\"l\"");
     }
     SECTION("a salt of another size")
     {
-        conversation.take(packet('m', {"ab"}));
-        CHECK(conversation.failure() == invalid);
+        exchange.take(packet('m', {"ab"}));
+        CHECK(exchange.failure() == invalid);
     }
     SECTION("another verdict")
     {
-        conversation.take(salt + packet('r', {"no\x1b[2J"}));
-        CHECK(conversation.failure() == "ERROR: authentication failed. reason=\"no\\x1b[2J\"");
+        exchange.take(salt + packet('r', {"no\x1b[2J"}));
+        CHECK(exchange.failure() == "ERROR: authentication failed. reason=\"no\\x1b[2J\"");
     }
     SECTION("a length beyond all answers")
     {
-        conversation.take("m\x7f\xff\xff\xff"s);
-        CHECK(conversation.failure() == invalid);
+        exchange.take("m\x7f\xff\xff\xff"s);
+        CHECK(exchange.failure() == invalid);
     }
     SECTION("a length that does not count itself")
     {
-        conversation.take("m\0\0\0\3"s);
-        CHECK(conversation.failure() == invalid);
+        exchange.take("m\0\0\0\3"s);
+        CHECK(exchange.failure() == invalid);
     }
-    conversation.take_output();
-    CHECK(conversation.take(salt) == talk::state::failed);
-    CHECK(conversation.take_output().empty());
+    exchange.take_output();
+    CHECK(exchange.take(salt) == conversation::state::failed);
+    CHECK(exchange.take_output().empty());
 }
 
 TEST_CASE("Nodes are printed as each version of the server describes them")
@@ -312,13 +312,14 @@ TEST_CASE("A damaged answer is an error or an answer, and never more")
         auto bytes = whole;
         for (auto count = random() % 4; count > 0; --count)
             bytes[random() % bytes.size()] = static_cast<char>(random());
-        auto conversation = talk_of("pcp_node_info");
+        auto exchange = conversation_of("pcp_node_info");
         const auto cut = random() % bytes.size();
-        conversation.take(std::string_view{bytes}.substr(0, cut));
-        if (conversation.take(std::string_view{bytes}.substr(cut)) != talk::state::done) continue;
+        exchange.take(std::string_view{bytes}.substr(0, cut));
+        if (exchange.take(std::string_view{bytes}.substr(cut)) != conversation::state::done)
+            continue;
         std::ostringstream out;
         try {
-            named("pcp_node_info").print(conversation.rows(), call{}, out);
+            named("pcp_node_info").print(exchange.rows(), call{}, out);
         } catch (const refused&) {
         }
         CHECK(out.str().find('\x1b') == std::string::npos);

@@ -1,0 +1,48 @@
+#pragma once
+
+#include "admin/server/admin_connection.hpp"
+#include "core/listener.hpp"
+#include "core/runtime/log.hpp"
+#include "core/runtime/task_group.hpp"
+
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::admin {
+
+/// The listening sockets of PCP or REST. Accepts clients, and starts a task for each. Belongs to
+/// the control thread, and must outlive the tasks.
+class admin_listener {
+public:
+    using client = admin_connection_list::entry;
+
+    struct service {
+        std::string_view name;  ///< For the log: "PCP" or "REST".
+        runtime::log::origin origin;
+        std::function<std::string()> too_many_clients;  ///< The bytes that a refused client gets.
+        std::function<runtime::awaitable<>(client&)> serve;  ///< Runs until the connection ends.
+    };
+
+    explicit admin_listener(service what) : service_(std::move(what)) {}
+
+    /// Open sockets, before start(). A socket that cannot be opened is logged as a warning.
+    void open_unix(const std::string& directory, int port);
+    void open_tcp(const std::vector<std::string>& hosts, int port);
+
+    /// Accepts clients until `tasks` is stopped.
+    void start(runtime::task_group& tasks);
+
+    /// Logs a warning, with the name of the service before it.
+    void warn(std::string_view message, std::string_view hint = {}) const;
+
+private:
+    void admit(core::arrival arrived, runtime::task_group& tasks);
+
+    service service_;
+    std::vector<core::listening_socket> sockets_;
+    admin_connection_list connections_;
+};
+
+}  // namespace pgtorii::admin
