@@ -89,7 +89,8 @@ private:
             const bool is_listed = !of_.values.node_connection_limit_list.empty();
             const int fitting = is_listed ? 0 : children_that_fit(of_.values, node);
             const auto advice =
-                fitting > 0 ? fmt::format("Write num_init_children = {}. Or: ", fitting) : "";
+                fitting > 0 ? fmt::format("Set num_init_children = {}. Alternatively: ", fitting)
+                            : "";
             say(severity::warning, each, fmt::format("{}: {}", shortage->message, why),
                 advice + shortage->hint);
         }
@@ -112,10 +113,10 @@ private:
             const auto own = told_by(each).system_identifier;
             if (own == 0 || own == system) return false;
             say(severity::error, each,
-                fmt::format("it belongs to another cluster than node {}: its system identifier is "
-                            "{}, and not {}",
+                fmt::format("server is not in the same cluster as node {}: its system identifier "
+                            "is {}, expected {}",
                             model->node, own, system),
-                fmt::format("Make it anew as a copy of node {0} with pg_basebackup, or correct "
+                fmt::format("Rebuild it from node {0} with pg_basebackup, or correct "
                             "backend_hostname{1} and backend_port{1}.",
                             model->node, each->node));
             return true;
@@ -132,7 +133,7 @@ private:
             const auto [first, is_new] = known.emplace(facts.start_time, each->node);
             if (is_new) return false;
             say(severity::error, each,
-                fmt::format("it is the same server as node {}", first->second),
+                fmt::format("server is also configured as node {}", first->second),
                 fmt::format("Correct backend_hostname{0} and backend_port{0}.", each->node));
             return true;
         });
@@ -151,15 +152,15 @@ private:
         if (is_fixed) return;
         if (primaries.size() > 1) {
             say(severity::error, of_.file,
-                fmt::format("nodes {} are primaries, each with writes of its own",
+                fmt::format("nodes {} are running as primaries (split brain)",
                             fmt::join(primaries, " and ")),
-                "Make a standby of the one with the wrong data: stop PostgreSQL there, and run "
+                "Stop PostgreSQL on the node with the wrong data, and rebuild it as a standby with "
                 "pcp_recovery_node, pg_rewind or pg_basebackup.");
         }
         // One that does not answer may be it, and has a line already.
         if (primaries.empty() && is_whole_) {
             say(severity::error, of_.file, "there is no primary: all servers are standbys",
-                "Run SELECT pg_promote() on the one that is to be it.");
+                "Run SELECT pg_promote() on the standby that should become the primary.");
         }
     }
 
@@ -172,16 +173,17 @@ private:
         const auto& failover = of_.cluster.failover;
         if (failover.is_managed && failover.auto_promote && !asked->rights->is_superuser) {
             say(severity::error, asked,
-                fmt::format("auto_promote can promote no server: sr_check_user {} is no superuser",
-                            config::in_quotes(user)),
-                fmt::format("Run on the primary ALTER ROLE {} SUPERUSER, or write another "
-                            "sr_check_user.",
+                fmt::format(
+                    "auto_promote cannot promote a standby: sr_check_user {} is not a superuser",
+                    config::in_quotes(user)),
+                fmt::format("Run ALTER ROLE {} SUPERUSER on the primary, or change sr_check_user.",
                             sql_name(user)));
         } else if (!asked->rights->sees_statistics && of_.cluster.nodes.size() > 1) {
             say(severity::warning, asked,
-                fmt::format("sr_check_user {} may not see the state and delay of standbys",
+                fmt::format("sr_check_user {} lacks permission to see the state and replication "
+                            "lag of standbys",
                             config::in_quotes(user)),
-                fmt::format("Run on the primary GRANT pg_monitor TO {}.", sql_name(user)));
+                fmt::format("Run GRANT pg_monitor TO {} on the primary.", sql_name(user)));
         }
     }
 
@@ -191,24 +193,23 @@ private:
         if (!facts.in_recovery) return;
         if (facts.lsn == 0 && standby.look.seen.unsupported != 0) {
             return say(severity::warning, &standby,
-                       "it reports no WAL position: its lag is unknown, and it serves neither "
-                       "causal reads nor the query cache",
-                       "That is normal on Amazon Aurora. Elsewhere, let sr_check_user call the WAL "
-                       "functions.");
+                       "standby reports no WAL position: its replication lag is unknown, and it is "
+                       "not used for causal reads or the query cache",
+                       "This is expected on Amazon Aurora. Otherwise, grant sr_check_user "
+                       "permission to call the WAL functions.");
         }
         if (standby.look.seen.unsupported != 0) return;
         // Else it doesn't tell whether it streams.
         const bool is_open = standby.rights && standby.rights->sees_statistics;
         if (is_open && !facts.is_receiving) {
-            const auto lead = primary_ ? fmt::format("must lead to {}, port {}",
+            const auto lead = primary_ ? fmt::format("must point to {}, port {}",
                                                      of_.node(primary_->node).hostname,
                                                      of_.node(primary_->node).port)
-                                       : "must lead to the primary";
+                                       : "must point to the primary";
             return say(
                 severity::error, &standby,
-                "it is a standby that does not stream from the primary: its data grows old",
-                fmt::format("Its primary_conninfo {}; PostgreSQL's log there says what is in "
-                            "the way.",
+                "standby is not streaming from the primary, so its data is becoming stale",
+                fmt::format("Its primary_conninfo {}. See the standby's server log for the cause.",
                             lead));
         }
         if (primary_) check_name(standby);
@@ -239,12 +240,12 @@ private:
         const auto other_way = fmt::format("set application_name={} in primary_conninfo of node {}",
                                            name, standby.node);
         say(severity::warning, of_.file,
-            fmt::format("{} = '{}' is no standby's name: pg_stat_replication of node {} has {}",
+            fmt::format("{} = '{}' matches no standby: pg_stat_replication of node {} has {}",
                         parameter, name, primary_->node,
                         there.empty() ? "no rows" : fmt::format("{}", fmt::join(there, ", "))),
             free.size() == 1
-                ? fmt::format("Write {} = '{}', or {}.", parameter, free.front(), other_way)
-                : fmt::format("Write the right one of these, or {}.", other_way));
+                ? fmt::format("Set {} = '{}', or {}.", parameter, free.front(), other_way)
+                : fmt::format("Set the parameter to one of these names, or {}.", other_way));
     }
 
     const configuration& of_;
@@ -269,7 +270,7 @@ std::vector<diagnostic> check_cache(const configuration& of, const cluster_facts
         fmt::format("could not connect to memcached on \"{}:{}\", so no result is cached: {}",
                     of.values.memqcache_memcached_host, of.values.memqcache_memcached_port,
                     facts.memcached_failure),
-        "Start it, or correct memqcache_memcached_host and memqcache_memcached_port.")};
+        "Start memcached, or correct memqcache_memcached_host and memqcache_memcached_port.")};
 }
 
 std::vector<diagnostic> check_pooling(const configuration& of, const cluster_facts& facts)
@@ -279,8 +280,8 @@ std::vector<diagnostic> check_pooling(const configuration& of, const cluster_fac
                     fmt::format("connections are not pooled, and results are not cached, in "
                                 "databases with a login event trigger: {}",
                                 shortened(facts.login_trigger_databases)),
-                    "Let num_init_children allow for all their clients, or replace the trigger by "
-                    "ALTER ROLE ... SET.")};
+                    "Set num_init_children high enough for all their clients, or replace the "
+                    "trigger with ALTER ROLE ... SET.")};
 }
 
 std::vector<diagnostic> check_recovery(const configuration& of, const cluster_facts& facts)
@@ -294,22 +295,22 @@ std::vector<diagnostic> check_recovery(const configuration& of, const cluster_fa
         found.push_back(finding(severity::error, place_of(node), message, hint));
     };
     if (told.is_superuser == false) {
-        say(fmt::format("online recovery will fail: recovery_user {} is no superuser",
+        say(fmt::format("online recovery will fail: recovery_user {} is not a superuser",
                         config::in_quotes(user.user)),
-            fmt::format("Run there ALTER ROLE {} SUPERUSER.", sql_name(user.user)));
+            fmt::format("Run ALTER ROLE {} SUPERUSER on this node.", sql_name(user.user)));
     }
     if (told.has_functions == false) {
         say(fmt::format("online recovery will fail: database {} lacks the function pgpool_recovery "
                         "or pgpool_remote_start",
                         config::in_quotes(user.database)),
-            fmt::format("Run there, in that database, CREATE EXTENSION pgpool_recovery (ALTER "
-                        "EXTENSION pgpool_recovery UPDATE, if it has an older one)."));
+            fmt::format("Run CREATE EXTENSION pgpool_recovery in that database, or ALTER EXTENSION "
+                        "pgpool_recovery UPDATE if an older version is installed."));
     }
     const auto check_script = [&](std::optional<bool> is_there, std::string_view name) {
         if (is_there != false) return;
         say(fmt::format("online recovery will fail: the data directory has no script {}",
                         config::in_quotes(name)),
-            "Put it there, executable for the user that runs PostgreSQL.");
+            "Install the script there, and make it executable by the user that runs PostgreSQL.");
     };
     check_script(told.has_first_stage, of.values.recovery_1st_stage_command);
     check_script(told.has_remote_start, "pgpool_remote_start");

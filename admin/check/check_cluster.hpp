@@ -7,8 +7,8 @@
 
 namespace pgtorii::admin::check {
 
-/// What is wrong with servers that answer: too few connections, and in streaming replication their
-/// roles, what connects them, and what sr_check_user may not do.
+/// Checks the reachable servers: their connection limits and, in streaming replication, their
+/// roles, their replication and the permissions of sr_check_user.
 std::vector<config::diagnostic> check_cluster(const configuration& of, const cluster_facts& facts);
 
 /// Reports a memcached that the query cache can't reach.
@@ -17,7 +17,7 @@ std::vector<config::diagnostic> check_cache(const configuration& of, const clust
 /// Reports databases whose connections can't be pooled.
 std::vector<config::diagnostic> check_pooling(const configuration& of, const cluster_facts& facts);
 
-/// What an online recovery would fail for.
+/// Reports what would make an online recovery fail.
 std::vector<config::diagnostic> check_recovery(const configuration& of, const cluster_facts& facts);
 
 }  // namespace pgtorii::admin::check

@@ -250,7 +250,7 @@ std::optional<config::diagnostic> check_program(const std::string& file, std::st
                                                 const program_facts& told, const runner& who)
 {
     const auto say = [&](std::string_view why, std::string_view hint) {
-        return finding(severity::error, file, fmt::format("{} can't be run: {}", parameter, why),
+        return finding(severity::error, file, fmt::format("{} cannot be run: {}", parameter, why),
                        hint);
     };
     const auto& where = told.where;
@@ -258,28 +258,29 @@ std::optional<config::diagnostic> check_program(const std::string& file, std::st
     switch (told.fault) {
     case program_fault::none: return std::nullopt;
     case program_fault::unknown:
-        return say(fmt::format("no directory of PATH has the program {}", where),
-                   "Write its whole path, or install it.");
+        return say(fmt::format("program {} was not found in PATH", where),
+                   "Specify the absolute path of the program, or install it.");
     case program_fault::absent:
-        return say(fmt::format("there is no file {}", where), "Correct the path, or put it there.");
+        return say(fmt::format("file {} does not exist", where),
+                   "Correct the path, or create the file.");
     case program_fault::relative:
         return finding(severity::warning, file,
                        fmt::format("{} depends on the directory in which pgtorii was started: {}",
                                    parameter, where),
-                       "Write the whole path.");
+                       "Specify an absolute path.");
     case program_fault::directory:
-        return say(fmt::format("{} is a directory", where), "Write the path of a program in it.");
+        return say(fmt::format("{} is a directory", where), "Specify the path of a program.");
     case program_fault::not_executable:
-        return say(fmt::format("{} is not executable for user {}", where, who.name),
+        return say(fmt::format("{} is not executable by user {}", where, who.name),
                    fmt::format("Run chmod +x {}", word));
     case program_fault::unreachable:
-        return say(fmt::format("user {} may not enter {}", who.name, where),
-                   fmt::format("Put it elsewhere, or run chmod o+x {}", word));
+        return say(fmt::format("user {} lacks search permission on directory {}", who.name, where),
+                   fmt::format("Move the program, or run chmod o+x {}", word));
     case program_fault::no_interpreter:
-        return say(fmt::format("there is no {}, which its first line names", where),
-                   "Correct the first line.");
+        return say(fmt::format("interpreter {} does not exist", where),
+                   "Correct the #! line of the script.");
     case program_fault::windows_lines:
-        return say(fmt::format("the lines of {} end as on Windows", where),
+        return say(fmt::format("{} has Windows line endings", where),
                    fmt::format("Run sed -i 's/\\r$//' {}", word));
     }
     return std::nullopt;
@@ -297,7 +298,7 @@ std::optional<config::diagnostic> check_command(const std::string& file, const c
     const bool can_ping = who.rights.has_net_raw || who.rights.can_ping;
     if (name != "sudo" && (name != "ping" || can_ping)) return std::nullopt;
     return finding(severity::error, file,
-                   fmt::format("{} can't be run: {} gains no privileges under no_new_privs",
+                   fmt::format("{} cannot be run: {} cannot gain privileges under no_new_privs",
                                what.parameter, name),
                    "Remove NoNewPrivileges, and the settings that imply it, from the service.");
 }

@@ -72,7 +72,7 @@ runner find_runner(const std::filesystem::path& pid_file);
 /// Looks at a program as program_of() gives it.
 program_facts look_at_program(const std::string& program, const runner& who);
 
-/// What to say about a command. Nothing: it can be run.
+/// Returns the finding for a program, or nullopt if it can be run.
 std::optional<config::diagnostic> check_program(const std::string& file, std::string_view parameter,
                                                 const program_facts& told, const runner& who);
 
@@ -80,7 +80,7 @@ std::optional<config::diagnostic> check_program(const std::string& file, std::st
 std::optional<config::diagnostic> check_command(const std::string& file, const command& what,
                                                 const runner& who);
 
-/// All of it, for all commands.
+/// Checks all commands of commands_of().
 std::vector<config::diagnostic> check_commands(const configuration& of, const runner& who);
 
 }  // namespace pgtorii::admin::check

@@ -11,10 +11,10 @@
 #include <string>
 #include <vector>
 
-/// What `pgtorii check` finds out, without a judgement.
+/// The data that `pgtorii check` collects. The other files of this folder derive findings from it.
 namespace pgtorii::admin::check {
 
-/// What servers are told of who asks.
+/// The application_name of the probes.
 inline constexpr const char* application_name = "pgtorii check";
 
 /// What pgtorii logs in for, beside its clients.
@@ -100,7 +100,7 @@ struct configuration {
 /// Whether online recovery is set up.
 bool recovers(const config::settings& values);
 
-/// As whom pgtorii logs in at this server, each user and database once; the look at its role first.
+/// Returns the distinct logins that pgtorii uses on this node, that of the replication check first.
 std::vector<login> logins_at(const configuration& of, const ha::node_config& node);
 
 }  // namespace pgtorii::admin::check

@@ -38,15 +38,17 @@ void check_candidate(const ha::cluster_evidence& seen, const ha::server_evidence
     if (count < listed.count) {
         found.push_back(
             finding(severity::warning, place_of(standby.config),
-                    fmt::format("after a failover to it, commits will wait: too few of the "
+                    fmt::format("after a failover to this node, commits will wait: too few of the "
                                 "remaining standbys match its synchronous_standby_names = '{}'",
                                 setting),
-                    "List the other standbys there, or add a standby."));
+                    "List the other standbys in synchronous_standby_names on this node, or add a "
+                    "standby."));
     }
     if (standby.facts.failover_slot_count < primary.facts.failover_slot_count) {
-        found.push_back(finding(severity::warning, place_of(standby.config),
-                                "a failover to it will lose logical failover slots of the primary",
-                                "Set sync_replication_slots = on there."));
+        found.push_back(
+            finding(severity::warning, place_of(standby.config),
+                    "a failover to this node will lose logical failover slots of the primary",
+                    "Enable sync_replication_slots on this node."));
     }
 }
 
@@ -56,7 +58,7 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
 {
     std::vector<config::diagnostic> found;
     for (const auto& failure : facts.patroni_failures)
-        found.push_back(finding(severity::error, of.file, "Patroni does not answer: " + failure,
+        found.push_back(finding(severity::error, of.file, "could not query Patroni: " + failure,
                                 "Correct patroni_urls."));
     const auto& rules = of.cluster.failover;
     const auto seen = evidence_of(of, facts);
@@ -66,8 +68,9 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
         if (rules.moves_standbys() && each.rights && each.rights->is_alter_system_off) {
             found.push_back(
                 finding(severity::error, place_of(of.node(each.node)),
-                        "auto_promote can't point it at a new primary: allow_alter_system is off",
-                        "Set allow_alter_system = on there, or set follow_primary_command."));
+                        "auto_promote cannot make this node follow a new primary: "
+                        "allow_alter_system is off",
+                        "Enable allow_alter_system on this node, or set follow_primary_command."));
         }
     }
     ha::cluster_record record;

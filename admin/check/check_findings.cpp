@@ -31,7 +31,7 @@ std::string cause_of(const ha::observation& seen)
 {
     if (!seen.message.empty()) return shortened(seen.message);
     // Its text names the time limit of another check.
-    if (seen.failure == ha::errc::check_late) return "no answer within connect_timeout";
+    if (seen.failure == ha::errc::check_late) return "no response within connect_timeout";
     return seen.failure.message();
 }
 

@@ -103,7 +103,8 @@ bool is_hba_refusal(const ha::observation& seen)
 
 std::string advice_on_hba(const ha::check_login& as, const ha::observation& seen)
 {
-    return fmt::format("Write into pg_hba.conf there, above what refuses it, and reload: {}",
+    return fmt::format("Add this line to the node's pg_hba.conf, above any line that rejects the "
+                       "connection, and reload: {}",
                        hba_record(as, seen.message));
 }
 
@@ -111,8 +112,8 @@ std::string advice_on_password(const configuration& of, const login& by)
 {
     const auto names = parameters_of(of, by.what);
     if (is_written(of, by.what))
-        return fmt::format("Write the right password: {} = '...'", names.password);
-    return fmt::format("Run {}, or write {} = '...'", passwd_call(of, by.as.user), names.password);
+        return fmt::format("Set the correct password: {} = '...'", names.password);
+    return fmt::format("Run {}, or set {} = '...'", passwd_call(of, by.as.user), names.password);
 }
 
 std::string advice_on_refusal(const configuration& of, const attempt& tried)
@@ -124,24 +125,26 @@ std::string advice_on_refusal(const configuration& of, const attempt& tried)
         return advice_on_password(of, tried.by);
     if (seen.failure == ha::errc::authentication_unsupported) {
         return as.password.starts_with("md5")
-                   ? fmt::format("An md5 secret can't answer SCRAM-SHA-256: run {}",
-                                 passwd_call(of, as.user))
-                   : "Write scram-sha-256 as the method of this user in pg_hba.conf there.";
+                   ? fmt::format(
+                         "An MD5 hash cannot be used for SCRAM-SHA-256 authentication. Run {}",
+                         passwd_call(of, as.user))
+                   : "Use the method scram-sha-256 for this user in the node's pg_hba.conf.";
     }
     if (is_hba_refusal(seen)) return advice_on_hba(as, seen);
     if (seen.sqlstate == "28000") {
-        return fmt::format("Run on the primary CREATE ROLE {0} LOGIN, or ALTER ROLE {0} LOGIN if "
-                           "there is one; or write another {1}.",
+        return fmt::format("Run CREATE ROLE {0} LOGIN on the primary (ALTER ROLE {0} LOGIN if the "
+                           "role exists), or change {1}.",
                            sql_name(as.user), names.user);
     }
     if (seen.sqlstate == "3D000")
-        return fmt::format("Write {} = 'postgres', or another one that exists.", names.database);
+        return fmt::format("Set {} = 'postgres', or name another existing database.",
+                           names.database);
     if (seen.sqlstate == "42501") {
-        return fmt::format("Run on the primary GRANT CONNECT ON DATABASE {} TO {}.",
+        return fmt::format("Run GRANT CONNECT ON DATABASE {} TO {} on the primary.",
                            sql_name(as.database), sql_name(as.user));
     }
-    if (seen.sqlstate == "53300") return "Raise max_connections there.";
-    return "See PostgreSQL's log there.";
+    if (seen.sqlstate == "53300") return "Increase max_connections on this node.";
+    return "See the node's server log for details.";
 }
 
 bool is_of_tls(const error_code& failure)
@@ -155,9 +158,10 @@ bool is_of_tls(const error_code& failure)
 std::string advice_on_absence(const ha::observation& seen, int node)
 {
     if (is_of_tls(seen.failure))
-        return "See backend_ssl_mode and backend_ssl_ca_cert in pgpool.conf, and ssl there.";
-    return fmt::format("Start PostgreSQL there, with that address in its listen_addresses, or "
-                       "correct backend_hostname{0} and backend_port{0}.",
+        return "Check backend_ssl_mode and backend_ssl_ca_cert in pgpool.conf, and ssl in the "
+               "node's postgresql.conf.";
+    return fmt::format("Start PostgreSQL on this node with that address in its listen_addresses, "
+                       "or correct backend_hostname{0} and backend_port{0}.",
                        node);
 }
 
@@ -166,11 +170,11 @@ diagnostic finding_of(const configuration& of, const ha::node_config& node, cons
     const auto& as = tried.by.as;
     if (tried.seen.verdict == verdict::absent) {
         return finding(severity::error, place_of(node),
-                       fmt::format("it can't be reached: {}", cause_of(tried.seen)),
+                       fmt::format("could not connect to server: {}", cause_of(tried.seen)),
                        advice_on_absence(tried.seen, node.id));
     }
     return finding(severity::error, place_of(node),
-                   fmt::format("{} {} can't log in to database {}: {}",
+                   fmt::format("{} {} could not log in to database {}: {}",
                                parameters_of(of, tried.by.what).user, config::in_quotes(as.user),
                                config::in_quotes(as.database), cause_of(tried.seen)),
                    advice_on_refusal(of, tried));
@@ -189,8 +193,8 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
     const auto advice = fmt::format("Run {}", passwd_call(of, prefix + secret.user));
     if (secret.is_same_verifier == false) {
         return say(severity::error,
-                   fmt::format("the SCRAM verifier of user {} is another one than node {} keeps: "
-                               "it can't log in there",
+                   fmt::format("SCRAM verifier of user {} differs from the one on node {}, so the "
+                               "user cannot log in",
                                who, node.id),
                    advice);
     }
@@ -198,24 +202,31 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
         return std::nullopt;
     if (seen.failure == ha::errc::authentication_unsupported) {
         const bool is_md5 = secret.kind == core::credential::kind::md5;
-        return say(severity::error,
-                   fmt::format("the secret of user {} can't log in at node {}: {}", who, node.id,
-                               is_md5 ? "md5 can't answer SCRAM-SHA-256" : cause_of(seen)),
-                   is_md5 ? advice : "Write scram-sha-256 as his method in pg_hba.conf there.");
+        return say(
+            severity::error,
+            fmt::format("could not log in with the stored password of user {} on node {}: {}", who,
+                        node.id,
+                        is_md5 ? "an MD5 hash cannot be used for SCRAM-SHA-256 authentication"
+                               : cause_of(seen)),
+            is_md5 ? advice
+                   : "Use the method scram-sha-256 for this user in the node's pg_hba.conf.");
     }
     if (seen.sqlstate == "28P01") {
-        return say(severity::error,
-                   fmt::format("the secret of user {} can't log in at node {}: {}", who, node.id,
-                               cause_of(seen)),
-                   advice);
+        return say(
+            severity::error,
+            fmt::format("could not log in with the stored password of user {} on node {}: {}", who,
+                        node.id, cause_of(seen)),
+            advice);
     }
     // Databases other than the one that was tried may be open to him.
     if (is_hba_refusal(seen)) return std::nullopt;
     if (seen.sqlstate == "28000") {
-        return say(severity::error,
-                   fmt::format("user {} can't log in at node {}: {}", who, node.id, cause_of(seen)),
-                   fmt::format("Delete his line, or run on the primary CREATE ROLE {} LOGIN.",
-                               sql_name(secret.user)));
+        return say(
+            severity::error,
+            fmt::format("user {} could not log in to node {}: {}", who, node.id, cause_of(seen)),
+            fmt::format(
+                "Remove the user from pool_passwd, or run CREATE ROLE {} LOGIN on the primary.",
+                sql_name(secret.user)));
     }
     return std::nullopt;  // He was let in, and then something else was in the way.
 }
@@ -234,13 +245,13 @@ std::vector<diagnostic> check_logins(const configuration& of, const cluster_fact
         }
     }
     if (!facts.directory_refusal.empty()) {
-        found.push_back(
-            finding(severity::error, place_of(of.node(facts.asked_node)),
-                    fmt::format("auth_query is refused: {}", shortened(facts.directory_refusal)),
-                    fmt::format("Correct auth_query, or create its function in database {} and "
-                                "give auth_user the right to it: users whom pool_passwd doesn't "
-                                "know can't log in.",
-                                sql_name(core::login_of_directory(of.values).database))));
+        found.push_back(finding(
+            severity::error, place_of(of.node(facts.asked_node)),
+            fmt::format("auth_query failed: {}", shortened(facts.directory_refusal)),
+            fmt::format(
+                "Correct auth_query, or create its function in database {} and grant auth_user "
+                "permission to execute it. Until then, only users in pool_passwd can log in.",
+                sql_name(core::login_of_directory(of.values).database))));
     }
     return found;
 }
@@ -265,11 +276,11 @@ std::vector<diagnostic> check_unknown_passwords(const configuration& of, const c
         return {};
     return {finding(
         severity::warning, of.file,
-        fmt::format("the servers ask for passwords, and pgtorii knows none of its clients: their "
-                    "sessions will be neither pooled nor balanced{}",
+        fmt::format("the servers require passwords, but pgtorii has none for its clients: their "
+                    "sessions will not be pooled or load-balanced{}",
                     values.ssl ? ", and SCRAM logins over TLS will fail or fall back to plain text"
                                : ""),
-        fmt::format("Set auth_query, as pgtorii init does, or run for each user {}",
+        fmt::format("Set auth_query, as pgtorii init does, or run this for each user: {}",
                     passwd_call(of, "NAME")))};
 }
 
@@ -281,10 +292,11 @@ std::vector<diagnostic> check_secrets(const configuration& of, const cluster_fac
             found.push_back(std::move(*wrong));
     }
     if (facts.untried_secret_count > 0) {
-        found.push_back(finding(
-            severity::notice, of.passwd_file,
-            fmt::format("{} more users were not tried at the server", facts.untried_secret_count),
-            {}));
+        found.push_back(
+            finding(severity::notice, of.passwd_file,
+                    fmt::format("passwords of {} more users were not checked against the server",
+                                facts.untried_secret_count),
+                    {}));
     }
     return found;
 }

@@ -8,10 +8,10 @@
 
 namespace pgtorii::admin::check {
 
-/// Servers that can't be reached, and users of pgtorii's own whom they don't let in.
+/// Reports unreachable servers, and failed logins of pgtorii's own users.
 std::vector<config::diagnostic> check_logins(const configuration& of, const cluster_facts& facts);
 
-/// Users of pool_passwd whose secrets don't log in.
+/// Reports users of pool_passwd whose passwords the server rejects.
 std::vector<config::diagnostic> check_secrets(const configuration& of, const cluster_facts& facts);
 
 /// Reports servers that ask for passwords, if pgtorii has no way to learn those of clients.

@@ -128,7 +128,7 @@ private:
         const auto until = clock::now() + memcached_limit;
         ha::address_source names(home_, host, of_.values.memqcache_memcached_port);
         const auto found = co_await names.resolve(until);
-        if (!found) co_return "the host name does not resolve";
+        if (!found) co_return "could not resolve host name";
         const auto with = std::make_shared<ha::probe_connection>(home_);
         auto failure = co_await ha::connect(*with, *found, host, nullptr, memcached_limit, until);
         constexpr std::string_view question = "get pgtorii:check\r\n";
@@ -136,7 +136,7 @@ private:
         core::memcached_answer answer;
         std::string input;
         while (!failure && !answer.take(input)) {
-            if (answer.is_broken()) co_return "the answer is not in memcached's text protocol";
+            if (answer.is_broken()) co_return "response is not in the memcached text protocol";
             std::array<char, 256> buffer;
             const auto got = co_await with->receive(std::as_writable_bytes(std::span{buffer}));
             if (got)
@@ -144,7 +144,7 @@ private:
             else
                 failure = got.error();
         }
-        if (with->is_late()) co_return "it does not answer";
+        if (with->is_late()) co_return "timed out waiting for a response";
         co_return failure ? failure.message() : std::string{};
     }
 
@@ -280,7 +280,7 @@ private:
         co_await visit.ask(question);
         facts_.directory_refusal = visit.cause();
         if (visit.cause().empty() && of_.values.auth_query.find("$1") == std::string::npos)
-            facts_.directory_refusal = "it has no $1 for the name of the user";
+            facts_.directory_refusal = "query has no parameter $1 for the user name";
     }
 
     awaitable<void> try_secrets()

@@ -6,8 +6,8 @@
 
 namespace pgtorii::admin::check {
 
-/// Asks all servers side by side, then one of them about recovery, auth_query and the secrets of
-/// pool_passwd. Changes nothing there; a server that stops answering is asked nothing more.
+/// Probes all servers concurrently, then queries one of them about recovery, auth_query and the
+/// secrets of pool_passwd. Changes nothing there; a server that stops responding is skipped.
 /// `users`: null if there are none.
 cluster_facts probe_servers(const configuration& of, const core::login_rules_ptr& users,
                             runtime::tls_contexts tls);

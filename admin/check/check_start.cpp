@@ -82,7 +82,7 @@ public:
             if (port == values.port && !hosts.empty()) {
                 found_.push_back(finding(config::severity::warning, of_.file,
                                          fmt::format("{} is the same as port", name),
-                                         fmt::format("Write another {}.", name)));
+                                         fmt::format("Set {} to a different port.", name)));
             } else if (port != 0) {
                 need_port(hosts.items, port, name, config::severity::warning);
             }
@@ -128,9 +128,9 @@ private:
         if (why.empty()) return true;
         found_.push_back(
             finding(level, of_.file,
-                    fmt::format("user {} can't write {} for {}: {}", who_.name, path.string(),
+                    fmt::format("user {} cannot write {} for {}: {}", who_.name, path.string(),
                                 parameter, why),
-                    fmt::format("Write {} = {}, or run pgtorii as a user who may write there.",
+                    fmt::format("Set {} = {}, or run pgtorii as a user with write permission.",
                                 parameter, proposal)));
         return false;
     }
@@ -140,10 +140,10 @@ private:
     {
         const auto tried = core::listening_socket::open_tcp(hosts, port, 0);
         if (!tried.opened.empty() || tried.failures.empty()) return;
-        found_.push_back(
-            finding(level, of_.file, tried.failures.front().what(),
-                    fmt::format("Correct the address, stop what uses port {}, or write another {}.",
-                                port, parameter)));
+        found_.push_back(finding(
+            level, of_.file, tried.failures.front().what(),
+            fmt::format("Correct the address, stop the process that uses port {}, or change {}.",
+                        port, parameter)));
     }
 
     const configuration& of_;
@@ -165,7 +165,7 @@ std::vector<config::diagnostic> check_start(const configuration& of, const core:
     if (of.values.use_watchdog)
         checker.check_watchdog_node();
     else if (call.is_witness)
-        checker.fail("a witness needs a watchdog, and use_watchdog is off", {});
+        checker.fail("cannot run as a witness: use_watchdog is off", {});
     return checker.take();
 }
 

@@ -9,8 +9,8 @@
 
 namespace pgtorii::admin::check {
 
-/// What a start by this user would fail for on this host: files that it can't create, ports that
-/// are taken, the watchdog's node id. Creates nothing, and listens nowhere.
+/// Reports what would prevent this user from starting pgtorii on this host: files that it can't
+/// create, ports that are taken, the watchdog's node id. Creates nothing, and listens nowhere.
 std::vector<config::diagnostic> check_start(const configuration& of, const core::command_line& call,
                                             const runner& who);
 

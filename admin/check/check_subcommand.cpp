@@ -51,7 +51,7 @@ int run_check(const core::command_line& call, std::ostream& out)
         add({{config::severity::notice,
               call.config_file,
               0,
-              "the servers were not asked: the files come first",
+              "servers were not checked, because the configuration files contain errors",
               {}}});
     } else {
         const auto of = configuration_of(call, outcome.values);

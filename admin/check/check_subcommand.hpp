@@ -6,9 +6,8 @@
 
 namespace pgtorii::admin {
 
-/// `pgtorii check`: all that `--check-config` tells; then asks the servers, looks at the commands,
-/// and writes to `out` what will not work, a line each. Changes nothing. Returns the exit code: 1
-/// if there is an error.
+/// `pgtorii check`: does what `--check-config` does, probes the servers and checks the commands.
+/// Writes the findings to `out`. Changes nothing. Returns the exit code: 1 if there is an error.
 int run_check(const core::command_line& call, std::ostream& out);
 
 }  // namespace pgtorii::admin

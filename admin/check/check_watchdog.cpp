@@ -62,7 +62,7 @@ std::vector<config::diagnostic> check_watchdog(const configuration& of, const ru
         add(finding(severity::error, of.file,
                     fmt::format("if_up_cmd names the interface {}, which this host does not have",
                                 address.place->device),
-                    "Correct it in if_up_cmd, if_down_cmd and arping_cmd."));
+                    "Correct the interface name in if_up_cmd, if_down_cmd and arping_cmd."));
     }
     const bool sets_it_itself = address.place && who.rights.has_net_admin;
     if (!sets_it_itself) {

@@ -22,7 +22,7 @@ runtime::awaitable<> store_outcome(runtime::awaitable<Value> work, Value& value,
     }
 }
 
-/// For a command line verb: runs the coroutine `work(executor)` to its end on this thread, and
+/// For a subcommand: runs the coroutine `work(executor)` to its end on this thread, and
 /// returns its value or throws its exception.
 template <class Value, class Work>
 Value run_blocking(Work work)

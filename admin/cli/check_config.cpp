@@ -52,7 +52,7 @@ void check_pcp_users(const std::string& file, std::vector<diagnostic>& remarks)
 {
     if (is_absent(file)) {
         remarks.push_back(
-            {severity::notice, file, 0, "there is no such file: it names the users of PCP", {}});
+            {severity::notice, file, 0, "file does not exist, so no PCP user can log in", {}});
         return;
     }
     auto found = config::load_pcp_conf(file);
@@ -70,7 +70,8 @@ checked_files check_files(const core::command_line& call)
     auto& remarks = outcome.diagnostics;
     // At a start a missing file is Pgpool-II's warning; who asks for a check wants that file.
     if (is_absent(call.config_file))
-        remarks = {{severity::error, file, 0, "there is no such file", "Name it with -f."}};
+        remarks = {{severity::error, file, 0, "file does not exist",
+                    "Specify the configuration file with -f."}};
     // Without it, nobody knows which other files count.
     const bool is_read = std::ranges::none_of(remarks, [](const diagnostic& each) {
         return each.level == severity::error && each.line == 0;

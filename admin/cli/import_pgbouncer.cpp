@@ -18,19 +18,19 @@ namespace pgtorii::admin {
 namespace {
 
 constexpr const char* help =
-    R"(Writes a pgpool.conf that does what a pgbouncer.ini of PgBouncer 1.18 or later says.
+    R"(Converts a pgbouncer.ini of PgBouncer 1.18 or later to an equivalent pgpool.conf.
 
 Usage:
   pgtorii import-pgbouncer [OPTION]... FILE > pgpool.conf
 
 Options:
-  -a, --hba-file=HBA        write pool_hba.conf, too: who may log in, by auth_type or auth_hba_file
-  -p, --pool-passwd=PASSWD  put the users of auth_file into this pool_passwd
-  -d, --database=NAME       serve the cluster of this database; with several, their servers are one cluster
-  -h, --help                this text
+  -a, --hba-file=HBA        also write pool_hba.conf, from auth_type or auth_hba_file
+  -p, --pool-passwd=PASSWD  add the users of auth_file to this pool_passwd
+  -d, --database=NAME       import the cluster of this database; if repeated, their servers form one cluster
+  -h, --help                show this help
 
-What has no counterpart is told, with what to do instead, and stands at the end of pgpool.conf. Relative names in
-FILE start at its directory. FILE is not changed. With an error in it the exit code is 1, and nothing is written.
+Settings without an equivalent are reported with an alternative, and listed at the end of pgpool.conf. Relative paths
+in FILE are resolved from its directory. FILE is not changed. If it has an error, nothing is written and the exit code is 1.
 )";
 
 const option long_options[] = {
@@ -69,12 +69,13 @@ import_options parse_options(std::span<const std::string> arguments)
             }
         },
         [](bool lacks_value, const std::string& word) {
-            throw import_refusal{fmt::format("{} {}: see --help", config::in_quotes(word),
-                                             lacks_value ? "needs a value" : "is no option")};
+            throw import_refusal{
+                fmt::format("{} {}: see --help", config::in_quotes(word),
+                            lacks_value ? "requires an argument" : "is not a valid option")};
         });
     if (asked.wants_help) return asked;
     if (rest.size() != 1)
-        throw import_refusal{"name one file: pgtorii import-pgbouncer FILE > pgpool.conf"};
+        throw import_refusal{"expected one file name: pgtorii import-pgbouncer FILE > pgpool.conf"};
     asked.file = rest.front();
     return asked;
 }
@@ -102,9 +103,8 @@ void tell_next_step(const import_options& asked, std::ostream& terminal)
     std::string databases;
     for (const auto& each : asked.databases)
         databases += fmt::format(" -d {}", ha::shell_word(each));
-    terminal << fmt::format("pool_hba.conf and pool_passwd are needed, too: pgtorii "
-                            "import-pgbouncer -a {} -p {}{} {} > "
-                            "pgpool.conf\n",
+    terminal << fmt::format("pool_hba.conf and pool_passwd are also required: pgtorii "
+                            "import-pgbouncer -a {} -p {}{} {} > pgpool.conf\n",
                             name(asked.hba_file, "pool_hba.conf"),
                             name(asked.pool_passwd, "pool_passwd"), databases,
                             ha::shell_word(asked.file));

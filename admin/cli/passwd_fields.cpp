@@ -41,8 +41,8 @@ secret key_of(const options& asked, const secret_prompt& ask, std::ostream& term
     auto read = config::read_pool_key(asked.key_file);
     for (const auto& each : read.diagnostics) terminal << config::to_text(each) << '\n';
     if (!read.key)
-        throw refused{fmt::format("encryption key not provided: there is none in {}; write a line "
-                                  "of random text there, or name the key file with -k",
+        throw refused{fmt::format("encryption key not provided: no key found in {}; put a line of "
+                                  "random text in that file, or specify the key file with -k",
                                   config::in_quotes(asked.key_file))};
     return std::move(*read.key);
 }
@@ -51,15 +51,14 @@ config::settings settings_in(const std::string& config_file)
 {
     std::error_code unknown;  // then reading it tells why
     if (!std::filesystem::exists(config_file, unknown) && !unknown)
-        throw refused{fmt::format("there is no file {}; name pgpool.conf with -f",
+        throw refused{fmt::format("file {} does not exist; specify pgpool.conf with -f",
                                   config::in_quotes(config_file))};
     auto outcome = config::load_file(config_file);
     for (const auto& each : outcome.diagnostics) {
         if (each.level == config::severity::error) throw refused{config::to_text(each)};
     }
     if (outcome.values.pool_passwd.empty())
-        throw refused{
-            fmt::format("pool_passwd is switched off in {}", config::in_quotes(config_file))};
+        throw refused{fmt::format("pool_passwd is disabled in {}", config::in_quotes(config_file))};
     return std::move(outcome.values);
 }
 
@@ -99,8 +98,8 @@ salt_on_servers(const config::settings& values, std::string_view user, const sec
             return probe_once(home, node, ha::look_for::life, tls);
         });
         if (probed.sqlstate == "28P01")
-            throw refused{fmt::format("node {} refuses this password of {}", node.id,
-                                      config::in_quotes(user))};
+            throw refused{fmt::format("password authentication failed on node {} for user {}",
+                                      node.id, config::in_quotes(user))};
         return std::move(asked.scram);
     }
     return std::nullopt;
@@ -145,9 +144,10 @@ secret field_maker::make_verifier(std::string_view user, const secret& password)
         return made ? secret{made->to_text()} : secret{};
     }
     if (!values.backends.empty()) {
-        terminal_ << fmt::format("WARNING: no server has asked {} for SCRAM: the verifier gets a "
-                                 "new salt, and can't log in at a server that does\n",
-                                 config::in_quotes(user));
+        terminal_ << fmt::format(
+            "WARNING: no server requested SCRAM authentication for user {}: the verifier has a new "
+            "salt, and will not work with a server that requires SCRAM\n",
+            config::in_quotes(user));
     }
     const auto made = protocol::scram_verifier::from_password(password.view());
     return made ? secret{made->to_text()} : secret{};
@@ -156,7 +156,7 @@ secret field_maker::make_verifier(std::string_view user, const secret& password)
 secret field_maker::make(std::string_view user, const secret& password) const
 {
     if (password.empty())
-        throw refused{fmt::format("the password of {} is empty", config::in_quotes(user))};
+        throw refused{fmt::format("password of user {} is empty", config::in_quotes(user))};
     switch (what_) {
     case form::aes:
         if (const auto sealed = config::encrypt_password(password.view(), key_.view()))
@@ -173,7 +173,7 @@ secret field_maker::make(std::string_view user, const secret& password) const
             return secret{hash};
         break;
     }
-    throw refused{"the cryptographic library refuses"};
+    throw refused{"could not perform cryptographic operation: OpenSSL reported an error"};
 }
 
 std::vector<pair_line> read_pairs(const std::string& path)
@@ -197,7 +197,7 @@ std::vector<pair_line> read_pairs(const std::string& path)
 secret password_of(const options& asked, const secret_prompt& ask, std::string_view question)
 {
     auto password = asked.password ? std::optional{asked.password->copy()} : ask(question);
-    if (!password) throw refused{"there is no password"};
+    if (!password) throw refused{"no password supplied"};
     return std::move(*password);
 }
 
@@ -205,7 +205,7 @@ void check_user(std::string_view user)
 {
     if (user.empty() || user.find_first_of(std::string_view{"\n\r\0", 3}) != user.npos)
         throw refused{
-            fmt::format("{} can't be a user's name in pool_passwd", config::in_quotes(user))};
+            fmt::format("user name {} is not valid in pool_passwd", config::in_quotes(user))};
 }
 
 void write_fields(const std::string& config_file, std::span<const config::password_change> made)
@@ -225,14 +225,15 @@ void provide_key(options& asked, std::ostream& terminal)
                         config::load_pool_passwd(passwords).entries))
         return;
     const auto key = config::random_secret();
-    if (!key) throw refused{"the cryptographic library refuses"};
+    if (!key) throw refused{"could not perform cryptographic operation: OpenSSL reported an error"};
     const auto path = std::filesystem::path{asked.config_file}.parent_path() / core::key_file_name;
     const bool has_passwords = std::filesystem::exists(passwords, ignored);
     config::create_file_like(path, has_passwords ? passwords : asked.config_file);
     refuse_if_failed(config::replace_file(path, std::string{key->view()} + '\n'));
     config::create_file_like(passwords, path);
     asked.key_file = path;
-    terminal << fmt::format("a new key is in {}\n", config::in_quotes(asked.key_file));
+    terminal << fmt::format("created new encryption key in {}\n",
+                            config::in_quotes(asked.key_file));
 }
 
 }  // namespace pgtorii::admin::passwd

@@ -67,41 +67,42 @@ void apply(int found, const std::string& argument, options& asked)
 void check(const options& asked)
 {
     if (asked.updates && asked.what == form::pcp)
-        throw refused{"-m writes pool_passwd, and --pcp is for pcp.conf"};
+        throw refused{"cannot use -m with --pcp: -m updates pool_passwd, not pcp.conf"};
     if (asked.password && !asked.input_file.empty())
-        throw refused{"a password and -i don't go together"};
-    if (asked.user.empty() && asked.what != form::pcp) throw refused{"name the user with -u"};
+        throw refused{"cannot specify both a password and -i"};
+    if (asked.user.empty() && asked.what != form::pcp)
+        throw refused{"no user name specified: use -u"};
 }
 
 }  // namespace
 
 const dialect verb_dialect{
     ":k:K:f:i:u:pPmh", verb_options,
-    R"(Makes a password field for pool_passwd or pcp.conf, as pg_enc and pg_md5 do.
+    R"(Generates a password entry for pool_passwd or pcp.conf, as pg_enc and pg_md5 do.
 
 Usage:
   pgtorii passwd [OPTION]... [PASSWORD]
 
-Without PASSWORD it is asked for, or read from standard input when that is no terminal: others see the arguments
-of a program.
+Without PASSWORD, the password is prompted for, or read from standard input if that is not a
+terminal. Command-line arguments are visible to other users.
 
-What it becomes:
-      --aes                 encrypted by a key (the default): works with all methods of the servers
-      --md5                 an MD5 hash with the user's name: for servers that ask for md5
-      --scram               a SCRAM-SHA-256 verifier; with -m the one that the servers keep
+Formats:
+      --aes                 encrypted with a key (default); works with every authentication method
+      --md5                 an MD5 hash salted with the user name, for md5 authentication
+      --scram               a SCRAM-SHA-256 verifier; with -m, the same one that the servers store
       --pcp                 an MD5 hash for pcp.conf
 
 Options:
-  -m, --update-pass         put it into pool_passwd, in place of the user's entry; else it is printed
-  -u, --username=USER       whose it is (you)
+  -m, --update-pass         add or replace the user's entry in pool_passwd instead of printing it
+  -u, --username=USER       user name (default: operating system user name)
   -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
-  -i, --input-file=FILE     lines of user:password, all of them
-  -p, --prompt              ask for the password
-  -k, --key-file=FILE       the key of --aes is its first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or
+  -i, --input-file=FILE     read user:password lines from FILE
+  -p, --prompt              prompt for the password
+  -k, --key-file=FILE       read the --aes key from the first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or
                             ~/.pgpoolkey); if there is none, -m creates pool_key
-  -K, --enc-key=KEY         the key itself
-  -P, --prompt-for-key      ask for the key
-  -h, --help                this text
+  -K, --enc-key=KEY         encryption key
+  -P, --prompt-for-key      prompt for the key
+  -h, --help                show this help
 )"};
 
 const dialect pg_enc_dialect{":k:K:f:i:u:pPmh", verb_options + form_options,
@@ -110,37 +111,37 @@ const dialect pg_enc_dialect{":k:K:f:i:u:pPmh", verb_options + form_options,
 Usage:
   pg_enc [OPTION]... [PASSWORD]
 
-Without PASSWORD it is asked for: others see the arguments of a program.
+Without PASSWORD, the password is prompted for. Command-line arguments are visible to other users.
 
 Options:
-  -m, --update-pass         put it into pool_passwd, in place of the user's entry; else it is printed
-  -u, --username=USER       whose it is (you)
+  -m, --update-pass         add or replace the user's entry in pool_passwd instead of printing it
+  -u, --username=USER       user name (default: operating system user name)
   -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
-  -i, --input-file=FILE     lines of user:password, all of them
-  -p, --prompt              ask for the password
-  -k, --key-file=FILE       the key is its first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or ~/.pgpoolkey)
-  -K, --enc-key=KEY         the key itself
-  -P, --prompt-for-key      ask for the key
-  -h, --help                this text
+  -i, --input-file=FILE     read user:password lines from FILE
+  -p, --prompt              prompt for the password
+  -k, --key-file=FILE       read the key from the first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or ~/.pgpoolkey)
+  -K, --enc-key=KEY         encryption key
+  -P, --prompt-for-key      prompt for the key
+  -h, --help                show this help
 )"};
 
 const dialect pg_md5_dialect{
     ":f:i:u:pmh", pg_md5_options,
-    R"(Prints the MD5 hash of a password for pcp.conf, or puts one into pool_passwd.
+    R"(Prints the MD5 hash of a password for pcp.conf, or stores one in pool_passwd.
 
 Usage:
   pg_md5 [OPTION]... PASSWORD
   pg_md5 [OPTION]... -p
 
-Others see the arguments of a program; with -p the password is asked for.
+With -p, the password is prompted for. Command-line arguments are visible to other users.
 
 Options:
-  -m, --md5auth             put it into pool_passwd, in place of the user's entry
-  -u, --username=USER       whose it is (you)
+  -m, --md5auth             add or replace the user's entry in pool_passwd
+  -u, --username=USER       user name (default: operating system user name)
   -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
-  -i, --input-file=FILE     lines of user:password, all of them
-  -p, --prompt              ask for the password
-  -h, --help                this text
+  -i, --input-file=FILE     read user:password lines from FILE
+  -p, --prompt              prompt for the password
+  -h, --help                show this help
 )"};
 
 options parse_options(std::span<const std::string> arguments, const core::surroundings& around,
@@ -156,8 +157,8 @@ options parse_options(std::span<const std::string> arguments, const core::surrou
         [&asked](int found, const std::string& argument) { apply(found, argument, asked); },
         // Not the word itself, which may be a password.
         [](bool lacks_value, const std::string&) {
-            throw refused{lacks_value ? "an option needs a value"
-                                      : "unknown or misused option: see --help"};
+            throw refused{lacks_value ? "option requires an argument"
+                                      : "invalid option: see --help"};
         });
     if (asked.wants_help) return asked;
     asked.has_named_key_file = !asked.key_file.empty() || !around.key_file.empty();

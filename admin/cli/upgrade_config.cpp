@@ -18,14 +18,13 @@ namespace {
 constexpr std::size_t file_bytes_max = 16 << 20;
 
 constexpr const char* upgrade_help =
-    R"(Writes a pgpool.conf of Pgpool-II 3.0 or later anew, for pgtorii and Pgpool-II 4.7.
+    R"(Converts a pgpool.conf of Pgpool-II 3.0 or later for pgtorii and Pgpool-II 4.7.
 
 Usage:
   pgtorii upgrade-config OLD > NEW
 
-Lines that are right stay as they are. Others have the old line in a comment. OLD is not changed, and neither are files
-that it includes. When something in OLD can't be served or understood, it is told, the exit code is 1 and nothing is
-written.
+Valid lines are kept as they are. A converted line has the original in a comment. OLD and the files that it includes
+are not changed. If OLD has an invalid or unsupported setting, it is reported, nothing is written and the exit code is 1.
 )";
 
 }  // namespace
@@ -38,7 +37,7 @@ int run_upgrade_config(std::span<const std::string> arguments, std::ostream& out
         return 0;
     }
     if (arguments.size() != 1 || arguments[0].starts_with("-")) {
-        terminal << "name one file: pgtorii upgrade-config OLD > NEW\n";
+        terminal << "expected one file name: pgtorii upgrade-config OLD > NEW\n";
         return 1;
     }
     const auto& name = arguments[0];
@@ -50,7 +49,7 @@ int run_upgrade_config(std::span<const std::string> arguments, std::ostream& out
     }
     if (file.bytes.empty()) {
         // The shell has emptied it before the program began, if OLD and NEW are one file.
-        terminal << fmt::format("{} is empty: NEW must be another file than OLD\n",
+        terminal << fmt::format("{} is empty: OLD and NEW must be different files\n",
                                 config::in_quotes(name));
         return 1;
     }

@@ -44,7 +44,7 @@ int fatal(std::ostream& terminal, std::string_view message, std::string_view det
 
 std::string missing_file_text(const std::filesystem::path& pid_file)
 {
-    return fmt::format("there is no process id in \"{}\"", pid_file.string());
+    return fmt::format("no process ID found in \"{}\"", pid_file.string());
 }
 
 /// Whether the process has ended before the time is over.

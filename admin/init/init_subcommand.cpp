@@ -26,23 +26,23 @@
 namespace pgtorii::admin {
 
 const char* const init_help =
-    R"(Asks a running primary for its standbys and limits, and writes a working set of files for that cluster.
+    R"(Discovers the standbys and limits of a running primary, and writes a working configuration for that cluster.
 
 Usage:
   pgtorii init [OPTION]... CONNINFO
 
-CONNINFO is a connection string of libpq, such as "host=db1 user=postgres" or postgresql://postgres@db1. The password
-is taken from it, from PGPASSWORD or from ~/.pgpass, or else asked for; it is not stored.
+CONNINFO is a libpq connection string, such as "host=db1 user=postgres" or postgresql://postgres@db1. The password
+is taken from it, from PGPASSWORD or from ~/.pgpass, or else prompted for; it is not stored.
 
 Options:
-  -D, --directory=DIR          where the files go (the current directory); it is created if need be
-      --apply                  run the SQL for the monitor role and auth_query, which needs a superuser
-      --standby=HOST[:PORT]    a standby that is not found otherwise; may be repeated
-  -l, --listen-addresses=LIST  where clients connect (localhost); * is all interfaces
-  -p, --port=PORT              their port (9999, or the next free one)
-  -h, --help                   this text
+  -D, --directory=DIR          output directory, created if necessary (default: current directory)
+      --apply                  run the SQL for the monitor role and auth_query (requires a superuser)
+      --standby=HOST[:PORT]    add a standby that is not discovered; may be repeated
+  -l, --listen-addresses=LIST  addresses to listen on (default: localhost); * is all interfaces
+  -p, --port=PORT              port to listen on (default: 9999, or the next free one)
+  -h, --help                   show this help
 
-The SQL goes to standard output and into setup.sql. No file, role or schema that exists is changed.
+The SQL is written to standard output and to setup.sql. Existing files, roles and schemas are never changed.
 )";
 
 namespace init {
@@ -91,15 +91,16 @@ request read_request(std::span<const std::string> arguments)
         },
         // Not the word itself, which may have a password.
         [](bool lacks_value, const std::string&) {
-            throw failure{lacks_value ? "an option needs a value" : "unknown option: see --help"};
+            throw failure{lacks_value ? "option requires an argument"
+                                      : "unrecognized option: see --help"};
         });
     if (asked.wants_help) return asked;
     if (rest.size() != 1)
         throw failure{
-            "give one connection string, in quotes: pgtorii init \"host=db1 user=postgres\""};
+            "expected one connection string, in quotes: pgtorii init \"host=db1 user=postgres\""};
     if (asked.port != 0 && (asked.port < 1024 || asked.port > 65535))
-        throw failure{"--port needs a number from 1024 to 65535"};
-    if (asked.directory.empty()) throw failure{"--directory needs a name"};
+        throw failure{"--port must be a number between 1024 and 65535"};
+    if (asked.directory.empty()) throw failure{"--directory must not be empty"};
     asked.conninfo = rest.front();
     asked.directory = (fs::absolute(asked.directory) / "").lexically_normal().parent_path();
     return asked;
@@ -114,7 +115,7 @@ void refuse_existing_files(const fs::path& directory)
             there += fmt::format("{}{}", there.empty() ? "" : ", ", name);
     }
     if (there.empty()) return;
-    throw failure{fmt::format("{} already has {}, and nothing is overwritten: remove them, or name "
+    throw failure{fmt::format("directory {} already contains {}: remove these files, or specify "
                               "another directory with -D",
                               config::printable(directory.string()), there)};
 }
@@ -269,7 +270,7 @@ int initialize(const request& asked, const secret_prompt& ask, std::ostream& out
     const auto cluster = survey_cluster(where, named, ask);
     tell_cluster(cluster, terminal);
     if (asked.applies && !cluster.is_superuser)
-        throw failure{"--apply needs a superuser; without it, the SQL is only written"};
+        throw failure{"--apply requires a superuser; omit it to write the SQL without running it"};
     const auto host = plan_host(asked);
     const auto files = make_files(where, cluster, host);
     created_files created{asked.directory};

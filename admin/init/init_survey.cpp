@@ -161,7 +161,8 @@ private:
             if (seen.failure == ha::errc::password_missing) {
                 const auto typed = ask(fmt::format("Password for user {}: ", where_.login.user));
                 if (!typed || typed->empty())
-                    throw failure{"the server wants a password: type it, or set PGPASSWORD"};
+                    throw failure{
+                        "server requires a password: enter it at the prompt, or set PGPASSWORD"};
                 where_.login.password = typed->view();
                 seen = servers_.look(at);
             }
@@ -171,7 +172,7 @@ private:
             }
             why += fmt::format("\n{}: {}", at.text(),
                                seen.verdict == ha::verdict::answered
-                                   ? "it is a standby; name its primary"
+                                   ? "server is a standby; specify its primary"
                                    : config::printable(check::cause_of(seen)));
         }
         throw failure{"could not connect to a primary" + why};
@@ -199,8 +200,8 @@ private:
         const auto seen = servers_.look(at);
         if (seen.verdict != ha::verdict::answered) return config::printable(check::cause_of(seen));
         if (seen.facts.system_identifier != visited_.front().facts.system_identifier)
-            return "it belongs to another cluster";
-        if (!seen.facts.in_recovery) return "it is not a standby";
+            return "server belongs to another cluster";
+        if (!seen.facts.in_recovery) return "server is not a standby";
         const bool is_known = std::ranges::any_of(visited_, [&](const visited& each) {
             return each.facts.start_time == seen.facts.start_time;
         });
@@ -256,8 +257,8 @@ private:
         const auto& rows = visited_[sender].facts.receivers;
         if (std::ranges::any_of(rows, [](const auto& each) { return each.state.empty(); })) {
             found_.warnings.push_back(
-                fmt::format("user {} may not see the standbys of {}: connect as a superuser or a "
-                            "member of pg_monitor, or name them with --standby",
+                fmt::format("user {} lacks permission to see the standbys of {}: connect as a "
+                            "superuser or a member of pg_monitor, or specify them with --standby",
                             config::in_quotes(where_.login.user), from.text()));
         }
         for (std::string_view rest = lines; !rest.empty();) {
@@ -277,8 +278,8 @@ private:
             if (!why.empty()) tried += fmt::format(" ({}: {})", at.text(), why);
         }
         found_.warnings.push_back(fmt::format(
-            "standby {} at {} is left out: it was not found{}; name it with --standby "
-            "HOST:PORT, or add it to pgpool.conf",
+            "standby {} at {} is omitted: it was not found{}; specify it with --standby HOST:PORT, "
+            "or add it to pgpool.conf",
             config::in_quotes(name), host.empty() ? "[local]" : config::printable(host), tried));
     }
 

@@ -57,12 +57,12 @@ ha::conninfo_options options_in(std::string_view conninfo)
     auto options = ha::read_conninfo(conninfo);
     // Not the text itself, which may have a password.
     if (!options)
-        throw failure{"the connection string is malformed: write \"host=db1 user=postgres\", or "
+        throw failure{"invalid connection string: use the form \"host=db1 user=postgres\", or "
                       "postgresql://postgres@db1"};
     // pgpool.conf has one of them for a server.
     if (auto numeric = options->extract("hostaddr")) {
         if (!options->try_emplace("host", numeric.mapped()).second)
-            throw failure{"give host or hostaddr, not both"};
+            throw failure{"cannot specify both host and hostaddr"};
     }
     for (const auto& [name, value] : *options) {
         if (std::ranges::count(known_options, name, &known_option::name) == 0)
@@ -130,7 +130,7 @@ address address_from(std::string_view text, int default_port)
         colon != text.npos && colon > 0 && (text[colon - 1] == ']' || colon == text.find(':'));
     auto host = has_port ? text.substr(0, colon) : text;
     if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-    if (host.empty()) throw failure{"a server needs a host name"};
+    if (host.empty()) throw failure{"host name must not be empty"};
     return {std::string{host}, port_from(has_port ? text.substr(colon + 1) : "", default_port)};
 }
 

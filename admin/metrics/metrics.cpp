@@ -21,15 +21,17 @@ void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
         page.add({}, value);
     };
     const std::chrono::duration<double> left = report.lease_left(clock::now());
-    add("pgtorii_watchdog_leader", "Whether this member leads the watchdog.", left.count() > 0);
-    page.begin("pgtorii_watchdog_lease_seconds", "gauge",
-               "What is left of this member's lease; it is renewed all the time.");
+    add("pgtorii_watchdog_leader", "Whether this watchdog node is the leader.", left.count() > 0);
+    page.begin(
+        "pgtorii_watchdog_lease_seconds", "gauge",
+        "Time remaining on this watchdog node's leader lease, which is renewed continuously.");
     page.add({}, left.count());
-    add("pgtorii_watchdog_term", "The number of the last election.", report.term);
-    add("pgtorii_watchdog_escalated", "Whether this member has the virtual IP address.",
+    add("pgtorii_watchdog_term", "Term number of the latest leader election.", report.term);
+    add("pgtorii_watchdog_escalated", "Whether this watchdog node holds the virtual IP.",
         report.is_escalated);
-    add("pgtorii_watchdog_votes_needed", "Members that must agree.", report.votes_needed);
-    page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a member takes part.");
+    add("pgtorii_watchdog_votes_needed", "Number of watchdog nodes required for a quorum.",
+        report.votes_needed);
+    page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a watchdog node is participating.");
     for (const auto& each : report.members)
         page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.trouble.empty()});
 }
@@ -66,7 +68,7 @@ void add_process(metrics_page& page)
     std::uint64_t resident = 0;
     if (std::ifstream file{"/proc/self/statm"}; file >> whole >> resident) {
         const auto page_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
-        page.begin("process_resident_memory_bytes", "gauge", "Memory in use.");
+        page.begin("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.");
         page.add({}, resident * page_bytes);
     }
 }
@@ -75,21 +77,21 @@ void add_clients(metrics_page& page, const core::operations& gate)
 {
     using enum core::session_activity;
     const auto& figures = gate.figures();
-    page.begin("pgtorii_clients", "gauge", "Connected clients by what they do.");
+    page.begin("pgtorii_clients", "gauge", "Connected clients by state.");
     page.add({{"state", "logging_in"}}, figures.session_count(logging_in));
     page.add({{"state", "active"}}, figures.session_count(serving));
     page.add({{"state", "idle"}}, figures.session_count(idle));
     page.add({{"state", "idle_in_transaction"}}, figures.session_count(idle_in_transaction));
     page.add({{"state", "leaving"}}, figures.session_count(leaving));
-    page.begin("pgtorii_waiting_clients", "gauge", "Clients that wait for a server connection.");
+    page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
     page.add({}, std::uint64_t{gate.count_links().waiting_sessions});
-    page.begin("pgtorii_paused", "gauge", "Whether PAUSE or KILL holds transactions back.");
+    page.begin("pgtorii_paused", "gauge", "Whether new transactions are held by PAUSE or KILL.");
     page.add({}, std::uint64_t{gate.paused() != nullptr});
     page.begin("pgtorii_client_wait_seconds", "histogram",
-               "How long clients have waited for a server connection, where they had to.");
+               "Time spent waiting for a server connection, for checkouts that had to wait.");
     page.add({}, figures.turn_waits());
     page.begin("pgtorii_pinned_clients", "gauge",
-               "Clients that keep their server connection in a pool mode that shares them.");
+               "Clients pinned to a server connection in transaction or statement pooling.");
     page.add({}, std::uint64_t{gate.pins().size()});
 }
 
@@ -102,16 +104,15 @@ void add_databases(metrics_page& page, const core::operations& gate)
         for (const auto& each : all) page.add({{"database", each.name}}, each.*which);
     };
     using counts = core::database_counts;
-    add("pgtorii_transactions_total", "Transactions that have ended.", &counts::transactions);
-    add("pgtorii_queries_total", "Queries that servers have answered.", &counts::queries);
-    add("pgtorii_received_bytes_total", "Bytes from clients.", &counts::received_bytes);
-    add("pgtorii_sent_bytes_total", "Bytes to clients.", &counts::sent_bytes);
+    add("pgtorii_transactions_total", "Completed transactions.", &counts::transactions);
+    add("pgtorii_queries_total", "Queries answered by servers.", &counts::queries);
+    add("pgtorii_received_bytes_total", "Bytes received from clients.", &counts::received_bytes);
+    add("pgtorii_sent_bytes_total", "Bytes sent to clients.", &counts::sent_bytes);
 }
 
 void add_routes(metrics_page& page, const core::operations& gate)
 {
-    page.begin("pgtorii_routed_queries_total", "counter",
-               "Queries by the reason that they went to the primary or to a standby.");
+    page.begin("pgtorii_routed_queries_total", "counter", "Queries by routing reason.");
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
         page.add({{"reason", routing::name_of(why)}}, gate.figures().reason_count(why));
@@ -121,12 +122,12 @@ void add_routes(metrics_page& page, const core::operations& gate)
 void add_states(metrics_page& page, const core::operations& gate,
                 const std::vector<labelled_node>& nodes)
 {
-    page.begin("pgtorii_server_info", "gauge", "Where a server is, as labels.");
+    page.begin("pgtorii_server_info", "gauge", "Host and port of a server, as labels.");
     for (const auto& [node, id] : nodes) {
         page.add({{"server", id}, {"host", node->hostname}, {"port", std::to_string(node->port)}},
                  std::uint64_t{1});
     }
-    page.begin("pgtorii_server_up", "gauge", "Whether sessions may use the server.");
+    page.begin("pgtorii_server_up", "gauge", "Whether the server is available to sessions.");
     for (const auto& [node, id] : nodes)
         page.add({{"server", id}}, std::uint64_t{node->is_valid() && !node->is_failing});
     page.begin("pgtorii_server_primary", "gauge", "Whether the server is the primary.");
@@ -135,10 +136,10 @@ void add_states(metrics_page& page, const core::operations& gate,
     const bool is_time = ha::measures_delay_by_time(*gate.settings());
     if (is_time) {
         page.begin("pgtorii_server_replication_delay_seconds", "gauge",
-                   "How far a standby is behind the primary.");
+                   "Replication lag of a standby in seconds.");
     } else {
         page.begin("pgtorii_server_replication_delay_bytes", "gauge",
-                   "How much WAL a standby has not replayed yet.");
+                   "Replication lag of a standby in bytes of WAL not yet replayed.");
     }
     for (const auto& [node, id] : nodes) {
         if (node->is_several) continue;  // not known
@@ -158,11 +159,11 @@ void add_connections(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}}, std::uint64_t{found == links.open.end() ? 0 : found->second});
     }
     page.begin("pgtorii_server_busy_connections", "gauge",
-               "Connections on which a server works for a client.");
+               "Server connections that are executing a client request.");
     for (const auto& [node, id] : nodes)
         page.add({{"server", id}}, gate.figures().busy_count(node->id));
     page.begin("pgtorii_server_connections_limit", "gauge",
-               "The most connections to one server: num_init_children * max_pool.");
+               "Maximum number of connections per server: num_init_children * max_pool.");
     page.add({}, std::uint64_t{links.open_max});
 }
 
@@ -186,14 +187,13 @@ void add_work(metrics_page& page, const core::operations& gate,
         for (const auto& [word, which] : kinds)
             page.add({{"server", id}, {"kind", word}}, counts.of(which));
     }
-    page.begin("pgtorii_server_errors_total", "counter", "Errors that a server has sent.");
+    page.begin("pgtorii_server_errors_total", "counter", "Errors returned by a server.");
     for (const auto& [node, id] : nodes) {
         const auto& counts = counters[static_cast<std::size_t>(node->id)];
         for (const auto& [word, which] : severities)
             page.add({{"server", id}, {"severity", word}}, counts.of(which));
     }
-    page.begin("pgtorii_server_query_seconds", "histogram",
-               "How long a server took for a query, by the route that had led it there.");
+    page.begin("pgtorii_server_query_seconds", "histogram", "Query duration by server and route.");
     for (const auto& [node, id] : nodes) {
         for (const auto where : {routing::target::primary, routing::target::balanced}) {
             const auto lengths = gate.figures().units(node->id, where);
@@ -207,7 +207,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
                 const std::vector<labelled_node>& nodes)
 {
     const auto all = gate.check_statistics();
-    page.begin("pgtorii_health_checks_total", "counter", "Health checks by their result.");
+    page.begin("pgtorii_health_checks_total", "counter", "Health checks by result.");
     for (const auto& [node, id] : nodes) {
         const auto index = static_cast<std::size_t>(node->id);
         const auto checks = index < all.size() ? all[index] : ha::check_statistics{};
@@ -221,10 +221,11 @@ void add_checks(metrics_page& page, const core::operations& gate,
             std::ranges::count(events, outcome, &ha::failover_record::outcome));
     };
     page.begin("pgtorii_failover_in_progress", "gauge",
-               "Failovers, switchovers and their scripts under way.");
+               "Failovers, switchovers and their scripts in progress.");
     page.add({}, count_of(ha::failover_record::in_progress));
-    page.begin("pgtorii_failover_blocked", "gauge",
-               "Events that wait for a server or an administrator: see SHOW POOL_FAILOVERS.");
+    page.begin(
+        "pgtorii_failover_blocked", "gauge",
+        "Failover events waiting for a server or an administrator. See SHOW POOL_FAILOVERS.");
     page.add({}, count_of(ha::failover_record::blocked));
     auto totals = gate.failover_totals();
     // increase() misses the first event of a series that did not exist before.
@@ -233,34 +234,35 @@ void add_checks(metrics_page& page, const core::operations& gate,
             totals.counts.try_emplace({std::string{kind}, is_done});
     }
     page.begin("pgtorii_failover_lost_bytes_total", "counter",
-               "WAL known to be lost by changes of the primary.");
+               "WAL known to be lost in promotions.");
     page.add({}, totals.lost_bytes);
     page.begin("pgtorii_failovers_total", "counter",
-               "Failovers, switchovers and losses of standbys.");
+               "Failovers, switchovers and standby failures.");
     for (const auto& [key, count] : totals.counts)
         page.add({{"kind", key.first}, {"result", key.second ? "done" : "failed"}}, count);
-    page.begin("pgtorii_failover_step_seconds", "histogram", "How long their steps took.");
+    page.begin("pgtorii_failover_step_seconds", "histogram",
+               "Duration of failover and switchover steps.");
     for (const auto& [name, lengths] : totals.steps) page.add({{"step", name}}, lengths);
 }
 
 void add_cache(metrics_page& page, const core::cache_report& cache)
 {
     if (!cache.is_on) return;
-    page.begin("pgtorii_cache_hits_total", "counter", "Reads that the query cache has answered.");
+    page.begin("pgtorii_cache_hits_total", "counter", "Reads answered from the query cache.");
     page.add({}, cache.hits);
     page.begin("pgtorii_cache_misses_total", "counter",
-               "Reads that a server had to answer, by the reason.");
+               "Reads not answered from the query cache, by reason.");
     for (std::size_t i = 0; i < cache.misses.size(); ++i) {
         const auto why = static_cast<routing::cache_refusal>(i);
         page.add({{"reason", routing::name_of(why)}}, cache.misses[i]);
     }
     page.begin("pgtorii_cache_results", "gauge", "Results in the query cache.");
     page.add({}, std::uint64_t{cache.store.count});
-    page.begin("pgtorii_cache_bytes", "gauge", "Their size, keys included.");
+    page.begin("pgtorii_cache_bytes", "gauge", "Size of the cached results, including keys.");
     page.add({}, std::uint64_t{cache.store.bytes});
-    page.begin("pgtorii_cache_limit_bytes", "gauge", "The most that they may take.");
+    page.begin("pgtorii_cache_limit_bytes", "gauge", "Maximum size of the query cache.");
     page.add({}, std::uint64_t{cache.store.bytes_max});
-    page.begin("pgtorii_cache_evictions_total", "counter", "Results that had to make room.");
+    page.begin("pgtorii_cache_evictions_total", "counter", "Results evicted from the query cache.");
     page.add({}, cache.store.evicted_count);
 }
 

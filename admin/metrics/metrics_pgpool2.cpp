@@ -66,12 +66,12 @@ void add_frontends(metrics_page& page, const result_table& of)
         ++used[{user, table.at(row, "database")}];
         ++used_count;
     }
-    page.begin("pgpool2_frontend_total", "gauge", "Places for clients.");
+    page.begin("pgpool2_frontend_total", "gauge", "Number of client slots.");
     page.add({}, std::uint64_t{table.rows().size()});
     page.begin("pgpool2_frontend_used", "gauge", "Clients by user and database.");
     for (const auto& [who, count] : used)
         page.add({{"username", who.first}, {"database", who.second}}, count);
-    page.begin("pgpool2_frontend_used_ratio", "gauge", "Share of the places that is taken.");
+    page.begin("pgpool2_frontend_used_ratio", "gauge", "Fraction of slots in use.");
     page.add({}, static_cast<double>(used_count) /
                      static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
 }
@@ -97,25 +97,27 @@ void add_backends(metrics_page& page, const result_table& of)
         ++of_it.used;
         ++used_count;
     }
-    page.begin("pgpool2_backend_total", "gauge", "Places for connections to servers.");
+    page.begin("pgpool2_backend_total", "gauge", "Number of server connection slots.");
     page.add({}, std::uint64_t{table.rows().size()});
     page.begin("pgpool2_backend_used", "gauge", "Connections to servers, idle ones included.");
     page.add({}, used_count);
-    page.begin("pgpool2_backend_used_ratio", "gauge", "Share of the places that is taken.");
+    page.begin("pgpool2_backend_used_ratio", "gauge", "Fraction of slots in use.");
     page.add({}, static_cast<double>(used_count) /
                      static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
     std::erase_if(order, [&](std::string_view pid) { return processes[pid].used == 0; });
     for (std::size_t i = 0; i < order.size(); ++i) processes[order[i]].slot = i;
-    page.begin("pgpool2_backend_by_process_total", "gauge", "Places of one session.");
+    page.begin("pgpool2_backend_by_process_total", "gauge",
+               "Server connection slots of a session.");
     for (std::size_t i = 0; i < order.size(); ++i)
         page.add({{"pool_pid", std::to_string(i)}}, processes[order[i]].total);
-    page.begin("pgpool2_backend_by_process_used_ratio", "gauge", "Share of them that is taken.");
+    page.begin("pgpool2_backend_by_process_used_ratio", "gauge",
+               "Fraction of a session's slots in use.");
     for (std::size_t i = 0; i < order.size(); ++i) {
         const auto& each = processes[order[i]];
         page.add({{"pool_pid", std::to_string(i)}},
                  static_cast<double>(each.used) / static_cast<double>(each.total));
     }
-    page.begin("pgpool2_backend_by_process_used", "gauge", "A connection of one session.");
+    page.begin("pgpool2_backend_by_process_used", "gauge", "Server connection held by a session.");
     for (const auto& row : table.rows()) {
         if (table.at(row, "username").empty()) continue;
         page.add({{"pool_pid", std::to_string(processes[table.at(row, "pool_pid")].slot)},
@@ -141,12 +143,12 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
                               .everybody = &everybody,
                               .cache = core::report_of(gate.cache())};
     metrics_page page;
-    page.begin("pgpool2_up", "gauge", "Whether pgtorii answers.");
+    page.begin("pgpool2_up", "gauge", "Whether pgtorii is running.");
     page.add({}, std::uint64_t{1});
     const auto nodes = pool_nodes_table(source);
     add_servers(page, "pgpool2_pool_nodes", nodes, {"select_cnt"}, "counter");
     page.begin("pgpool2_pool_nodes_replication_delay", "gauge",
-               "Delay in bytes, or in seconds with delay_threshold_by_time.");
+               "Replication lag in bytes, or in seconds with delay_threshold_by_time.");
     const table_view table{nodes};
     for (const auto& row : table.rows()) {
         // One that is measured as time has a unit behind it.
@@ -175,11 +177,12 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
                    "A column of SHOW pool_cache.");
         page.add({}, ha::fraction_from(cache.rows.front()[i]).value_or(0));
     }
-    page.begin("pgpool2_scrapes_total", "counter", "Requests for this page.");
+    page.begin("pgpool2_scrapes_total", "counter", "Number of scrapes.");
     page.add({}, this_one.number);
-    page.begin("pgpool2_last_scrape_error", "gauge", "0: a request that fails gets no page.");
+    page.begin("pgpool2_last_scrape_error", "gauge",
+               "Always 0, because a failed scrape returns no metrics.");
     page.add({}, std::uint64_t{0});
-    page.begin("pgpool2_last_scrape_duration_seconds", "gauge", "How long this page has taken.");
+    page.begin("pgpool2_last_scrape_duration_seconds", "gauge", "Duration of this scrape.");
     page.add({}, std::chrono::duration<double>{clock::now() - this_one.began}.count());
     return page.take();
 }

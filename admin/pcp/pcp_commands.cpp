@@ -97,10 +97,10 @@ outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::st
     case 'Z': gate.reload(); return succeed(out, 'z', std::nullopt);
     default: break;
     }
-    return refusal{.message = "PCP processing request",
-                   .detail = fmt::format("this version of pgtorii does not serve PCP packet type "
-                                         "\"{}\"",
-                                         asked.letter)};
+    return refusal{
+        .message = "PCP processing request",
+        .detail = fmt::format("this version of pgtorii does not support PCP packet type \"{}\"",
+                              asked.letter)};
 }
 
 /// What all members of the watchdog are to do. Returns nullopt if the command is for this one.
@@ -143,7 +143,7 @@ awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& ask
     if (!everybody) {
         co_return refusal{.message = asked.letter == 'P' ? "informing process info failed"
                                                          : "informing process count failed",
-                          .detail = "the sessions could not be counted"};
+                          .detail = "could not collect the session list"};
     }
     const auto source = source_of(gate, &*everybody);
     if (asked.letter == 'P') co_return add_process_info(out, source, asked.number, asked.text);
@@ -193,14 +193,14 @@ std::optional<core::stop_mode> stop_wanted_by(const pcp_request& asked)
 
 std::string deed_of(const pcp_request& asked)
 {
-    const std::string everywhere = " on all nodes of the watchdog";
+    const std::string everywhere = " on all watchdog nodes";
     switch (asked.letter) {
     case 'C': return fmt::format("attach node {}", asked.number);
     case 'D': return fmt::format("detach node {}", asked.number);
     case 'd': return fmt::format("detach node {} gracefully", asked.number);
     case 'J':
     case 'j': return fmt::format("promote node {}", asked.number);
-    case 'G': return "forget all cached results";
+    case 'G': return "invalidate the query cache";
     case 'O': return fmt::format("recover node {}", asked.number);
     case 'T': return "stop";
     case 't': return "stop" + everywhere;

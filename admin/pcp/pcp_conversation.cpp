@@ -168,7 +168,7 @@ pcp_conversation::step pcp_conversation::read_command(char letter, std::string_v
     request_ = {.letter = letter};
     if (!read_argument(form->what, body, request_)) {
         return refuse(out, "invalid PCP packet",
-                      fmt::format("the argument of packet type \"{}\" can't be read",
+                      fmt::format("invalid argument for packet type \"{}\"",
                                   config::printable({&letter, 1})));
     }
     return step::command;

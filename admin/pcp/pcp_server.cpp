@@ -33,7 +33,7 @@ pcp_conversation::salt random_salt()
 {
     pcp_conversation::salt made{};
     if (::getrandom(made.data(), made.size(), 0) != static_cast<ssize_t>(made.size()))
-        throw std::runtime_error{"the system has no random numbers"};
+        throw std::runtime_error{"could not generate random salt"};
     return made;
 }
 

@@ -19,7 +19,7 @@ struct connection {
 /// socket is looked for where Pgpool-II has it. Throws refused.
 connection connect_to(const std::string& host, int port);
 
-/// Waits until the conversation is done. `trace` is shown what --debug wants, if it is not null.
+/// Runs the conversation to its end. Writes the output of --debug to `trace`, unless that is null.
 /// Throws refused if the connection ends before.
 void run_conversation(conversation& exchange, const runtime::descriptor& socket,
                       std::ostream* trace);

@@ -196,7 +196,9 @@ void print_failovers(const answer_rows& rows, const call& asked, std::ostream& o
         for (std::size_t index = 0; index < titles.size(); ++index) values.push_back(fields[index]);
         print_record(titles, values, asked.is_verbose, out);
     }
-    if (rows.empty()) out << "No failover has happened\n\n";
+    if (rows.empty())
+        out << "No failover has occurred\n"
+               "\n";
 }
 
 void print_settings(const answer_rows& rows, const call& asked, std::ostream& out)

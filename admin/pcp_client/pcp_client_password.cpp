@@ -79,7 +79,7 @@ std::optional<config::secret> read_password(const std::string& path, std::string
     };
     if (kind != std::filesystem::file_type::regular) return ignore("is not a plain file");
     const auto file = config::read_secret_file(path, file_bytes_max);
-    if (file.failure != 0) return ignore("can't be read");
+    if (file.failure != 0) return ignore("could not be read");
     if (file.is_open_to_group || file.is_open_to_others)
         return ignore("has group or world access; permissions should be u=rw (0600) or less");
     return find_password(file.bytes.view(), host, port, user, database);

@@ -50,37 +50,37 @@ std::string mode(const call& asked)
 }
 
 constexpr program programs[] = {
-    {"pcp_attach_node", "let a node take part again", "n", &node, true,  //
+    {"pcp_attach_node", "attach a backend node", "n", &node, true,  //
      'C', 0, 'c', number<0>, print_done},
-    {"pcp_detach_node", "take a node out", "ng", &node, true,  //
+    {"pcp_detach_node", "detach a backend node", "ng", &node, true,  //
      'D', 'd', 'd', number<0>, print_done},
     {"pcp_failover_history", "show failovers and switchovers", "", nullptr, false,  //
      'Y', 0, 'y', nothing, print_failovers},
-    {"pcp_health_check_stats", "show figures of a node's health check", "n", &node, true,  //
+    {"pcp_health_check_stats", "show the health check statistics of a node", "n", &node, true,  //
      'H', 0, 'h', number<0>, print_health_check},
-    {"pcp_invalidate_query_cache", "forget all cached results", "", nullptr, false,  //
+    {"pcp_invalidate_query_cache", "invalidate the query cache", "", nullptr, false,  //
      'G', 0, 'g', nothing, print_done},
-    {"pcp_log_rotate", "begin a new log file", "s", nullptr, false,  //
+    {"pcp_log_rotate", "rotate the log file", "s", nullptr, false,  //
      'V', 0, 'v', scope, print_done},
-    {"pcp_node_count", "show how many nodes there are", "", nullptr, false,  //
+    {"pcp_node_count", "show the number of backend nodes", "", nullptr, false,  //
      'L', 0, 'l', nothing, print_node_count},
-    {"pcp_node_info", "show one node, or all", "na", &node, false,  //
+    {"pcp_node_info", "show information about one or all backend nodes", "na", &node, false,  //
      'I', 0, 'i', number<-1>, print_nodes},
     {"pcp_pool_status", "show the configuration", "", nullptr, false,  //
      'B', 0, 'b', nothing, print_settings},
     {"pcp_proc_count", "list the processes that serve clients", "", nullptr, false,  //
      'N', 0, 'n', nothing, print_process_ids},
-    {"pcp_proc_info", "show connections of one process, or of all", "PA", &process, false,  //
+    {"pcp_proc_info", "show the connections of one or all processes", "PA", &process, false,  //
      'P', 0, 'p', number<0>, print_processes},
-    {"pcp_promote_node", "make a node the primary", "ngS", &node, true,  //
+    {"pcp_promote_node", "promote a node to primary", "ngS", &node, true,  //
      'J', 'j', 'd', promotion, print_done},
-    {"pcp_recovery_node", "make a node anew from the primary", "n", &node, true,  //
+    {"pcp_recovery_node", "rebuild a node from the primary (online recovery)", "n", &node, true,  //
      'O', 0, 'c', number<0>, print_done},
-    {"pcp_reload_config", "read the configuration again", "s", nullptr, false,  //
+    {"pcp_reload_config", "reload the configuration", "s", nullptr, false,  //
      'Z', 0, 'z', scope, print_done},
     {"pcp_stop_pgpool", "stop the server", "ms", nullptr, false,  //
      'T', 't', 't', mode, print_done},
-    {"pcp_watchdog_info", "show the watchdog's nodes", "N", &watchdog, false,  //
+    {"pcp_watchdog_info", "show the watchdog nodes", "N", &watchdog, false,  //
      'W', 0, 'w', number<-1>, print_watchdog},
 };
 

@@ -70,7 +70,7 @@ bool is_from_other_site(const web_request& request)
 web_answer ask_for_credentials(const web_request& request)
 {
     const bool is_script = !request.fetch_mode.empty() && request.fetch_mode != "navigate";
-    auto answer = web_error(401, "log in as a user of pcp.conf, or with a token");
+    auto answer = web_error(401, "authentication required: use a user from pcp.conf or a token");
     answer.fields.emplace_back("WWW-Authenticate",
                                is_script ? "Bearer realm=\"pgtorii\"" : "Basic realm=\"pgtorii\"");
     return answer;

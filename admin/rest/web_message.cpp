@@ -131,11 +131,11 @@ web_reader::step web_reader::next(std::string& input)
         if (failure || used == 0) break;
     }
     if (failure == http::error::header_limit)
-        return refuse(431, "the head of the request is too long");
+        return refuse(431, "request header is too large (limit 16 kB)");
     if (failure == http::error::body_limit)
-        return refuse(413, "the body of the request is too long");
+        return refuse(413, "request body is too large (limit 256 kB)");
     if (failure && failure != http::error::need_more)
-        return refuse(400, fmt::format("this is no HTTP request: {}", failure.message()));
+        return refuse(400, fmt::format("invalid HTTP request: {}", failure.message()));
     if (!reading.is_done()) {
         if (!reading.is_header_done() || parser_->was_invited) return step::wait;
         if (reading.get()[http::field::expect] != "100-continue") return step::wait;
@@ -157,7 +157,7 @@ web_reader::step web_reader::next(std::string& input)
                 .fetch_mode = text_of(message["Sec-Fetch-Mode"]),
                 .keeps_alive = message.keep_alive()};
     if (!read_target({message.target().data(), message.target().size()}))
-        return refuse(400, "the path of the request can't be read");
+        return refuse(400, "invalid request target");
     return step::request;
 }
 

@@ -88,7 +88,7 @@ awaitable<web_answer> reload_parameters(web_call& call)
 awaitable<web_answer> explain_statement(web_call& call)
 {
     const auto* const sql = call.body.if_contains("sql");
-    if (!sql || !sql->is_string()) co_return web_error(400, "\"sql\" must be a text");
+    if (!sql || !sql->is_string()) co_return web_error(400, "\"sql\" must be a string");
     const auto& text = sql->get_string();
     const auto settings = call.house.gate.settings();
     const auto& view = call.house.gate.view();

@@ -24,7 +24,7 @@ std::string_view unreadiness_of(const web_house& house)
     if (view.main_node() < 0) return "no server is up";
     if (view.is_valid(view.primary) &&
         view.nodes[static_cast<std::size_t>(view.primary)].is_failing)
-        return "the primary fails its checks";
+        return "the primary is failing health checks";
     const bool has_primaries =
         house.gate.settings()->backend_clustering_mode != config::clustering_mode::raw;
     return has_primaries && view.primary < 0 && view.leaving < 0 ? "no primary is known" : "";
@@ -125,10 +125,10 @@ awaitable<web_answer> get_metrics(web_call& call)
     const auto format = call.request.query.find("format");
     if (format == call.request.query.end())
         co_return web_answer{.body = metrics_of(gate), .type = type};
-    if (format->second != "pgpool2") co_return web_error(400, "format can only be pgpool2");
+    if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");
     const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
     const auto everybody = co_await call.house.gate.take_census();
-    if (!everybody) co_return web_error(503, "the sessions could not be counted");
+    if (!everybody) co_return web_error(503, "could not collect the session list");
     co_return web_answer{.body = pgpool2_metrics_of(gate, *everybody, this_one), .type = type};
 }
 

@@ -40,7 +40,7 @@ constexpr web_route routes[] = {
     {"POST", "/api/servers/{id}/promote", act, &promote_server, "promote node"},
     {"POST", "/api/servers/{id}/recover", act, &recover_server, "recover node"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
-    {"POST", "/api/cache/forget", act, &forget_cache, "forget all cached results"},
+    {"POST", "/api/cache/forget", act, &forget_cache, "invalidate the query cache"},
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 
@@ -91,8 +91,9 @@ found_route find_route(const web_request& request)
     }
     if (allowed.empty())
         return {.refusal =
-                    web_error(404, "there is nothing here; /openapi.json tells what there is")};
-    auto refusal = web_error(405, fmt::format("this path takes {} only", allowed));
+                    web_error(404, "path not found: see /openapi.json for the available paths")};
+    auto refusal =
+        web_error(405, fmt::format("method not allowed: this path accepts only {}", allowed));
     refusal.fields.emplace_back("Allow", allowed);
     return {.refusal = std::move(refusal)};
 }
@@ -105,9 +106,9 @@ runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& rou
         // A form of another page can't send this type.
         const auto type = lower_case(request.content_type);
         if (!request.body.empty() && !type.starts_with("application/json"))
-            co_return web_error(415, "the body must have the type application/json");
+            co_return web_error(415, "request body must have content type application/json");
         auto body = read_body(request);
-        if (!body) co_return web_error(400, "the body is no JSON object");
+        if (!body) co_return web_error(400, "request body is not a JSON object");
         call.body = std::move(*body);
     }
     co_return co_await route.serve(call);

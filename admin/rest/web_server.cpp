@@ -126,7 +126,7 @@ awaitable<bool> web_server::take_step(client_state& client)
 awaitable<web_answer> web_server::answer(client_state& client, const web_request& request)
 {
     if (is_from_other_site(request))
-        co_return web_error(403, "requests that pages of other sites make are refused");
+        co_return web_error(403, "cross-site requests are not allowed");
     auto found = find_route(request);
     if (!found.route) co_return std::move(found.refusal);
     const auto settings = gate_.settings();
@@ -152,7 +152,8 @@ awaitable<web_answer> web_server::answer(client_state& client, const web_request
 awaitable<web_answer> web_server::refuse(client_state& client, const web_request& request,
                                          const web_visitor& visitor)
 {
-    if (visitor.right != web_right::none) co_return web_error(403, "this token may only read");
+    if (visitor.right != web_right::none)
+        co_return web_error(403, "permission denied: the token is read-only");
     if (visitor.is_denied) {
         log_client(client.connection.address(), message_level::warning,
                    fmt::format("REST: authentication failed for user \"{}\"", visitor.name));

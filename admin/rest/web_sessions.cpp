@@ -54,7 +54,7 @@ json::object session_of(const core::session_facts& each)
 
 web_answer not_counted()
 {
-    return web_error(503, "the sessions could not be counted");
+    return web_error(503, "could not collect the session list");
 }
 
 json::object pool_of(const std::pair<std::string, std::string>& key, const pool_sum& sum)

@@ -51,7 +51,7 @@ std::vector<routing::reason> reasons_named(std::string_view list)
         constexpr auto last = static_cast<int>(routing::reason::local_command);
         while (number <= last && routing::name_of(static_cast<routing::reason>(number)) != name)
             ++number;
-        if (number > last) throw unusable{fmt::format("there is no reason \"{}\"", name)};
+        if (number > last) throw unusable{fmt::format("unrecognized reason \"{}\"", name)};
         found.push_back(static_cast<routing::reason>(number));
         if (name.size() == list.size()) return found;
         list.remove_prefix(name.size() + 1);
@@ -62,7 +62,7 @@ assumption assumption_named(std::string_view name)
 {
     if (name == "read") return assumption::read;
     if (name == "write") return assumption::write;
-    throw unusable{fmt::format("--assume-functions is read or write, not \"{}\"", name)};
+    throw unusable{fmt::format("--assume-functions must be read or write, not \"{}\"", name)};
 }
 
 void apply(int found, const std::string& argument, options& asked)
@@ -78,7 +78,7 @@ void apply(int found, const std::string& argument, options& asked)
     case option_fail_on: asked.fails_on = reasons_named(argument); break;
     case option_format:
         asked.format = format_named(argument);
-        if (!asked.format) throw unusable{fmt::format("there is no format \"{}\"", argument)};
+        if (!asked.format) throw unusable{fmt::format("unrecognized format \"{}\"", argument)};
         break;
     case option_json: asked.is_json = true; break;
     case option_schema: asked.schema = argument; break;
@@ -89,27 +89,29 @@ void apply(int found, const std::string& argument, options& asked)
 }  // namespace
 
 const char* const options_help =
-    R"(Tells where statements would go under a configuration, and why. Off line: no server is asked.
+    R"(Shows where statements would be routed under a configuration, and why. Does not connect to any server.
 
 Usage:
   pgtorii route --config FILE [OPTION]... [INPUT]...
 
-INPUT is SQL as psql reads it, or a server's log in csvlog or jsonlog format; "-", or none: standard input.
+INPUT is a psql script, or a server log in csvlog or jsonlog format. With "-" or no INPUT, standard input is read.
 
 Options:
-  -f, --config=FILE             pgpool.conf
-      --against=FILE            tell which statements would go elsewhere under this one
-      --format=FORMAT           sql, csvlog or jsonlog; else it is recognised
-      --schema=FILE             what pg_dump --schema-only has written: functions, views, tables
-      --assume-functions=WHAT   read or write: what functions do that neither PostgreSQL nor the schema file has
+  -f, --config=FILE             path of pgpool.conf
+      --against=FILE            list the statements that this configuration would route differently
+      --format=FORMAT           sql, csvlog or jsonlog (default: detect)
+      --schema=FILE             output of pg_dump --schema-only, for functions, views and tables
+      --assume-functions=WHAT   read or write: how to treat functions that are neither built in nor
+                                in the schema file
       --user, --database, --application-name
-                                of the session that runs a script: for the redirect lists
-      --fail-on=REASON,...      exit with 1 when one of these reasons has occurred
-      --json                    the report as JSON
-  -v, --verbose                 each statement too
-  -h, --help                    this text
+                                session properties of a script, for the redirect lists
+      --fail-on=REASON,...      exit with 1 if one of these routing reasons occurs
+      --json                    write the report as JSON
+  -v, --verbose                 also list each statement
+  -h, --help                    show this help
 
-Exit code: 0; 1: statements go elsewhere (--against), or a reason of --fail-on; 2: something can't be used.
+Exit code: 0 on success; 1 if statements are routed differently (--against) or a --fail-on reason occurs;
+2 if an argument or a file is invalid.
 )";
 
 options parse_options(std::span<const std::string> arguments)
@@ -119,12 +121,12 @@ options parse_options(std::span<const std::string> arguments)
         arguments, short_options, long_options,
         [&asked](int found, const std::string& argument) { apply(found, argument, asked); },
         [](bool lacks_value, const std::string& word) {
-            throw unusable{lacks_value ? fmt::format("option \"{}\" needs a value", word)
-                                       : fmt::format("unknown or misused option \"{}\"", word)};
+            throw unusable{lacks_value ? fmt::format("option \"{}\" requires an argument", word)
+                                       : fmt::format("invalid option \"{}\"", word)};
         });
     if (asked.inputs.empty()) asked.inputs.emplace_back("-");
     if (asked.config.empty() && !asked.wants_help)
-        throw unusable{"name a configuration with --config"};
+        throw unusable{"no configuration file specified: use --config"};
     return asked;
 }
 

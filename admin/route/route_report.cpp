@@ -182,16 +182,24 @@ void report::print_text(const report_frame& frame, std::ostream& out) const
 
 void report::print_differences(const report_frame& frame, std::ostream& out) const
 {
-    out << fmt::format("\n{} would go elsewhere under {}\n",
+    out << fmt::format("\n"
+                       "{} would be routed differently under {}\n",
                        counted(difference_count_, "statement"), frame.other_configuration);
     for (const auto& each : differences_) {
-        out << fmt::format("\n{}: {} of this text\n    {}\n    {}: {}\n    {}: {}\n", each.where,
-                           counted(each.count, "statement"), one_line(each.sample, line_bytes_max),
-                           frame.configuration, verdict_text(each.here), frame.other_configuration,
+        out << fmt::format("\n"
+                           "{}: {} with this text\n"
+                           "    {}\n"
+                           "    {}: {}\n"
+                           "    {}: {}\n",
+                           each.where, counted(each.count, "statement"),
+                           one_line(each.sample, line_bytes_max), frame.configuration,
+                           verdict_text(each.here), frame.other_configuration,
                            verdict_text(each.there));
     }
     if (untold_differences_ > 0)
-        out << fmt::format("\nand {} of other texts\n", counted(untold_differences_, "statement"));
+        out << fmt::format("\n"
+                           "and {} with other texts\n",
+                           counted(untold_differences_, "statement"));
 }
 
 void report::print_json(const report_frame& frame, std::ostream& out) const

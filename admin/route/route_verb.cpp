@@ -32,7 +32,7 @@ core::settings_ptr load(const std::string& path)
     // At a start a missing file is Pgpool-II's warning; here it would judge by the defaults.
     std::error_code unknown;  // then reading it tells why
     if (!std::filesystem::exists(path, unknown) && !unknown)
-        throw unusable{fmt::format("there is no file \"{}\"", path)};
+        throw unusable{fmt::format("file \"{}\" does not exist", path)};
     auto outcome = config::load_file(path);
     auto warnings = config::warn_if_no_backend(outcome.values, path);
     std::ranges::move(warnings, std::back_inserter(outcome.diagnostics));
@@ -44,7 +44,7 @@ core::settings_ptr load(const std::string& path)
     }
     if (!errors.empty()) throw unusable{errors};
     if (std::ranges::none_of(outcome.values.backends, &config::backend::configured))
-        throw unusable{fmt::format("{}: no server is configured (backend_hostname0 ...)", path)};
+        throw unusable{fmt::format("{}: no backend is configured (backend_hostname0 ...)", path)};
     return std::make_shared<const config::settings>(std::move(outcome.values));
 }
 
@@ -57,7 +57,7 @@ catalog_model catalog_of(const options& asked)
         throw unusable{
             fmt::format("could not open \"{}\": {}", asked.schema, std::strerror(errno))};
     if (catalog.add_schema(schema) == 0)
-        throw unusable{fmt::format("\"{}\" defines nothing", asked.schema)};
+        throw unusable{fmt::format("schema file \"{}\" contains no definitions", asked.schema)};
     return catalog;
 }
 
@@ -147,30 +147,30 @@ private:
             terminal_ << "WARNING:  " << what << '\n';
         };
         if (input.unreadable > 0) {
-            say(fmt::format("{} lines or records could not be read; the first: {}",
-                            input.unreadable, first_unreadable_));
+            say(fmt::format("could not read {} lines or records, the first at {}", input.unreadable,
+                            first_unreadable_));
         }
         if (input.has_plain_log) {
-            say("a log in the format stderr was skipped: set log_destination to csvlog or jsonlog "
-                "on the server");
+            say("skipped a log in stderr format: set log_destination to csvlog or jsonlog on the "
+                "server");
         }
-        if (input.is_given_up) say("a quote has no end: what follows it was not read");
-        if (input.is_broken_off) say("an input could not be read to its end");
+        if (input.is_given_up) say("unterminated quoted string: the rest of the input was skipped");
+        if (input.is_broken_off) say("could not read an input file to its end");
         if (input.backslash_lines > 0)
-            say(fmt::format("{} backslash commands of psql were skipped", input.backslash_lines));
+            say(fmt::format("skipped {} psql meta-commands", input.backslash_lines));
         if (here_->forgotten_sessions() > 0) {
-            say(fmt::format("more than {} sessions were open at once: {} that were silent longest "
-                            "count as ended",
+            say(fmt::format("more than {} sessions were open at once: the {} that were idle "
+                            "longest were treated as closed",
                             judge::open_sessions_max, here_->forgotten_sessions()));
         }
         if (report_.statement_count() == 0 && has_log_) {
-            say("no statement was found: is log_statement or log_min_duration_statement on, and "
-                "lc_messages English?");
+            say("no statements found: check that log_statement or log_min_duration_statement is "
+                "enabled and that lc_messages is English");
         }
         const auto unknown = report_.count_of(routing::reason::catalog_unknown);
         if (unknown > 0) {
-            say(fmt::format("{} statements depend on what the catalog says of their names; "
-                            "--schema and --assume-functions tell",
+            say(fmt::format("routing of {} statements depends on the system catalog: use --schema "
+                            "or --assume-functions",
                             unknown));
         }
     }

@@ -112,7 +112,7 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
     if (command->needs_census) {
         everybody = co_await gate_.take_census();
         if (!everybody) {
-            refuse(out, "the sessions could not be counted");
+            refuse(out, "could not collect the session list");
             co_return;
         }
     }
@@ -157,7 +157,7 @@ awaitable<std::string> console::pause(const core::console_question& asked, std::
     gate_.pause(database);
     if (co_await gate_.wait_until_unused(database, asked.is_wanted)) co_return std::string{};
     gate_.resume(database);
-    co_return "the pause has ended before it was complete";
+    co_return "PAUSE was canceled before it completed";
 }
 
 /// Whether clients have used this database since the start: there is no list of others.

@@ -94,7 +94,7 @@ show_answer answer_to(const core::local_commands::question& asked, const admin_s
     case routing::statement_kind::pgpool_cache_delete: return done("SET");
     default:
         return refusal(protocol::sqlstate::feature_not_supported,
-                       "this statement is not served by pgtorii");
+                       "this statement is not supported by pgtorii");
     }
 }
 

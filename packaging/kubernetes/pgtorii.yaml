@@ -1,5 +1,5 @@
 # pgtorii in front of the cluster "pg" of CloudNativePG. With Zalando's operator the services are called pg and pg-repl, and the
-# secret postgres.pg.credentials.postgresql.acid.zalan.do. docs/containers.md tells what to change.
+# secret postgres.pg.credentials.postgresql.acid.zalan.do. docs/containers.md describes what to change.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -22,7 +22,7 @@ data:
     health_check_period = 5
     health_check_timeout = 5
 
-    # 3 pods (while one is replaced) * 15 * 2 connections: below the 97 that PostgreSQL lets in by default
+    # 3 pods (while one is replaced) * 15 * 2 connections: below the 97 that PostgreSQL accepts by default
     num_init_children = 15
     max_pool = 2
     worker_threads = 2
@@ -42,7 +42,7 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # 10 s of preStop, then SIGINT: clients are told, and connect again.
+      # 10 s of preStop, then SIGINT: clients get an error and reconnect.
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
@@ -60,7 +60,7 @@ spec:
         - name: pgtorii
           image: registry.example.com/pgtorii:0.1.0
           env:
-            # A user of the applications. Others are in PGPOOL_POSTGRES_CUSTOM_USERS, or passed through to the primary.
+            # An application user. Other users are listed in PGPOOL_POSTGRES_CUSTOM_USERS, or passed through to the primary.
             - name: PGPOOL_HEALTH_CHECK_USER
               valueFrom: {secretKeyRef: {name: pg-app, key: username}}
             - name: PGPOOL_HEALTH_CHECK_PASSWORD

@@ -1,4 +1,4 @@
-# For the Prometheus operator. Its `serviceMonitorSelector` may want a label more.
+# For the Prometheus operator. Its `serviceMonitorSelector` may require an additional label.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

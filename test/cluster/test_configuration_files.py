@@ -102,7 +102,7 @@ def test_what_can_not_be_written_anew_is_told():
         assert told.returncode == 1 and told.stdout == "" and "pgpool.conf:1: error: " in told.stderr, told
     # As "upgrade-config pgpool.conf > pgpool.conf" finds it.
     told = call("upgrade-config", directory_with(pgpool="") / "pgpool.conf")
-    assert told.returncode == 1 and "another file" in told.stderr, told
+    assert told.returncode == 1 and "must be different files" in told.stderr, told
     for wrong in ([], ["/nonexistent/pgpool.conf"], ["a", "b"], ["--nothing"]):
         told = call("upgrade-config", *wrong)
         assert told.returncode == 1 and told.stdout == "" and told.stderr, told

@@ -115,17 +115,17 @@ def test_an_unknown_variable_is_named_and_the_link_to_a_service_is_not():
                   PGPOOL_STATS_PORT_9719_TCP_ADDR="10.0.0.1")
     code, told = entry.call("--check-config")
     assert code == 0
-    assert told.splitlines()[:-1] == ["entrypoint: warning: PGPOOL_TIMEOUTS is not known, and has no effect"]
+    assert told.splitlines()[:-1] == ["entrypoint: warning: PGPOOL_TIMEOUTS is not recognized and has no effect"]
 
 
 def test_what_is_missing_or_wrong_is_one_line():
     nodes = {"PGPOOL_BACKEND_NODES": "0:pg"}
     for variables, words in (
-            ({}, "no server is named"),
+            ({}, "no backend is configured"),
             (nodes, "PGPOOL_SR_CHECK_USER"),
             ({"PGPOOL_BACKEND_NODES": "pg:5432"}, "is not NUMBER:HOST:PORT"),
-            ({**nodes, "PGPOOL_SR_CHECK_PASSWORD_FILE": "/nowhere"}, "/nowhere can't be read"),
-            ({**nodes, "PGPOOL_SR_CHECK_USER": "a\nb"}, "has a line end"),
+            ({**nodes, "PGPOOL_SR_CHECK_PASSWORD_FILE": "/nowhere"}, "could not read file /nowhere"),
+            ({**nodes, "PGPOOL_SR_CHECK_USER": "a\nb"}, "contains a line break"),
             ({**nodes, "PGPOOL_POSTGRES_CUSTOM_USERS": "a,b"}, "names 2 users"),
             ({**nodes, "PGPOOL_ENABLE_LDAP": "yes"}, "ldap")):
         code, told = Entry(**variables).call("--check-config")

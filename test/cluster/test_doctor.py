@@ -73,23 +73,23 @@ def test_a_good_configuration_has_no_finding_and_nothing_is_changed(cluster):
 
 def test_files_come_first(cluster):
     doctor = Doctor(*cluster.servers, port="abc")
-    assert "pgpool.conf:" in doctor.lines[0] and "servers were not asked" in doctor.lines[-1], doctor.lines
+    assert "pgpool.conf:" in doctor.lines[0] and "servers were not checked" in doctor.lines[-1], doctor.lines
 
 
 def test_users_who_can_not_log_in(cluster):
     Doctor(cluster.primary, sr_check_user="salted").has_one(
-        'sr_check_user "salted" can\'t log in', "none is configured", "pgtorii passwd -m -u salted")
+        'sr_check_user "salted" could not log in', "none is configured", "pgtorii passwd -m -u salted")
     Doctor(cluster.primary, sr_check_user="other", sr_check_password="wrong").has_one(
-        "password authentication failed", "Write the right password: sr_check_password = ")
+        "password authentication failed", "Set the correct password: sr_check_password = ")
     Doctor(cluster.primary, health_check_user="refused", health_check_period=5).has_one(
         'health_check_user "refused"', "no pg_hba.conf entry", "host postgres refused 127.0.0.1/32 scram-sha-256")
     Doctor(cluster.primary, sr_check_database="nowhere").has_one('"nowhere" does not exist', "sr_check_database = ")
     Doctor(cluster.primary, auth_user="salted", auth_query="SELECT 1, 2").has_one(
         'auth_user "salted"', "auth_password = ")
     Doctor(cluster.primary, auth_user="plain", auth_query="SELECT rolname, rolpassword FROM pg_authid").has_one(
-        "auth_query is refused: permission denied")
-    Doctor(cluster.primary, auth_query="SELECT $1").has_one("auth_query is refused", "1 columns")
-    Doctor(cluster.primary, auth_query="SELECT 1, 2").has_one("auth_query is refused", "$1")
+        "auth_query failed: permission denied")
+    Doctor(cluster.primary, auth_query="SELECT $1").has_one("auth_query failed", "1 columns")
+    Doctor(cluster.primary, auth_query="SELECT 1, 2").has_one("auth_query failed", "$1")
 
 
 def test_a_port_of_pcp_that_is_taken(cluster):
@@ -101,7 +101,7 @@ def test_secrets_that_do_not_log_in(cluster):
     verifier = cluster.primary.one("SELECT rolpassword FROM pg_authid WHERE rolname = 'kept'")
     doctor = Doctor(cluster.primary, passwords=f"salted:wrong\nother:md5{'0' * 32}\nkept:{verifier}\nnobody:x\n")
     assert len(doctor.lines) == 3, doctor.lines
-    for line, (user, words) in zip(doctor.lines, [("nobody", "can't log in"), ("other", "md5 can't answer"),
+    for line, (user, words) in zip(doctor.lines, [("nobody", "could not log in"), ("other", "MD5 hash cannot be used"),
                                                   ("salted", "authentication failed")], strict=True):
         assert f'user "{user}"' in line and words in line, line
     stale = verifier.replace("SCRAM-SHA-256$4096:", "SCRAM-SHA-256$4097:")
@@ -110,13 +110,13 @@ def test_secrets_that_do_not_log_in(cluster):
 
 def test_sums_of_connections(cluster):
     doctor = Doctor(cluster.primary, num_init_children=50, max_pool=4)
-    doctor.has_one("lets in 97 connections", "50 * 4 = 200", "Write num_init_children = 23.")
+    doctor.has_one("lets in 97 connections", "50 * 4 = 200", "Set num_init_children = 23.")
     assert "1 warnings" in doctor.summary
 
 
 def test_a_name_that_no_standby_has(cluster):
     Doctor(*cluster.servers, backend_application_name1="server1").has_one(
-        "backend_application_name1 = 'server1'", 'has "standby1"', "Write backend_application_name1 = 'standby1'")
+        "backend_application_name1 = 'server1'", 'has "standby1"', "Set backend_application_name1 = 'standby1'")
 
 
 def test_rights_of_the_check(cluster):
@@ -127,7 +127,8 @@ def test_rights_of_the_check(cluster):
 def test_commands_that_can_not_run(cluster):
     directory = harness.make_directory()
     script = directory / "failover.sh"
-    Doctor(*cluster.servers, failover_command=f"{script} %d").has_one("failover_command", f"no file {script}")
+    Doctor(*cluster.servers, failover_command=f"{script} %d").has_one(
+        "failover_command", f"file {script} does not exist")
     script.write_text("#!/bin/sh\n")
     Doctor(*cluster.servers, fence_command=f"{script} %d").has_one("fence_command", f"Run chmod +x {script}")
 
@@ -142,7 +143,7 @@ def test_servers_that_are_gone_or_hang(cluster):
     standby = cluster.standbys[0]
     standby.freeze()
     try:
-        Doctor(*cluster.servers, connect_timeout=5000).has_one("node 1 ", "no answer within connect_timeout")
+        Doctor(*cluster.servers, connect_timeout=5000).has_one("node 1 ", "no response within connect_timeout")
     finally:
         standby.thaw()
     cluster.wait_for_replay()
@@ -158,16 +159,16 @@ def test_two_primaries_a_lone_standby_and_a_stranger():
         lone.run("ALTER SYSTEM SET primary_conninfo = ''")
         lone.run("SELECT pg_reload_conf()")
         harness.wait_until(lambda: lone.one("SELECT count(*) FROM pg_stat_wal_receiver") == 0, "it streams no more")
-        Doctor(cluster.primary, lone).has_one("node 1 ", "does not stream", f"port {cluster.primary.port}")
+        Doctor(cluster.primary, lone).has_one("node 1 ", "is not streaming", f"port {cluster.primary.port}")
         cluster.standbys[0].promote()
-        Doctor(cluster.primary, cluster.standbys[0]).has_one("nodes 0 and 1 are primaries")
+        Doctor(cluster.primary, cluster.standbys[0]).has_one("nodes 0 and 1 are running as primaries")
         stranger = other.primary
         stranger.stop(signal.SIGINT)
         shutil.rmtree(stranger.directory)
         harness.call(other.programs / "initdb", "-D", stranger.directory, "-U", "postgres", "-A", "trust", "--no-sync",
                      log=Path(other.directory) / "initdb.log")
         stranger.start()
-        Doctor(cluster.primary, stranger).has_one("node 1 ", "belongs to another cluster")
+        Doctor(cluster.primary, stranger).has_one("node 1 ", "is not in the same cluster")
 
 
 def test_no_byte_of_a_server_reaches_the_terminal_as_it_is(cluster):

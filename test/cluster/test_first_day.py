@@ -177,11 +177,12 @@ def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
     standby = f"host=127.0.0.1 port={cluster.standbys[0].port} user=boss"
     for arguments, password, words in (
             (f"'{user.conninfo}'", "wrong", "password authentication failed"),
-            (f"'{user.conninfo}'", "", "wants a password"),
-            (f"'{standby}'", PASSWORDS["boss"], "it is a standby"),
-            (f"--apply '{user.conninfo} user=watcher'", PASSWORDS["watcher"], "needs a superuser"),
+            (f"'{user.conninfo}'", "", "requires a password"),
+            (f"'{standby}'", PASSWORDS["boss"], "server is a standby"),
+            (f"--apply '{user.conninfo} user=watcher'", PASSWORDS["watcher"], "requires a superuser"),
             (f"--standby 127.0.0.1:{harness.hold_port()} '{user.conninfo}'", PASSWORDS["boss"], "refused"),
-            ("\"password='hidden host=x\"", "", "malformed"), ("'hots=x'", "", '"hots" is not supported'),
+            ("\"password='hidden host=x\"", "", "invalid connection string"),
+            ("'hots=x'", "", '"hots" is not supported'),
             ("port=99999", "", "invalid port"), ("", "", "one connection string")):
         done = user.call(f"pgtorii init {arguments}", PGPASSWORD=password)
         assert done.returncode == 1 and words in done.stdout and "hidden" not in done.stdout, done
@@ -191,7 +192,7 @@ def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
     assert done.returncode == 1 and "pool_hba.conf" in done.stdout, done
     assert [each.read_text() for each in user.home.iterdir()] == ["mine"]
     told = user.run(f"pgtorii init -D blind '{user.conninfo} user=alice'", PGPASSWORD=PASSWORDS["alice"])
-    assert "may not see the standbys" in told, told
+    assert "lacks permission to see the standbys" in told, told
 
 
 def test_rules_beside_the_configuration_count_and_are_named(cluster):
@@ -219,19 +220,20 @@ def test_the_hints_about_passwords_work_as_printed(cluster):
     user.write_conf(sr_check_password=None, enable_pool_hba="on")
     user.write("pool_hba.conf", "host all all all scram-sha-256\n")
     told = user.call("pgtorii check -f pgpool.conf").stdout
-    user.run(re.search(r"Run (pgtorii passwd .*?), or write", told)[1], "watches\n")
+    user.run(re.search(r"Run (pgtorii passwd .*?), or set", told)[1], "watches\n")
     told = user.run("pgtorii check -f pgpool.conf")
-    assert "neither pooled nor balanced" in told, told
+    assert "not be pooled or load-balanced" in told, told
     for form in ("", " --scram"):
-        user.run(re.search(r"for each user (.*)", told)[1].replace("NAME", "alice") + form, "wonderland\n")
+        user.run(re.search(r"for each user: (.*)", told)[1].replace("NAME", "alice") + form, "wonderland\n")
         assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
         with user.served():
             user.is_pooled_and_balanced()
-    assert "refuses this password" in user.call("pgtorii passwd --scram -m -u alice -f pgpool.conf", "wrong\n").stdout
+    assert "password authentication failed on node" in user.call("pgtorii passwd --scram -m -u alice -f pgpool.conf",
+                                                                 "wrong\n").stdout
     assert "alice:SCRAM-SHA-256$" in (user.home / "pool_passwd").read_text()
     user.write("pool_passwd", "watcher:TEXTwatches\nalice:" + user.run("pgtorii passwd --scram wonderland"))
     done = user.call("pgtorii check -f pgpool.conf")
-    assert done.returncode == 1 and 'SCRAM verifier of user "alice" is another one' in done.stdout, done
+    assert done.returncode == 1 and 'SCRAM verifier of user "alice" differs from the one' in done.stdout, done
 
 
 def test_a_session_with_an_unknown_password_says_why_it_is_not_pooled(cluster):
@@ -275,7 +277,7 @@ def test_what_fails_a_start_is_an_error_of_the_check(cluster):
 def test_the_hints_about_paths_lead_to_a_start(cluster):
     user = User(cluster)
     user.write_conf(pid_file_name="/proc/1/pid", unix_socket_directories="/proc/1", work_dir="/proc/1")
-    lines = re.findall(r"hint: Write (\w+ = '.*?')", user.call("pgtorii check -f pgpool.conf").stdout)
+    lines = re.findall(r"hint: Set (\w+ = '.*?')", user.call("pgtorii check -f pgpool.conf").stdout)
     assert len(lines) == 3, lines
     user.run("cat >> pgpool.conf", "\n".join(lines) + "\n")
     user.run("pgtorii check -f pgpool.conf")

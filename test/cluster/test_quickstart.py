@@ -51,7 +51,7 @@ def check_that_it_ends(process: subprocess.Popen, pids: list[int]) -> None:
 
 def test_a_signal_ends_all_that_it_started():
     with running(BUILT_ALREADY) as (process, log, root, ports):
-        log.wait_for("Ctrl-C ends all of it", alive=process)
+        log.wait_for("Ctrl-C stops everything", alive=process)
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as own:
             assert len(own.rows("SHOW POOL_NODES")) == 3
             servers = [int(path.read_text().split()[0]) for path in (root / ".demo").glob("*/postmaster.pid")]
@@ -62,7 +62,7 @@ def test_a_signal_ends_all_that_it_started():
 def test_its_primary_may_be_killed():
     """A session goes on; the next start has all three servers again, with the newest data."""
     with running(BUILT_ALREADY) as (process, log, root, ports):
-        log.wait_for("Ctrl-C ends all of it", alive=process)
+        log.wait_for("Ctrl-C stops everything", alive=process)
         pid = int((root / ".demo/primary/postmaster.pid").read_text().split()[0])
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as own:
             own.run("CREATE TABLE kept (i int)")
@@ -81,7 +81,7 @@ def test_its_primary_may_be_killed():
         harness.wait_for_end(process)
         mark = log.mark()
         again = harness.start_process(process.args, log.path, as_owner=False, environment=process.environment)
-        log.wait_for("Ctrl-C ends all of it", mark, alive=again)
+        log.wait_for("Ctrl-C stops everything", mark, alive=again)
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as own:
             assert own.one("SELECT count(*) FROM kept") == 1
             harness.wait_until(lambda: [row[11] for row in own.rows("SHOW POOL_NODES")].count("streaming") == 2,

@@ -200,7 +200,7 @@ def test_https_with_the_certificate_of_clients():
 
 def test_without_a_certificate_there_is_no_https_and_nothing_in_its_place():
     with harness.Cluster(0) as cluster, Gate(cluster, rest_ssl="on") as gate:
-        gate.log.wait_for("WARNING:  REST: there is no certificate", alive=gate.process)
+        gate.log.wait_for("WARNING:  REST: not listening: rest_ssl is on, but no certificate", alive=gate.process)
         with socket.socket() as line:
             assert line.connect_ex(("127.0.0.1", gate.rest_port)) != 0
 

@@ -100,15 +100,15 @@ def test_check_reports_what_cannot_work(cluster):
         running = gate.check()
         gate.stop()
         for report in (running, gate.check()):
-            for words in ("lacks CAP_NET_ADMIN", "lacks CAP_NET_RAW", "trusted_server_command can't be run: ping",
-                          "failback_command can't be run: sudo"):
+            for words in ("lacks CAP_NET_ADMIN", "lacks CAP_NET_RAW", "trusted_server_command cannot be run: ping",
+                          "failback_command cannot be run: sudo"):
                 assert words in report, report
         gate.unit = UNIT
         assert ": 0 errors" in gate.check(), gate.check()
         gate.write_conf(work_dir="/tmp", wd_escalation_command="/no/such/script",
                         **{name: text.replace("eth0", "eth7") for name, text in RECIPE.items()})
         report = gate.check()
-        for words in ("interface eth7", "work_dir is /tmp", "wd_escalation_command can't be run"):
+        for words in ("interface eth7", "work_dir is /tmp", "wd_escalation_command cannot be run"):
             assert words in report, report
 
 

@@ -43,7 +43,7 @@ TEST_CASE("Only commands that are set are looked at")
     CHECK(commands_of(values)[0].parameter == "fence_command");
 }
 
-TEST_CASE("Why a program can't be run")
+TEST_CASE("Why a program cannot be run")
 {
     const temporary_directory here;
     REQUIRE(::chmod(here.path().c_str(), 0755) == 0);
@@ -79,7 +79,7 @@ TEST_CASE("A fault is told with the command that mends it")
                                     {program_fault::not_executable, "/etc/failover.sh"}, stranger);
     REQUIRE(told);
     CHECK(to_text(*told) ==
-          "pgpool.conf: error: failover_command can't be run: /etc/failover.sh is "
-          "not executable for user joe; hint: Run chmod +x /etc/failover.sh");
+          "pgpool.conf: error: failover_command cannot be run: /etc/failover.sh is "
+          "not executable by user joe; hint: Run chmod +x /etc/failover.sh");
     CHECK_FALSE(check_program("pgpool.conf", "failover_command", {}, stranger));
 }

@@ -117,25 +117,25 @@ TEST_CASE("A server that can't be reached has one line")
 {
     const auto refused =
         boost::system::errc::make_error_code(boost::system::errc::connection_refused);
-    CHECK(
-        finding_on("", failure(ha::verdict::absent, refused)) ==
-        "node 1 (db1:5433): error: it can't be reached: Connection refused; hint: Start PostgreSQL "
-        "there, with that address in its listen_addresses, or correct backend_hostname1 and "
-        "backend_port1.\n");
+    CHECK(finding_on("", failure(ha::verdict::absent, refused)) ==
+          "node 1 (db1:5433): error: could not connect to server: Connection refused; hint: Start "
+          "PostgreSQL on this node with that address in its listen_addresses, or correct "
+          "backend_hostname1 and "
+          "backend_port1.\n");
     CHECK_THAT(finding_on("", failure(ha::verdict::absent, ha::errc::check_late)),
-               Catch::Contains("no answer within connect_timeout"));
+               Catch::Contains("no response within connect_timeout"));
 }
 
 TEST_CASE("A login that fails names user, server, PostgreSQL's words and what to write")
 {
     const auto wrong = refusal("28P01", "password authentication failed for user \"checker\"");
     CHECK(finding_on("", wrong) ==
-          "node 1 (db1:5433): error: sr_check_user \"checker\" can't log in to database "
+          "node 1 (db1:5433): error: sr_check_user \"checker\" could not log in to database "
           "\"postgres\": "
           "password authentication failed for user \"checker\"; hint: Run pgtorii passwd -m -u "
-          "checker -f pgpool.conf, or write sr_check_password = '...'\n");
+          "checker -f pgpool.conf, or set sr_check_password = '...'\n");
     CHECK_THAT(finding_on("sr_check_password = 'x'\n", wrong),
-               Catch::Contains("Write the right password: sr_check_password = '...'"));
+               Catch::Contains("Set the correct password: sr_check_password = '...'"));
     CHECK_THAT(finding_on("", failure(ha::verdict::refused, ha::errc::password_missing)),
                Catch::Contains("none is configured; hint: Run pgtorii passwd -m -u checker"));
     CHECK_THAT(finding_on("", refusal("28000", "no pg_hba.conf entry for host \"10.0.0.5\", user "
@@ -148,7 +148,7 @@ TEST_CASE("A login that fails names user, server, PostgreSQL's words and what to
     CHECK_THAT(finding_on("", refusal("28000", "role \"checker\" does not exist")),
                Catch::Contains("CREATE ROLE \"checker\" LOGIN"));
     CHECK_THAT(finding_on("", refusal("3D000", "database \"postgres\" does not exist")),
-               Catch::Contains("Write sr_check_database = 'postgres'"));
+               Catch::Contains("Set sr_check_database = 'postgres'"));
     CHECK_THAT(finding_on("", refusal("42501", "permission denied")),
                Catch::Contains("GRANT CONNECT ON DATABASE \"postgres\" TO \"checker\""));
 }
@@ -177,20 +177,20 @@ TEST_CASE("Other users than that of the look have their own parameters")
     world here{"recovery_user = 'root'\n"};
     here.facts.servers[0].others.push_back(
         {.by = logins_at(here.of, here.of.node(0)).at(1), .seen = refusal("28P01", "no")});
-    CHECK_THAT(here.findings(), Catch::Contains("recovery_user \"root\" can't log in") &&
-                                    Catch::Contains("write recovery_password = '...'"));
+    CHECK_THAT(here.findings(), Catch::Contains("recovery_user \"root\" could not log in") &&
+                                    Catch::Contains("set recovery_password = '...'"));
 }
 
-TEST_CASE("Secrets of pool_passwd that can't log in")
+TEST_CASE("Secrets of pool_passwd that could not log in")
 {
     using kind = core::credential::kind;
     const auto unsupported = failure(ha::verdict::refused, ha::errc::authentication_unsupported);
-    CHECK(
-        finding_on(secret(kind::password, refusal("28P01", "wrong"))) ==
-        "pool_passwd: error: the secret of user \"alice\" can't log in at node 0: wrong; hint: Run "
-        "pgtorii passwd -m -u alice -f pgpool.conf\n");
+    CHECK(finding_on(secret(kind::password, refusal("28P01", "wrong"))) ==
+          "pool_passwd: error: could not log in with the stored password of user \"alice\" on node "
+          "0: wrong; hint: Run "
+          "pgtorii passwd -m -u alice -f pgpool.conf\n");
     CHECK_THAT(finding_on(secret(kind::md5, unsupported)),
-               Catch::Contains("md5 can't answer SCRAM-SHA-256"));
+               Catch::Contains("an MD5 hash cannot be used for SCRAM-SHA-256"));
     CHECK_THAT(finding_on(secret(kind::password, refusal("28000", "role does not exist"))),
                Catch::Contains("CREATE ROLE \"alice\" LOGIN"));
     auto verifier =
@@ -211,7 +211,7 @@ TEST_CASE("More connections than a server lets in, and how many would fit")
     here.told(1).connection_count_max = 200;
     CHECK_THAT(here.findings(),
                Catch::StartsWith("node 0 (db0:5432): warning: node 0 lets in 97 connections") &&
-                   Catch::Contains("hint: Write num_init_children = 23. Or: ") &&
+                   Catch::Contains("hint: Set num_init_children = 23. Alternatively: ") &&
                    !Catch::Contains("node 1"));
 }
 
@@ -227,25 +227,26 @@ TEST_CASE("Roles that don't fit")
     SECTION("two primaries")
     {
         here.told(1).in_recovery = false;
-        CHECK_THAT(here.findings(), Catch::Contains("nodes 0 and 1 are primaries"));
+        CHECK_THAT(here.findings(), Catch::Contains("nodes 0 and 1 are running as primaries"));
     }
     SECTION("another cluster")
     {
         here.told(1).system_identifier = 8;
-        CHECK_THAT(here.findings(),
-                   Catch::StartsWith("node 1 (db1:5433): error: it belongs to another cluster"));
+        CHECK_THAT(
+            here.findings(),
+            Catch::StartsWith("node 1 (db1:5433): error: server is not in the same cluster"));
     }
     SECTION("one server twice")
     {
         here.told(1) = here.told(0);
-        CHECK_THAT(here.findings(), Catch::Contains("it is the same server as node 0"));
+        CHECK_THAT(here.findings(), Catch::Contains("server is also configured as node 0"));
     }
     SECTION("a standby that doesn't stream")
     {
         here.told(1).is_receiving = false;
         here.told(0).receivers.clear();
-        CHECK_THAT(here.findings(), Catch::Contains("does not stream from the primary") &&
-                                        Catch::Contains("must lead to db0, port 5432"));
+        CHECK_THAT(here.findings(), Catch::Contains("is not streaming from the primary") &&
+                                        Catch::Contains("must point to db0, port 5432"));
     }
     CHECK(std::ranges::count(here.findings(), '\n') == 1);
 }
@@ -254,11 +255,11 @@ TEST_CASE("An application_name that matches no standby")
 {
     world here;
     here.told(0).receivers[0].application_name = "walreceiver";
-    CHECK(here.findings() ==
-          "pgpool.conf: warning: backend_application_name1 = 'second' is no standby's name: "
-          "pg_stat_replication of node 0 has \"walreceiver\"; hint: Write "
-          "backend_application_name1 = "
-          "'walreceiver', or set application_name=second in primary_conninfo of node 1.\n");
+    CHECK(
+        here.findings() ==
+        "pgpool.conf: warning: backend_application_name1 = 'second' matches no standby: "
+        "pg_stat_replication of node 0 has \"walreceiver\"; hint: Set backend_application_name1 = "
+        "'walreceiver', or set application_name=second in primary_conninfo of node 1.\n");
 }
 
 TEST_CASE("Rights that sr_check_user lacks")

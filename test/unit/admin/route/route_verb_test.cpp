@@ -91,7 +91,8 @@ TEST_CASE("route tells each statement when asked")
     CHECK(holds(found.out, "line:3: balanced (node 1), read_balanced: "));
 }
 
-TEST_CASE("route --against names the statements that would go elsewhere, once for each text")
+TEST_CASE(
+    "route --against names the statements that would be routed differently, once for each text")
 {
     const place here;
     const auto other = here.write(
@@ -100,16 +101,16 @@ TEST_CASE("route --against names the statements that would go elsewhere, once fo
                             "SELECT * FROM items;";
     const auto found = here.route({"--assume-functions=read", "--against", other}, sql);
     CHECK(found.exit_code == 1);
-    CHECK(holds(found.out, "2 statements would go elsewhere under " + other));
+    CHECK(holds(found.out, "2 statements would be routed differently under " + other));
     CHECK(holds(found.out,
-                "line:1: 2 statements of this text\n    SELECT * FROM orders WHERE id = 1\n"));
+                "line:1: 2 statements with this text\n    SELECT * FROM orders WHERE id = 1\n"));
     CHECK(holds(found.out, ": balanced (node 1), read_balanced: "));
     CHECK(holds(found.out, other + ": primary (node 0), query_pattern: "));
     CHECK_FALSE(holds(found.out, "items"));
 
     const auto same = here.route({"--against", here.path("pgpool.conf")}, sql);
     CHECK(same.exit_code == 0);
-    CHECK(holds(same.out, "0 statements would go elsewhere"));
+    CHECK(holds(same.out, "0 statements would be routed differently"));
 }
 
 TEST_CASE("route --fail-on makes reasons an exit code")
@@ -121,7 +122,7 @@ TEST_CASE("route --fail-on makes reasons an exit code")
     CHECK(here.route({"--fail-on=row_lock"}, sql).exit_code == 0);
     const auto unknown = here.route({"--fail-on=row_lock,"}, sql);
     CHECK(unknown.exit_code == 2);
-    CHECK(holds(unknown.terminal, "there is no reason \"\""));
+    CHECK(holds(unknown.terminal, "unrecognized reason \"\""));
 }
 
 TEST_CASE("What route can't use is exit code 2")
@@ -171,11 +172,11 @@ TEST_CASE("route reads several inputs, and warns of what it could not read")
     CHECK(holds(found.out, one + ":2: "));
     CHECK(holds(found.out, two + ":1: "));
     CHECK(holds(found.terminal,
-                "WARNING:  1 lines or records could not be read; the first: " + two + ":2\n"));
-    CHECK(holds(found.terminal, "1 backslash commands"));
+                "WARNING:  could not read 1 lines or records, the first at " + two + ":2\n"));
+    CHECK(holds(found.terminal, "skipped 1 psql meta-commands"));
     const auto silent = here.route({"--format=csvlog"}, "");
     CHECK(silent.exit_code == 0);
-    CHECK(holds(silent.terminal, "no statement was found"));
+    CHECK(holds(silent.terminal, "no statements found"));
 }
 
 TEST_CASE("Redirect lists look at the session that runs a script")
@@ -218,7 +219,7 @@ TEST_CASE("Differences are kept for a bounded number of texts")
     for (std::size_t i = 0; i < admin::route::report::difference_texts_max + 7; ++i)
         sql += "SELECT 1 AS column_" + std::to_string(i) + ";";
     const auto found = here.route({"--against", other}, sql);
-    CHECK(holds(found.out, "and 7 statements of other texts"));
+    CHECK(holds(found.out, "and 7 statements with other texts"));
 }
 
 TEST_CASE("A text is shown on one line")
