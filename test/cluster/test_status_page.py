@@ -59,7 +59,7 @@ def test_an_administrator_logs_in_and_changes_the_primary():
             log_in(page, pcp.PASSWORD)
             harness.wait_until(lambda: roles(page) == ["primary", "standby", "standby"], "the servers are shown")
             press(page, "[data-id='1'] .actions button")
-            assert "Make 127.0.0.1" in page.find_element(By.ID, "asked").text
+            assert "Promote 127.0.0.1" in page.find_element(By.ID, "asked").text
             page.find_element(By.ID, "no").click()
             for _ in range(20):
                 own.one("SELECT 1")
