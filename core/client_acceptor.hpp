@@ -5,7 +5,7 @@
 #include "core/runtime/event_set.hpp"
 #include "core/runtime/readiness.hpp"
 #include "core/runtime/task.hpp"
-#include "core/session/session_home.hpp"
+#include "core/session/worker/session_home.hpp"
 
 #include <list>
 #include <vector>

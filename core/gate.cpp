@@ -9,8 +9,8 @@
 #include "core/runtime/tls_loading.hpp"
 #include "core/service_manager.hpp"
 #include "core/session/client_session.hpp"
-#include "core/session/session_census.hpp"
-#include "core/session/unfinished_writes.hpp"
+#include "core/session/worker/session_census.hpp"
+#include "core/session/worker/unfinished_writes.hpp"
 #include "ha/consensus/agreed_record.hpp"
 
 #include <algorithm>

@@ -12,7 +12,7 @@
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/worker.hpp"
-#include "core/session/cluster_context.hpp"
+#include "core/session/worker/cluster_context.hpp"
 #include "core/signals.hpp"
 #include "core/state/node_counters.hpp"
 #include "core/watchdog_acceptor.hpp"

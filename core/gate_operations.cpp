@@ -2,7 +2,7 @@
 
 #include "core/gate.hpp"
 
-#include "core/session/session_census.hpp"
+#include "core/session/worker/session_census.hpp"
 
 #include <algorithm>
 

@@ -5,7 +5,7 @@
 #include "core/process_limits.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
-#include "core/session/session_census.hpp"
+#include "core/session/worker/session_census.hpp"
 
 #include <tuple>
 

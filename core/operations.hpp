@@ -5,7 +5,7 @@
 #include "core/command_line.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
-#include "core/session/console_question.hpp"
+#include "core/session/worker/console_question.hpp"
 #include "core/state/census.hpp"
 #include "core/state/node_counters.hpp"
 #include "core/state/pin_board.hpp"

@@ -2,7 +2,7 @@
 
 #include "admin/show/console_tables.hpp"
 #include "core/operations.hpp"
-#include "core/session/console_question.hpp"
+#include "core/session/worker/console_question.hpp"
 #include "protocol/writer.hpp"
 
 #include <string>

@@ -1,11 +1,11 @@
 #include "core/session/client_session.hpp"
 
-#include "core/session/client_login.hpp"
+#include "core/session/checkout/release.hpp"
 #include "core/session/console_client.hpp"
-#include "core/session/handing_on.hpp"
 #include "core/session/replication_client.hpp"
-#include "core/session/serving.hpp"
-#include "core/session/telling.hpp"
+#include "core/session/request_loop.hpp"
+#include "core/session/session_report.hpp"
+#include "core/session/startup/client_login.hpp"
 
 #include <chrono>
 #include <exception>

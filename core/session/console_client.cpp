@@ -4,7 +4,7 @@
 #include "core/session/console_client.hpp"
 
 #include "core/runtime/awaited_value.hpp"
-#include "core/session/session_home.hpp"
+#include "core/session/worker/session_home.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 

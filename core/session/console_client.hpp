@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/client.hpp"
+#include "core/session/parts/client.hpp"
 
 namespace pgtorii::core {
 

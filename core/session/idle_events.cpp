@@ -1,8 +1,8 @@
 #include "core/session/idle_events.hpp"
 
-#include "core/session/answer.hpp"
-#include "core/session/handing_on.hpp"
-#include "core/session/losses.hpp"
+#include "core/session/checkout/release.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/replies/replies.hpp"
 
 #include <chrono>
 #include <utility>

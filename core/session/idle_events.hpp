@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/session_state.hpp"
+#include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 

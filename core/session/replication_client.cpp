@@ -2,7 +2,7 @@
 
 #include "core/session/replication_client.hpp"
 
-#include "core/session/session_home.hpp"
+#include "core/session/worker/session_home.hpp"
 
 namespace pgtorii::core {
 

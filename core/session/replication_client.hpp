@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/client.hpp"
-#include "core/session/lease.hpp"
+#include "core/session/parts/client.hpp"
+#include "core/session/parts/lease.hpp"
 
 namespace pgtorii::core {
 

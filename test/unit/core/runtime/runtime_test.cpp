@@ -4,7 +4,7 @@
 #include "core/runtime/task.hpp"
 #include "core/runtime/transport.hpp"
 #include "core/runtime/worker.hpp"
-#include "core/session/input_buffer.hpp"
+#include "core/session/parts/input_buffer.hpp"
 
 #include <boost/asio/error.hpp>
 #include <catch2/catch.hpp>

@@ -1,0 +1,219 @@
+#include "core/session/analyze/extended_messages.hpp"
+
+#include "core/runtime/log_text.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "protocol/client_messages.hpp"
+#include "protocol/message.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+/// The number that a FunctionCall begins with.
+std::uint32_t function_of(std::span<const std::byte> body)
+{
+    return body.size() < sizeof(std::uint32_t) ? 0 : protocol::read_uint32(body.data());
+}
+
+/// A Parse makes a statement of a name that may be taken.
+void note_conflict(session_state& session, unit_item& item, std::string_view name)
+{
+    if (auto taken = statement_named(session, name)) item.make_more().conflict = std::move(taken);
+}
+
+/// Which statements an item means by name in SQL, and what its portal runs.
+void look_up_names(session_state& session, unit_item& item)
+{
+    auto& work = *session.work;
+    if (names_statements(item) && !item.statement->is_sql) {
+        const auto& first = item.statement->facts->first();
+        auto kept = std::exchange(work.needed_statements, {});
+        // Only what runs shows a list.
+        if (!first.lists_statements || item.type == 'B') need_statement(session, first);
+        auto named = std::exchange(work.needed_statements, std::move(kept));
+        if (!named.empty()) item.make_more().named = std::move(named);
+    }
+    if (item.names_portal && item.type != 'B') {
+        const auto* const opened = work.portals.find(item.name);
+        if (opened) item.statement = opened->statement;
+        item.is_lost_portal = !opened && item.name.empty();
+    }
+}
+
+}  // namespace
+
+void read_item(session_state& session, protocol::frame_header header, std::size_t at,
+               unit_item& item)
+{
+    item.type = header.type;
+    item.offset = static_cast<std::uint32_t>(at);
+    item.total = static_cast<std::uint32_t>(header.total());
+    const std::span<const std::byte> body =
+        session.client.input.bytes().subspan(at + 5, header.body_size());
+    const auto take_portal = [&](std::string_view name) {
+        item.names_portal = true;
+        item.name = significant_part(name);
+        item.name_bytes = static_cast<std::uint32_t>(name.size());
+    };
+    item.is_broken = true;
+    switch (header.type) {
+    case 'P':
+        if (const auto parse = protocol::read_parse(body)) {
+            item.is_broken = false;
+            item.name_bytes = static_cast<std::uint32_t>(parse->statement.size());
+            // A name that is taken: the server itself has to refuse it, so it must know the
+            // statement that has the name.
+            if (item.name_bytes > 0) note_conflict(session, item, parse->statement);
+            item.statement = statement_of(session, *parse);
+        }
+        break;
+    case 'B':
+        if (const auto bind = protocol::read_bind_names(body)) {
+            item.is_broken = false;
+            take_portal(bind->portal);
+            item.statement = as_read_now(session, statement_named(session, bind->statement));
+            if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
+        }
+        break;
+    case 'D':
+    case 'C':
+        if (const auto named =
+                header.type == 'D' ? protocol::read_describe(body) : protocol::read_close(body)) {
+            item.is_broken = false;
+            take_portal(named->name);
+            item.names_portal = named->kind == 'P';
+            if (!item.names_portal) {
+                item.statement = statement_named(session, named->name);
+                if (header.type == 'D')
+                    item.statement = as_read_now(session, std::move(item.statement));
+                if (!item.statement) item.make_more().unknown_name = significant_part(named->name);
+            }
+        }
+        break;
+    case 'E':
+        if (const auto execute = protocol::read_execute(body)) {
+            item.is_broken = false;
+            take_portal(execute->portal);
+            item.max_rows = execute->row_count_max;
+        }
+        break;
+    default:
+        item.is_broken = false;
+        if (header.type == 'F') item.function = function_of(body);
+        break;
+    }
+    look_up_names(session, item);
+}
+
+unit_item read_item_head(session_state& session, protocol::frame_header header)
+{
+    unit_item item;
+    item.type = header.type;
+    const auto head = session.client.input.bytes().subspan(protocol::frame_header::size);
+    if (header.type == 'F') {
+        item.function = function_of(head);
+        return item;
+    }
+    const std::string_view text{reinterpret_cast<const char*>(head.data()), head.size()};
+    const auto first_end = text.find('\0');
+    if (first_end == std::string_view::npos) return item;
+    item.name_bytes = static_cast<std::uint32_t>(first_end);
+    if (header.type == 'P') {
+        auto made = std::make_shared<prepared_statement>();
+        made->id = session.home().statement_ids.next();
+        made->name = significant_part(text.substr(0, first_end));
+        const auto sql = text.substr(first_end + 1);
+        made->text = runtime::log::beginning_of(sql.substr(0, sql.find('\0')));
+        made->is_cut = true;
+        if (item.name_bytes > 0) note_conflict(session, item, made->name);
+        item.statement = std::move(made);
+    } else if (const auto bind = protocol::read_bind_names(head); bind && header.type == 'B') {
+        item.names_portal = true;
+        item.name = significant_part(bind->portal);
+        item.statement = statement_named(session, bind->statement);
+        if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
+    }
+    return item;
+}
+
+void keep_name(session_state& session, const unit_item& item)
+{
+    const bool is_parse = item.type == 'P' && item.statement;
+    const bool is_close = item.type == 'C' && !item.names_portal;
+    if (is_parse || is_close)
+        session.work->names.keep(is_parse ? std::string_view{item.statement->name} : item.name);
+}
+
+void apply_item(session_state& session, const unit_item& item)
+{
+    auto& work = *session.work;
+    if (item.is_broken) return;
+    switch (item.type) {
+    case 'P':
+        // One whose name is taken is refused for certain, with all that follows it in the unit.
+        if (!item.statement || item.more().conflict) break;
+        work.names.make(item.statement);
+        break;
+    case 'B':
+        if (!item.names_portal) break;
+        work.portals.keep('B', item.name);
+        work.portals.open(item.name, item.statement);
+        break;
+    case 'C':
+        if (item.names_portal) {
+            work.portals.keep('C', item.name);
+            work.portals.close(item.name);
+        } else {
+            work.names.close(item.name);
+        }
+        break;
+    default: break;
+    }
+}
+
+bool changes_record(const session_state& session, const unit_item& item)
+{
+    if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
+    const auto& facts = item.statement->facts->first();
+    switch (facts.kind) {
+    case statement_kind::prepare:
+    case statement_kind::deallocate: return true;
+    case statement_kind::commit:
+    case statement_kind::prepare_transaction:
+    case statement_kind::rollback:
+    case statement_kind::rollback_to_savepoint: return session.record.settings.has_uncommitted();
+    default: return facts.change != routing::setting_change::none;
+    }
+}
+
+bool is_record_behind(session_state& session, const server_link& link)
+{
+    auto& work = *session.work;
+    if (work.now.record_is_behind && (link.ledger.is_settled() || link.ledger.is_skipping()))
+        work.now.record_is_behind = false;
+    return work.now.record_is_behind;
+}
+
+bool is_renamed(const unit_item& item)
+{
+    if (!item.statement || item.statement->shared_name.empty()) return false;
+    if (item.type == 'P') return !item.more().conflict;
+    return item.type == 'B' || (item.type == 'D' && !item.names_portal);
+}
+
+const prepared_statement* item_statement(const unit_item& item)
+{
+    if (item.type == 'B' || (item.type == 'D' && !item.names_portal)) return item.statement.get();
+    return item.type == 'P' ? item.more().conflict.get() : nullptr;
+}
+
+const std::string& item_name(const unit_item& item)
+{
+    return item.type == 'P' ? item.more().conflict->name : item.statement->link_name();
+}
+
+}  // namespace pgtorii::core

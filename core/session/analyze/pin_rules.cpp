@@ -1,0 +1,264 @@
+#include "core/session/analyze/pin_rules.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/state/setting_kinds.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::doubt;
+using routing::statement_kind;
+using routing::verdict;
+
+namespace {
+
+/// A statement after which the cause of a pin may be gone.
+bool may_end_pin(const routing::statement_facts& facts)
+{
+    using routing::setting_change;
+    const bool unlocks = std::ranges::any_of(facts.functions, [](std::string_view name) {
+        return name.find("advisory_unlock") != std::string_view::npos;
+    });
+    return unlocks || facts.calls_set_config || routing::is_set_by_select(facts) ||
+           facts.change == setting_change::reset || facts.change == setting_change::reset_all ||
+           facts.kind == statement_kind::ddl || facts.kind == statement_kind::listen ||
+           facts.kind == statement_kind::cursor || facts.kind == statement_kind::discard ||
+           facts.kind == statement_kind::deallocate;
+}
+
+/// pin_unknown_functions = trust is the administrator's word for functions, not for texts.
+bool is_trusted(const session_state& session, doubt why)
+{
+    return why <= doubt::function &&
+           session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
+}
+
+/// For SHOW POOL_PINS.
+const char* cause_of(doubt why)
+{
+    switch (why) {
+    case doubt::no_facts:
+    case doubt::unresolved_name: return "a function behind a table, perhaps";
+    case doubt::event_trigger: return "a trigger, perhaps";
+    case doubt::code_of_table: return "a function behind a table";
+    case doubt::function: return "a function of users";
+    default: return "a statement that may have any effect";
+    }
+}
+
+/// For what is known to stay. Temporary tables and the like pin when they have been made.
+void pin_for_state(session_state& session, const verdict& found)
+{
+    if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
+    if (found.leaves(verdict::advisory_locks))
+        pin(session, "advisory locks", pin_end::audit, binding::advisory_locks);
+    if (found.leaves(verdict::custom_settings)) pin(session, "set_config() of a custom setting");
+    if (found.leaves(verdict::settings)) pin(session, "set_config()", pin_end::audit);
+    if (found.leaves(verdict::random_seed)) pin(session, "the seed of random()");
+    if (found.leaves(verdict::library)) pin(session, "LOAD");
+    if (found.leaves(verdict::process_state))
+        pin(session, "a function whose effect stays with its session");
+}
+
+void pin_for_doubt(session_state& session, doubt why)
+{
+    const auto& work = *session.work;
+    const bool is_long = work.facts == session.home().unreadable_facts;
+    const bool is_asked = routing::is_unlikely(why) ||
+                          (why == doubt::unparsed && is_trusted(session, doubt::function));
+    pin(session, is_long ? "a text longer than analyze_bytes_max" : cause_of(why),
+        is_asked ? pin_end::audit : end_of_unknown(session));
+}
+
+/// `why`: the link may have settings that the record does not hold.
+void put_in_doubt(session_state& session, server_link& link, doubt why)
+{
+    link.doubt = std::max(link.doubt, why);
+    link.is_doubt_of_standby = link.node() != session.lease.main_node();
+    session.doubts.of_links = true;
+}
+
+void note_unknown_state(session_state& session, server_link& link, doubt why)
+{
+    if (routing::is_unlikely(why) && !needs_verdicts(session)) return;
+    (routing::is_unlikely(why) ? link.has_written_rows : link.has_run_code) = true;
+    if (is_trusted(session, why)) return;
+    put_in_doubt(session, link, why);
+    link.may_hide_settings = true;
+    session.doubts.of_literals |= !routing::is_unlikely(why);
+    pin_for_doubt(session, why);
+    if (!needs_verdicts(session)) return;
+    session.doubts.of_namespace = true;
+    session.doubts.of_end |= link.node() == session.lease.main_node();
+}
+
+/// A statement is about to be sent that may tell a name. The session has told it when the server
+/// has run it (apply_effects); until then the name counts as another's, which costs no more than a
+/// link.
+void note_custom_names(session_state& session, server_link& link,
+                       const routing::statement_facts& facts)
+{
+    const bool is_refused = session.status() == 'E' && !session.work->now.may_end_refusal;
+    if (is_refused || !link.custom_names.add(facts, session.client.identity())) return;
+    if (link.custom_names == session.record.custom_names)
+        link.custom_names = session.record.custom_names;
+}
+
+/// The statement names a setting by which servers read literals.
+bool may_change_literals(session_state& session, const routing::statement_facts& facts)
+{
+    using routing::setting_change;
+    if (facts.change == setting_change::reset_all)
+        return session.record.settings.text_settings_now() != nullptr;
+    return (facts.change != setting_change::none && is_of_texts(facts.name)) ||
+           std::ranges::any_of(facts.told_settings, is_of_texts);
+}
+
+}  // namespace
+
+void pin(session_state& session, const char* why, pin_end until, std::uint8_t traces)
+{
+    if (!session.lease.shares_links()) return;
+    session.work->now.pins = true;
+    session.binding.pin(why, until, traces);
+}
+
+pin_end end_of_unknown(const session_state& session)
+{
+    const bool is_asked =
+        session.client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
+    return is_asked ? pin_end::audit : pin_end::discard;
+}
+
+void note_hidden_pin(session_state& session)
+{
+    if (!session.binding.is_pinned() && session.record.tracker.is_pinned())
+        pin(session, "a statement that may have any effect", end_of_unknown(session));
+}
+
+void note_verdict(session_state& session, server_link& link, const verdict& found)
+{
+    auto& doubts = session.doubts;
+    auto& binding = session.binding;
+    const bool is_main = link.node() == session.lease.main_node();
+    const bool is_main_free = !binding.is_pinned() || binding.is_pinned_by_standbys_only();
+    if (found.state != 0) {
+        link.is_for_one |= found.leaves(verdict::connections);
+        doubts.has_temporary |= found.leaves(verdict::temporary_tables);
+        pin_for_state(session, found);
+        if (found.leaves(verdict::settings | verdict::custom_settings)) {
+            link.has_run_code = true;
+            doubts.of_literals |= found.leaves(verdict::namespace_);  // set by an unknown name, too
+            put_in_doubt(session, link, doubt::function);
+        }
+        if (found.leaves(verdict::custom_settings))
+            session.record.tracker.pin();  // no audit sees them
+        if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
+    }
+    const bool pins_code =
+        session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
+    if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
+    if (!is_main && is_main_free) binding.attribute_to_standbys();
+    if (!is_main || !needs_verdicts(session)) return;
+    // RESET undoes what a login trigger has set, which the catalog's own link still has.
+    doubts.of_namespace |= found.leaves(verdict::namespace_) ||
+                           (link.has_login_trigger && found.leaves(verdict::recorded_settings));
+    doubts.of_catalog |= found.catalog != routing::catalog_effect::none;
+    const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
+    if (is_by_facts && !std::exchange(doubts.has_generation, true))
+        doubts.generation = static_cast<std::uint32_t>(session.catalog().generation);
+}
+
+void note_names_told(session_state& session, server_link& link,
+                     const routing::statement_facts& facts)
+{
+    look_at_parts(session, facts, [&](const routing::statement_facts& each) {
+        note_custom_names(session, link, each);
+        session.doubts.of_literals |= may_change_literals(session, each);
+        link.has_written_rows |= routing::writes_rows(each);
+        if (session.binding.is_pinned() && may_end_pin(each)) session.binding.note_doubt();
+    });
+}
+
+bool close_verdicts(session_state& session, server_link& link, char status)
+{
+    auto& doubts = session.doubts;
+    auto& now = session.work->now;
+    const bool has_ddl = session.record.tracker.unit_changes_schema();
+    // What a statement has run may be newer than the facts that it was judged by.
+    const bool is_overtaken =
+        std::exchange(doubts.has_generation, false) &&
+        doubts.generation != static_cast<std::uint32_t>(session.catalog().generation);
+    if (is_overtaken) {
+        session.cluster().invalidate_results(session.client.database());
+        if (!has_ddl) session.catalog().doubt();  // one check for all who were overtaken
+    }
+    if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))
+        note_unknown_state(session, link, doubt::no_facts);
+    doubts.of_end = doubts.of_end && status != 'I';
+    if (has_ddl && status == 'I') doubts.of_catalog = false;  // that is known, and costs a stamp
+    if (!doubts.void_facts()) return false;
+    now.check_is_due = status == 'I' && link.ledger.is_idle() && !now.is_open_ended &&
+                       !session.client.is_over() && !session.work->own.is_at_work;
+    if (!now.check_is_due && doubts.of_catalog) session.catalog().doubt();
+    return now.check_is_due;
+}
+
+bool is_in_doubt(const session_state& session)
+{
+    return session.doubts.of_links &&
+           std::ranges::any_of(session.lease.links,
+                               [](const auto& link) { return link->doubt != doubt::none; });
+}
+
+bool may_ask_primary(const session_state& session)
+{
+    return (!session.lease.shares_links() || session.status() == 'T') && session.status() != 'E' &&
+           !session.transaction.is_in_unit() && !session.record.settings.has_uncommitted();
+}
+
+std::vector<std::string> foreign_statements(const session_state& session, const server_link& link,
+                                            const routing::query_facts& facts)
+{
+    std::vector<std::string> found;
+    if (!session.lease.shares_links() || link.statements.empty() ||
+        (!facts.names_statements && !facts.runs_hidden_code)) {
+        return found;
+    }
+    const auto is_foreign = [&session](const std::string& name, const placed_statement& there) {
+        if (name.empty() || there.is_closed) return false;  // SQL can't mean the unnamed one
+        const auto known = session.record.prepared.find(name);
+        if (known && known->id == there.id) return false;
+        const auto& made = session.work->names.made(name);
+        return !made || made->id != there.id;
+    };
+    const auto add_if_foreign = [&](const std::string& name) {
+        const auto there = link.statements.find(name);
+        if (there != link.statements.end() && is_foreign(name, there->second))
+            found.push_back(name);
+    };
+    bool means_all = false;
+    bool may_mean_any = false;
+    const auto look = [&](const routing::statement_facts& each) {
+        const bool is_deallocate = each.kind == statement_kind::deallocate;
+        means_all |= each.effects_unknown || each.lists_statements || each.runs_texts ||
+                     (is_deallocate && (each.name.empty() || each.name == "all"));
+        may_mean_any |= each.calls_unknown_function || each.kind == statement_kind::unparsed;
+        if (names_one(each.kind)) add_if_foreign(each.name);
+        for (const auto& name : each.executed) add_if_foreign(name);
+    };
+    for (const auto& each : facts.statements) look_at_parts(session, each, look);
+    if (!means_all && !may_mean_any) return found;
+    found.clear();
+    for (const auto& [name, there] : link.statements) {
+        // No program means a name that we have made of a statement's content.
+        const bool is_meant = means_all || !name.starts_with(shared_name_prefix);
+        if (is_meant && is_foreign(name, there)) found.push_back(name);
+    }
+    return found;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,39 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+#include "routing/verdict.hpp"
+
+namespace pgtorii::core {
+
+// What statements may leave on a link beyond what the records hold: it pins the session there, or
+// hides the link from others.
+
+using pin_end = binding::pin_end;
+
+/// Binds the session to its links. Noted when something is sent, since even a statement that fails
+/// may leave its lock.
+void pin(session_state& session, const char* why, pin_end until = pin_end::discard,
+         std::uint8_t traces = binding::anything);
+/// What ends a pin for code that nobody knows.
+pin_end end_of_unknown(const session_state& session);
+/// What has run may have been a statement that isn't known: the tracker has found that out.
+void note_hidden_pin(session_state& session);
+/// What the verdict of something that goes to this link leaves in doubt, and the pins for that.
+void note_verdict(session_state& session, server_link& link, const routing::verdict& found);
+/// What a statement that goes to this link tells there, or may end.
+void note_names_told(session_state& session, server_link& link,
+                     const routing::statement_facts& facts);
+/// The transaction has ended on this link, which has told `status`. True: the client's
+/// ReadyForQuery has to wait for check_catalog().
+bool close_verdicts(session_state& session, server_link& link, char status);
+/// One of the session's servers may have settings that no record holds.
+bool is_in_doubt(const session_state& session);
+/// Where links are shared, the primary is asked between transactions as soon as the client
+/// pauses.
+bool may_ask_primary(const session_state& session);
+/// The names on the link under which other sessions have statements that a text of this one means,
+/// or may mean, or it lists them all.
+std::vector<std::string> foreign_statements(const session_state& session, const server_link& link,
+                                            const routing::query_facts& facts);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,171 @@
+#include "core/session/analyze/verdicts.hpp"
+
+#include "core/catalog/catalog_service.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/state/settings_check.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+using routing::verdict;
+
+namespace {
+
+catalog_service::asker asker_of(session_state& session)
+{
+    // What code has made of search_path is gone with the link that had it.
+    if (session.doubts.of_links && !is_primary_in_doubt(session)) [[unlikely]]
+        session.record.settings.observe_namespace({});
+    return {.pool = session.client.pool,
+            .settings = session.record.settings,
+            .catalog = session.catalog(),
+            .may_connect = !session.lease.is_exclusive};
+}
+
+/// The facts come from another connection, which sees neither what this transaction has changed
+/// nor the session's temporary objects. A standby does not see those either.
+bool do_facts_hold(const session_state& session, const routing::query_facts& text,
+                   bool is_on_primary)
+{
+    const auto& doubts = session.doubts;
+    if (!is_on_primary) return !doubts.of_namespace;
+    return !doubts.void_facts() && !session.record.tracker.has_changed_schema() &&
+           !(doubts.has_temporary && std::ranges::any_of(text.statements, routing::writes_rows));
+}
+
+/// A study costs as much as some dozens of audits. It begins at once where the doubt would hold up
+/// a link or end cached results, and for a call on the primary.
+bool is_study_due(session_state& session, const routing::query_facts& text, bool is_on_primary)
+{
+    const bool is_urgent =
+        text.runs_hidden_code || session.lease.shares_links() || session.cluster().cache;
+    if (is_on_primary && is_urgent) return true;
+    constexpr unsigned audits_of_study = 64;
+    thread_local unsigned count = 0;
+    return ++count % audits_of_study == 0;
+}
+
+verdict verdict_at(session_state& session, const routing::query_facts_ptr& text, bool is_on_primary,
+                   int depth)
+{
+    constexpr int depth_max = 10;  // of statements that execute others
+    if (!text || depth > depth_max) return {};
+    const bool has_names = routing::needs_catalog(*text);
+    const bool asks = has_names && needs_verdicts(session);
+    const routing::catalog_facts* known = nullptr;
+    if (has_names) known = asks ? ask_behind(session, text) : facts_of(session, text);
+    const bool wants_study = asks && known && routing::runs_code(*known) && !known->code_is_clean;
+    if (known && !do_facts_hold(session, *text, is_on_primary)) known = nullptr;
+
+    routing::verdict_by_name by_name;
+    if (text->names_statements || text->is_multi() ||
+        text->first().kind == statement_kind::cursor) {
+        by_name = [&](statement_kind naming, const std::string& name) -> verdict {
+            prepared_ptr named;
+            if (naming == statement_kind::cursor) {
+                const auto* const opened = session.work->portals.find(significant_part(name));
+                if (!opened) return verdict::harmless();
+                named = opened->statement;
+            } else {
+                named = statement_named(session, name);
+            }
+            if (!named) return {.doubt = routing::doubt::unresolved_name};
+            const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
+            return verdict_at(session, content, is_on_primary, depth + 1);
+        };
+    }
+    auto found = routing::verdict_of(*text, known, by_name);
+    if (wants_study && is_study_due(session, *text, is_on_primary))
+        session.cluster().catalog().study(asker_of(session), text);
+    return found;
+}
+
+}  // namespace
+
+const routing::catalog_facts* facts_of(session_state& session, const routing::query_facts_ptr& text)
+{
+    return session.cluster().catalog().facts_for(asker_of(session), text);
+}
+
+const routing::catalog_facts* ask_behind(session_state& session,
+                                         const routing::query_facts_ptr& text)
+{
+    const auto* const known = facts_of(session, text);
+    if (!known) (void)session.cluster().catalog().ask(asker_of(session), text, session.client.id);
+    return known;
+}
+
+bool needs_verdicts(session_state& session)
+{
+    auto& catalog = session.catalog();
+    if (catalog.is_relied_on()) return true;
+    const bool is_trusting =
+        session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
+    const bool moves = session.lease.shares_links() || (session.client.rules()->is_balancing() &&
+                                                        session.cluster().view->nodes.size() > 1);
+    const bool relies =
+        !session.lease.is_exclusive && (session.cluster().cache || (moves && !is_trusting));
+    if (relies) catalog.rely_on();
+    return relies;
+}
+
+bool lacks_facts(session_state& session, const routing::query_facts_ptr& text)
+{
+    // The question may take, and reset, the link that has the number which the text asks for.
+    const bool tells_numbers = text->first().tells_numbers && session.lease.shares_links();
+    return needs_verdicts(session) && routing::needs_catalog(*text) && !tells_numbers &&
+           session.status() != 'E' && !session.lease.is_exclusive &&
+           do_facts_hold(session, *text, true) && !facts_of(session, text);
+}
+
+runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_ptr text,
+                                   clock::time_point until)
+{
+    auto& client = session.client;
+    auto& home = session.home();
+    const auto left = until - home.loop.now();
+    if (left <= clock::duration::zero() || !text) co_return false;
+    (void)needs_verdicts(session);  // which voids a question that is under way
+    if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
+    co_return co_await client.wait_for(event_catalog, left);
+}
+
+verdict verdict_now(session_state& session, const routing::query_facts_ptr& text,
+                    bool is_on_primary)
+{
+    auto found = verdict_at(session, text, is_on_primary, 0);
+    // The server refuses writes, and a query can't change that any more.
+    const bool is_refused = session.record.tracker.is_read_only() && text && !text->is_multi() &&
+                            text->first().kind == statement_kind::select;
+    if (is_refused) {
+        found.writes = routing::extent::nothing;
+        found.catalog = routing::catalog_effect::none;
+    }
+    return found;
+}
+
+void ask_sometimes(session_state& session, const routing::query_facts_ptr& text)
+{
+    session.cluster().catalog().ask_sometimes(asker_of(session), text);
+}
+
+void note_namespace(session_state& session, const routing::aftermath& said)
+{
+    auto& settings = session.record.settings;
+    settings.observe_namespace({});
+    if (session.cluster().catalog().has_signature(asker_of(session), said.signature)) return;
+    std::vector<std::string> statements;
+    statements.reserve(said.names_settings.size());
+    for (const auto& [name, value] : said.names_settings)
+        statements.push_back(statement_to_set(name, value));
+    settings.observe_namespace(std::move(statements));
+}
+
+bool is_catalog_confirmed(session_state& session)
+{
+    return session.cluster().catalog().is_confirmed(asker_of(session));
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,213 @@
+#include "core/session/cache/invalidation.hpp"
+
+#include "core/cache/query_cache.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/worker/unfinished_writes.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::core {
+
+using routing::extent;
+using runtime::task;
+
+namespace {
+
+pending_writes& writes_of(session_state& session)
+{
+    if (!session.writes) session.writes = std::make_unique<pending_writes>();
+    return *session.writes;
+}
+
+/// Calls `use(database, table)` for each version that a verdict's writes end. An empty table stands
+/// for all of the database, an empty database for all of them.
+template <class Use>
+void for_each_written(const session_state& session, const routing::verdict& found, Use use)
+{
+    const std::string_view database = session.client.database();
+    if (found.writes == extent::cluster) use({}, {});
+    if (found.writes >= extent::database) use(database, {});
+    if (found.writes != extent::tables) return;
+    for (const auto& each : found.tables) use(database, each);
+}
+
+/// What the unit at hand runs; null stands for what is not known.
+std::vector<routing::query_facts_ptr> texts_of_unit(const session_state& session, const unit& what)
+{
+    if (what.type == unit::kind::query) return {session.work->facts};
+    std::vector<routing::query_facts_ptr> texts;
+    for (const auto& item : session.work->items) {
+        if (item.type != 'E' && item.type != 'B') continue;
+        const auto* const run = item.statement.get();
+        const bool is_prepare = run && run->facts && run->is_sql;
+        auto text = run ? run->facts : nullptr;
+        if (is_prepare) text = routing::content_of(run->facts);
+        if (item.type == 'B' || texts.empty() || texts.back() != text)
+            texts.push_back(std::move(text));
+    }
+    return texts;
+}
+
+std::uint32_t shared_version_in(const shared_results::sight& seen)
+{
+    const bool is_known = seen.what == shared_results::sight::kind::known;
+    return is_known ? static_cast<std::uint32_t>(std::hash<std::string>{}(seen.versions.front()))
+                    : 0;
+}
+
+/// Makes sure that the facts of these texts are not older than DDL through another pgtorii. False:
+/// such DDL is under way.
+task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
+{
+    if (!session.work->way.has_looked_at_shared) {
+        const auto seen = co_await look_at_shared(session, {}, short_name({}));
+        if (seen.what == shared_results::sight::kind::being_written) co_return false;
+    }
+    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+    for (const auto& each : texts) {
+        while (each && lacks_facts(session, each) &&
+               co_await wait_for_facts(session, each, until)) {
+        }
+    }
+    co_return true;
+}
+
+/// The verdict of the whole unit, as far as others have to know.
+task<routing::verdict> verdict_of_unit(session_state& session, const unit& what)
+{
+    if (!what.is_whole) co_return routing::verdict{.writes = extent::cluster};
+    // DDL in what is still to come is announced when it has run: see end_writes().
+    if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
+    const auto texts = texts_of_unit(session, what);
+    auto all = routing::verdict::harmless();
+    const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
+        return each && (each->names_statements || routing::needs_catalog(*each));
+    });
+    if (has_names && !co_await refresh_facts(session, texts))
+        all.add({.doubt = routing::doubt::no_facts});
+    bool has_other_kind = false;
+    for (const auto& each : texts) {
+        // Names may resolve to something else by the time that this statement runs.
+        constexpr auto moves = routing::verdict::recorded_settings | routing::verdict::namespace_ |
+                               routing::verdict::temporary_tables;
+        if (each && all.leaves(moves) && routing::needs_catalog(*each))
+            all.add({.doubt = routing::doubt::function});
+        // So may the transaction, which is read-only now, have ended.
+        const bool may_have_ended = session.record.tracker.is_read_only() && has_other_kind;
+        if (may_have_ended && each && routing::needs_catalog(*each))
+            all.add({.doubt = routing::doubt::function});
+        all.add(verdict_now(session, each));
+        has_other_kind |= !each || each->first().kind != routing::statement_kind::select;
+    }
+    co_return all;
+}
+
+task<> announce(session_state& session, const routing::verdict& found)
+{
+    auto& shared = *session.cluster().cache->shared;
+    std::vector<std::string> tables;
+    for_each_written(session, found, [&](std::string_view database, std::string_view table) {
+        auto name = table_versions::name_of(database, table);
+        const bool is_new = std::ranges::find(tables, name) == tables.end() &&
+                            !(session.writes && session.writes->is_announced(name));
+        if (is_new) tables.push_back(std::move(name));
+    });
+    if (tables.empty()) co_return;
+    runtime::awaited_value<std::string> begun{session.home().loop, session.client.events,
+                                              event_shared};
+    shared.begin_writes(tables, begun.deliver());
+    while (!begun.is_there()) session.client.note(co_await session.client.events);
+    writes_of(session).note_announced(shared, std::move(tables), begun.take());
+}
+
+/// DDL through another pgtorii may have come between a write's verdict and its commit.
+void watch_for_overtaking_ddl(session_state& session, shared_results& shared)
+{
+    shared.look(
+        {table_versions::name_of({}, {})}, short_name({}),
+        [&shared, version = session.doubts.shared_version,
+         database = std::string{session.client.database()}](const shared_results::sight& seen) {
+            if (seen.what != shared_results::sight::kind::unreachable &&
+                shared_version_in(seen) != version)
+                invalidate_shared(shared, database);
+        });
+}
+
+}  // namespace
+
+void note_written(session_state& session, const routing::verdict& found)
+{
+    auto* const cache = session.cluster().cache;
+    if (!cache) return;
+    for_each_written(session, found, [&](std::string_view database, std::string_view table) {
+        writes_of(session).add(cache->tables.of(database, table));
+    });
+    session.doubts.has_written_cluster |= found.writes == extent::cluster;
+    // Outside of a transaction everything commits, also what the administrator has called a read.
+    const auto& tracker = session.record.tracker;
+    if (session.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
+        session.writes->begin();
+}
+
+task<> note_catalog_written(session_state& session)
+{
+    const auto* const cache = session.cluster().cache;
+    const routing::verdict everything{.writes = extent::cluster};
+    note_written(session, everything);
+    if (cache && cache->shared) co_await announce(session, everything);
+}
+
+void end_writes(session_state& session)
+{
+    const bool has_looked = std::exchange(session.doubts.has_shared_version, false);
+    if (!session.writes || session.writes->is_empty()) return;
+    auto* const shared = session.cluster().cache->shared.get();
+    const bool is_untold = std::exchange(session.doubts.has_written_cluster, false) && shared &&
+                           !session.writes->is_announced(table_versions::name_of({}, {}));
+    if (is_untold) invalidate_shared(*shared, {});
+    if (has_looked && shared) watch_for_overtaking_ddl(session, *shared);
+    session.writes->end(session.cluster().causal.request());
+}
+
+void leave_writes(session_state& session, const server_link& link)
+{
+    const bool is_writer =
+        session.lease.is_exclusive || link.node() == session.transaction.writing_node();
+    if (is_writer && session.doubts.of_catalog) session.catalog().doubt();
+    if (is_writer && session.writes && session.writes->may_be_committed())
+        session.cluster().unfinished().keep(std::move(session.writes), link);
+}
+
+task<> announce_writes(session_state& session, const unit& what, bool is_for_primary)
+{
+    const auto found = co_await verdict_of_unit(session, what);
+    // A read that a standby refuses is announced when it is run again.
+    const bool is_mere_doubt =
+        found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
+    if (is_for_primary || !is_mere_doubt) co_await announce(session, found);
+}
+
+task<shared_results::sight> look_at_shared(session_state& session, std::vector<std::string> tables,
+                                           std::string item)
+{
+    tables.insert(tables.begin(), table_versions::name_of({}, {}));
+    runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client.events,
+                                                       event_shared};
+    session.cluster().cache->shared->look(std::move(tables), std::move(item), seen.deliver());
+    while (!seen.is_there()) session.client.note(co_await session.client.events);
+    auto found = seen.take();
+    if (found.what != shared_results::sight::kind::known) co_return found;
+    session.catalog().note_shared_version(found.versions.front());
+    session.work->way.has_looked_at_shared = true;
+    auto& doubts = session.doubts;
+    if (session.status() == 'I' || !doubts.has_shared_version)
+        doubts.shared_version = shared_version_in(found);
+    doubts.has_shared_version = true;
+    co_return found;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,152 @@
+#include "core/session/checkout/custom_setting_names.hpp"
+
+#include "core/session/replies/internal_query.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+bool begins(const routing::query_facts_ptr& facts)
+{
+    return facts && std::ranges::any_of(facts->statements, [](const auto& each) {
+               return each.kind == routing::statement_kind::begin;
+           });
+}
+
+/// What the unit leaves is in a transaction that goes on: even what stands before its BEGIN.
+bool is_in_transaction(const session_state& session)
+{
+    const auto& work = *session.work;
+    return session.status() != 'I' || begins(work.facts) ||
+           std::ranges::any_of(work.items, [](const unit_item& item) {
+               return item.statement && begins(item.statement->facts);
+           });
+}
+
+/// A portal that goes on can't be brought to another link. One that has run to its end can't be
+/// run again, so nobody misses it.
+bool leaves_portal(const unit_at_work& work)
+{
+    bool is_open = false;
+    for (const auto& item : work.items) {
+        if (item.type == 'B') {
+            if (item.name_bytes > 0) return true;
+            is_open = true;
+        } else if (item.type == 'E' && item.max_rows == 0) {
+            is_open = false;
+        }
+    }
+    return is_open;
+}
+
+/// The unit at hand goes on with a portal that an earlier Bind has opened.
+bool needs_portal_of_before(const session_state& session)
+{
+    const auto& items = session.work->items;
+    const auto first = std::ranges::find_if(
+        items, [](const unit_item& item) { return item.names_portal && item.type != 'C'; });
+    return first != items.end() && first->type != 'B' && first->statement;
+}
+
+}  // namespace
+
+bool is_blind_to_names(const session_state& session)
+{
+    auto& work = *session.work;
+    const bool has_begun = is_in_transaction(session);
+    if (has_begun && leaves_portal(work)) return false;
+    const auto is_blind = [has_begun](const routing::query_facts_ptr& facts) {
+        return facts && is_blind_to_custom_names(*facts, has_begun);
+    };
+    if (work.items.empty()) return is_blind(work.facts);
+    // What follows in the unit goes to the same link.
+    if (!work.way.has_end) return false;
+    return std::ranges::all_of(work.items, [&](const unit_item& item) {
+        const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
+        if (item.statement && item.statement->facts && only_prepares) return true;
+        if (item.statement) return is_blind(item.statement->facts);
+        return item.type != 'F' && (item.type != 'E' || !has_begun);  // it may be of a cursor
+    });
+}
+
+bool may_have_state(const session_state& session, const server_link& link)
+{
+    const auto& binding = session.binding;
+    if (binding.has_state() || session.record.tracker.is_pinned()) return true;
+    if (!session.lease.shares_links() && link.has_run_code) return true;
+    return binding.is_pinned() && !binding.is_pinned_by_standbys_only();
+}
+
+bool is_bare_transaction(const session_state& session, const server_link& link)
+{
+    const auto& record = session.record;
+    return session.status() != 'I' && link.node() == session.lease.main_node() &&
+           link.node() == session.cluster().view->primary && !may_have_state(session, link) &&
+           !session.transaction.touches_data && !needs_portal_of_before(session) &&
+           !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
+}
+
+bool shows_foreign_names(const session_state& session, const server_link& link)
+{
+    if (session.lease.is_exclusive || link.ledger.awaits_sync() ||
+        link.custom_names.are_within(session.record.custom_names)) {
+        return false;
+    }
+    // A request in a failed transaction may end it and go on, or pin the session to its link.
+    if (session.status() == 'E' && !is_bare_transaction(session, link)) return false;
+    return !is_blind_to_names(session);
+}
+
+bool suits_names(const session_state& session, const server_link& link)
+{
+    if (link.custom_names == session.record.custom_names || session.lease.is_exclusive) return true;
+    if (shows_foreign_names(session, link)) return false;
+    return link.status != 'I' ||
+           link.custom_names.statement_for(session.record.custom_names).empty();
+}
+
+task<> bring_names(session_state& session, server_link& link)
+{
+    const auto sql = link.custom_names.statement_for(session.record.custom_names);
+    if (sql.empty() || link.status != 'I') co_return;
+    (void)co_await run_own(session, link, sql);
+    link.custom_names.add_known(session.record.custom_names);
+}
+
+task<const custom_settings::known*> ask_custom_settings(session_state& session, server_link& link)
+{
+    auto& home = session.home();
+    const std::string name{session.client.database()};
+    const std::uint64_t generation = session.catalog().generation;
+    const auto* const known = session.cluster().custom.find(name, generation, home.loop.now());
+    if (known) co_return known;
+    if (!co_await run_own(session, link, custom_settings::question())) co_return nullptr;
+    co_return &session.cluster().custom.learn(name, generation, home.loop.now(),
+                                              session.work->own.value);
+}
+
+task<> learn_names(session_state& session, server_link& link)
+{
+    const bool has_run_code = std::exchange(link.has_run_code, false);
+    if (!std::exchange(link.has_written_rows, false) && !has_run_code) co_return;
+    const auto* const known = co_await ask_custom_settings(session, link);
+    const std::string question = known ? known->names_sql : "";
+    const auto add = [&](std::string_view name) {
+        session.record.custom_names.add(name, session.client.identity());
+        link.custom_names.add(name, session.client.identity());
+    };
+    if (!known || known->may_be_any) add({});
+    if (question.empty() || !co_await run_own(session, link, question)) co_return;
+    for (std::string_view rest = session.work->own.value; !rest.empty();) {
+        const auto name = rest.substr(0, rest.find('\x01'));
+        add(name);
+        rest.remove_prefix(std::min(name.size() + 1, rest.size()));
+    }
+}
+
+}  // namespace pgtorii::core

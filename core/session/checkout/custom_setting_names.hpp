@@ -1,0 +1,31 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+// Custom settings ("app.user") whose names a server goes on knowing: a session sees none that it
+// has not told itself, and all that it has.
+
+/// The unit at hand can't show which names a server knows.
+bool is_blind_to_names(const session_state& session);
+/// The unit at hand could show names that others have told to this server.
+bool shows_foreign_names(const session_state& session, const server_link& link);
+/// The primary's link may hold state that the session's record does not.
+bool may_have_state(const session_state& session, const server_link& link);
+/// Since BEGIN nothing has run on the primary's link but what the record of settings holds, and it
+/// has left no portal that goes on: anything else would have been checked for names before.
+bool is_bare_transaction(const session_state& session, const server_link& link);
+/// Nothing has to be done about names before the unit at hand goes there.
+bool suits_names(const session_state& session, const server_link& link);
+/// A server that is in no transaction hears of the session's names. One that refuses (an extension
+/// has taken the prefix since) would refuse again.
+runtime::task<> bring_names(session_state& session, server_link& link);
+/// What the functions of this database name. Null: it couldn't be asked. Valid until the next wait.
+runtime::task<const custom_settings::known*> ask_custom_settings(session_state& session,
+                                                                 server_link& link);
+/// Code of users may have told a server names that no text of the client shows.
+runtime::task<> learn_names(session_state& session, server_link& link);
+
+}  // namespace pgtorii::core

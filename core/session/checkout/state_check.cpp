@@ -1,0 +1,307 @@
+#include "core/session/checkout/state_check.hpp"
+
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/state_replay.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/session/route/router.hpp"
+#include "core/state/settings_check.hpp"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+// The question gives one row with one text: what was found, a word for each, and a line feed; the
+// settings that were made in the session, the roles, the names that PREPARE has made. Whatever the
+// search_path, these are PostgreSQL's own functions and operators. What a server can't be asked for
+// (the values of sequences, the seed of random(), loaded libraries) keeps its pin. It may run in a
+// transaction, whose own characteristics are left out.
+
+struct look {
+    binding::trace what;
+    std::string_view sql;
+};
+constexpr std::array<look, 4> looks{{
+    {binding::temporary_tables,
+     ", (SELECT 'temporary tables' WHERE EXISTS (SELECT FROM pg_catalog.pg_depend WHERE"
+     " refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_namespace'::pg_catalog.regclass AND"
+     " refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema()))"},
+    {binding::listening,
+     ", (SELECT 'LISTEN' WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels()))"},
+    {binding::advisory_locks,
+     ", (SELECT 'advisory locks' WHERE EXISTS (SELECT FROM pg_catalog.pg_locks WHERE"
+     " locktype OPERATOR(pg_catalog.=) 'advisory' AND"
+     " pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()))"},
+    {binding::held_cursors,
+     ", (SELECT 'a cursor WITH HOLD' WHERE EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE"
+     " is_holdable))"},
+}};
+
+/// In its gap: custom_settings. With its 1 ms this is the expensive part.
+constexpr std::string_view settings_and_names =
+    " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
+    " pg_catalog.concat_ws(E'\\x01', session_user, current_user,"
+    " (SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
+    " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name) FROM pg_catalog.pg_settings WHERE"
+    " source OPERATOR(pg_catalog.=) 'session' AND"
+    " name OPERATOR(pg_catalog.!~) "
+    " '^(application_name|transaction_(isolation|read_only|deferrable))$'){})"
+    " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
+    " pg_catalog.concat_ws(E'\\x01', (SELECT pg_catalog.string_agg(name, E'\\x01') FROM"
+    " pg_catalog.pg_prepared_statements WHERE from_sql))";
+
+/// Asks for everything, or only for what may be there by `traces`; the other parts are empty then.
+std::string audit_question(std::uint8_t traces, std::string_view custom_sql)
+{
+    const bool asks_all = (traces & binding::anything) != 0;
+    std::string sql = "SELECT pg_catalog.concat_ws(', '";
+    for (const auto& each : looks) {
+        if (asks_all || (traces & each.what) != 0) sql += each.sql;
+    }
+    sql += ')';
+    if (asks_all) return sql + fmt::format(fmt::runtime(settings_and_names), custom_sql);
+    return sql + " OPERATOR(pg_catalog.||) E'\\n\\n'";
+}
+
+/// The answer in its three parts.
+struct audit_answer {
+    std::string found;
+    std::string settings;
+    std::string statements;
+};
+
+audit_answer parts_of(const std::string& value)
+{
+    const auto first = value.find('\n');
+    const auto last = value.rfind('\n');
+    if (first == std::string::npos || first == last) return {"an unreadable answer", {}, {}};
+    return {.found = value.substr(0, first),
+            .settings = value.substr(first + 1, last - first - 1),
+            .statements = value.substr(last + 1)};
+}
+
+/// Under which looks of settings are known: they differ by what is looked at.
+std::string audited_identity(const session_state& session)
+{
+    return fmt::format("{}\n{}", session.client.pool->key,
+                       session.cluster().custom.id_of(std::string{session.client.database()}));
+}
+
+/// Asks for the custom settings that the record holds: code may have changed or reset them.
+std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
+{
+    if (!settings) return {};
+    std::vector<std::string_view> names;
+    for (const auto& each : *settings) {
+        if (each.name.find('.') != std::string::npos) names.emplace_back(each.name);
+    }
+    return custom_settings::values_sql(names);
+}
+
+/// How the record's settings look when nothing else is set. The link is brought to them from the
+/// defaults, in a transaction that is rolled back. Nullopt: the server refuses.
+task<std::optional<std::string>> learn_look(session_state& session, server_link& link,
+                                            const session_settings::link_settings_ptr& settings,
+                                            const std::string& question)
+{
+    const bool is_nested = link.status != 'I';
+    if (!co_await run_own(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
+        co_return std::nullopt;
+    bool goes_on =
+        co_await run_own(session, link, "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL");
+    for (const auto& each : *settings) {
+        // No rollback undoes a seed, and no list shows it.
+        if (goes_on && each.name != "seed") goes_on = co_await run_own(session, link, each.sql);
+    }
+    std::optional<std::string> look;
+    if (goes_on && co_await run_own(session, link, question))
+        look = parts_of(session.work->own.value).settings;
+    const auto* const end =
+        is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
+    if (link.is_spoiled || !co_await run_own(session, link, end)) co_return std::nullopt;
+    if (look) session.cluster().audited.learn(audited_identity(session), *settings, *look);
+    co_return look;
+}
+
+task<std::optional<std::string>> expected_look(session_state& session, server_link& link,
+                                               const std::string& question)
+{
+    const auto settings = session.record.settings.link_settings();
+    if (!settings) co_return fmt::format("{0}\x01{0}", session.client.user());
+    if (const auto* const known =
+            session.cluster().audited.find(audited_identity(session), *settings))
+        co_return *known;
+    co_return co_await learn_look(session, link, settings, question);
+}
+
+bool has_foreign_statements(const server_link& link, std::string_view statements)
+{
+    while (!statements.empty()) {
+        const auto end = statements.find('\x01');
+        if (!link.statements.contains(std::string{statements.substr(0, end)})) return true;
+        statements.remove_prefix(end == std::string_view::npos ? statements.size() : end + 1);
+    }
+    return false;
+}
+
+enum class finding : std::uint8_t {
+    nothing,
+    locks,  ///< Or LISTEN, or cursors: they keep the link, and are no matter of reads elsewhere.
+    state,  ///< Settings, temporary tables or prepared statements that no record holds.
+    no_answer,
+};
+
+/// Asks a link that has been brought to the record for everything, and ends its doubt if it can.
+task<finding> audit_wholly(session_state& session, server_link& link)
+{
+    const auto* const custom = co_await ask_custom_settings(session, link);
+    if (!custom) co_return finding::no_answer;
+    const bool is_standby = link.doubt != routing::doubt::none
+                                ? link.is_doubt_of_standby
+                                : link.node() != session.lease.main_node();
+    // Code that is seen to call set_config() goes to the primary.
+    const bool may_hide_more =
+        custom->may_be_any && !routing::is_unlikely(link.doubt) && !is_standby;
+    const auto question = audit_question(
+        binding::anything, custom->sql + own_custom_sql(session.record.settings.link_settings()));
+    if (!co_await run_own(session, link, question)) co_return finding::no_answer;
+    const auto answer = parts_of(session.work->own.value);
+    const bool has_tables = answer.found.starts_with("temporary tables");
+    if (!is_standby) session.doubts.has_temporary = has_tables;
+    const auto expected = co_await expected_look(session, link, question);
+    if (!expected || answer.settings.empty()) co_return finding::no_answer;
+    if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
+        co_return finding::state;
+    if (answer.settings != *expected) {
+        if (!is_standby || link.doubt == routing::doubt::none) co_return finding::state;
+        for (const auto& each : settings_between(*expected, answer.settings))
+            session.record.settings.adopt(each);
+        if (!session.record.settings.is_certain() || !co_await bring_settings(session, link))
+            co_return finding::no_answer;
+    }
+    link.doubt = routing::doubt::none;
+    co_return answer.found.empty() ? finding::nothing : finding::locks;
+}
+
+/// Asks only for the traces that pins have named.
+task<finding> audit_traces(session_state& session, server_link& link)
+{
+    if (!co_await run_own(session, link, audit_question(session.binding.traces(), {})))
+        co_return finding::no_answer;
+    co_return parts_of(session.work->own.value).found.empty() ? finding::nothing : finding::state;
+}
+
+/// With no link in doubt, the record says what names resolve to.
+void end_doubts(session_state& session)
+{
+    if (is_in_doubt(session)) return;
+    session.doubts.of_links = session.doubts.of_namespace = false;
+    if (session.status() == 'I') session.record.settings.observe_namespace({});
+}
+
+task<> audit_standby(session_state& session, server_link& link)
+{
+    auto found = finding::no_answer;
+    // Recovery may cancel any statement, and so may a late request of the client's.
+    for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_spoiled; ++tries) {
+        if (co_await bring_state(session, link) == readiness_of_link::lost) break;
+        found = co_await audit_wholly(session, link);
+    }
+    if (found < finding::state) {
+        co_await learn_names(session, link);
+        co_return session.binding.note_doubt();
+    }
+    if (!routing::is_unlikely(link.doubt) && !session.client.is_over()) {
+        session.client.send_fatal(
+            {.sqlstate = "57P01",
+             .message =
+                 fmt::format("could not read the session's state from server {}", link.node()),
+             .detail = "A function has run there that may have changed settings."});
+        session.client.is_ending = true;
+    }
+    session.drop(link);
+}
+
+task<> audit_primary(session_state& session, server_link& link)
+{
+    auto found = finding::no_answer;
+    if (co_await bring_state(session, link) == readiness_of_link::ready)
+        found = co_await audit_wholly(session, link);
+    if (found >= finding::state) co_return session.record.tracker.pin();
+    co_await learn_names(session, link);
+    if (session.lease.shares_links()) co_return;
+    session.record.tracker.unpin();
+    if (found == finding::nothing && session.status() == 'I') session.binding.forget_state();
+}
+
+}  // namespace
+
+bool is_audit_due(session_state& session)
+{
+    auto& lease = session.lease;
+    return session.binding.must_be_asked_about() && lease.shares_links() && !lease.links.empty() &&
+           !session.is_open() && !session.stream.drops_until_sync() &&
+           std::ranges::all_of(lease.links, [](const auto& link) {
+               return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
+           });
+}
+
+task<> audit_links(session_state& session)
+{
+    auto& lease = session.lease;
+    auto& record = session.record;
+    session.binding.note_asked();
+    if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
+    const bool asks_all = (session.binding.traces() & binding::anything) != 0;
+    auto worst = finding::nothing;
+    for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
+        auto& link = *lease.links[i];
+        if (link.settings_version != record.settings.version()) {
+            // Settings make the server know their names, which has to be noted of the link.
+            co_await bring_names(session, link);
+            if (!co_await bring_settings(session, link)) co_return;
+        }
+        worst = std::max(worst, asks_all ? co_await audit_wholly(session, link)
+                                         : co_await audit_traces(session, link));
+    }
+    end_doubts(session);
+    if (worst != finding::nothing) co_return;
+    for (std::size_t i = 0; i < lease.links.size(); ++i)
+        co_await learn_names(session, *lease.links[i]);
+    session.binding.unpin();
+    session.binding.forget_state();
+    session.doubts.has_temporary = false;
+    record.tracker.unpin();
+}
+
+task<> audit_standbys(session_state& session)
+{
+    auto& lease = session.lease;
+    for (auto i = lease.links.size(); i > 0 && !session.is_open(); --i) {
+        auto& link = *lease.links[i - 1];
+        if (link.doubt != routing::doubt::none && link.is_doubt_of_standby)
+            co_await audit_standby(session, link);
+    }
+    end_doubts(session);
+}
+
+task<> audit_for_unit(session_state& session, const unit_route& way)
+{
+    auto& lease = session.lease;
+    session.work->way.has_audited = true;
+    co_await audit_standbys(session);
+    if (session.client.is_over()) co_return;
+    if (wants_primary_audited(session, way)) co_await audit_primary(session, *lease.main_link());
+    end_doubts(session);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,218 @@
+#include "core/session/checkout/statement_preparation.hpp"
+
+#include "core/session/checkout/statement_replay.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/state/loss.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+using runtime::task;
+
+namespace {
+
+/// Ids of statements.
+using statement_numbers = std::vector<std::uint64_t>;
+
+/// Whether the client asks, in the unit that holds this Bind, for what it will get.
+bool is_described_in_unit(const session_state& session, const unit_item& bind)
+{
+    return std::ranges::any_of(session.work->items, [&bind](const unit_item& item) {
+        return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
+    });
+}
+
+/// A statement of the unit whose result may be another one than its client was told, as far as the
+/// link's record tells; null: there is none. `renewed`: those that were prepared there for this
+/// unit.
+const prepared_statement* other_shape(const session_state& session, const server_link& link,
+                                      const statement_numbers& renewed)
+{
+    for (const auto& item : session.work->items) {
+        if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
+        const auto there = link.statements.find(item.statement->link_name());
+        if (there == link.statements.end() || there->second.shape == item.statement->shape)
+            continue;
+        const bool is_told_now = is_described_in_unit(session, item);
+        const bool is_own = item.statement->is_sql || item.statement->is_cut;
+        if (there->second.shape == 0 && (is_told_now || is_own)) continue;
+        const bool is_new = std::ranges::find(renewed, item.statement->id) != renewed.end();
+        if (!is_told_now || !is_new) return item.statement.get();
+    }
+    return nullptr;
+}
+
+/// A statement of the unit whose client was told of its result, and which has to be prepared anew,
+/// when that may be another one; or whose result is another one.
+const prepared_statement* unsure_shape(session_state& session, server_link& link,
+                                       const statement_numbers& renewed = {})
+{
+    for (const auto& item : session.work->items) {
+        if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
+        if (item.statement->is_sql || item.statement->is_cut ||
+            session.work->names.made(item.statement->name))
+            continue;
+        if (lacks_statement(session, link, *item.statement, item.statement->link_name()) &&
+            !is_described_in_unit(session, item)) {
+            return item.statement.get();
+        }
+    }
+    return other_shape(session, link, renewed);
+}
+
+/// Sends what prepares a statement under its client's name. `is_guarded`: a failure of it shall not
+/// fail the transaction that is open there.
+void prepare_by_name(session_state& session, server_link& link, const prepared_statement& wanted,
+                     bool is_guarded)
+{
+    const auto detour = detour_for(session, link, wanted);
+    if (is_guarded) run_within(session, link, "SAVEPOINT pgtorii", own_tag);
+    for (const auto& way : detour.there) run_within(session, link, way, own_tag);
+    if (wanted.is_sql) {
+        run_within(session, link, wanted.text, own_tag);
+    } else {
+        session.home().replies.parse(wanted.name, wanted.text, wanted.parameter_types);
+        link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
+    }
+    for (const auto& way : detour.back) run_within(session, link, way, own_tag);
+    if (is_guarded) run_within(session, link, "RELEASE pgtorii", own_tag);
+    send_own_sync(session, link);
+}
+
+/// Tells the client why a statement of its own can't be prepared again, which fails its transaction
+/// as one of a server would.
+task<> tell_own_failure(session_state& session)
+{
+    if (auto& failure = session.work->own.error) {
+        failure->severity = "ERROR";
+        session.client.send_error(*failure);
+    }
+    co_await fail_own_transaction(session);
+}
+
+/// Prepares a statement and asks what it gives.
+void ask_of_shape(session_state& session, server_link& link, const prepared_statement& wanted)
+{
+    const auto& name = wanted.link_name();
+    if (!name.empty() && link.statements.contains(name)) close_on_link(session, link, name);
+    const auto detour = detour_for(session, link, wanted);
+    for (const auto& way : detour.there) run_within(session, link, way, own_tag);
+    session.home()
+        .replies.parse(name, wanted.text, wanted.parameter_types)
+        .describe_statement(name);
+    link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
+    link.ledger.expect(protocol::expected_kind::describe_statement, own_tag, true);
+    for (const auto& way : detour.back) run_within(session, link, way, own_tag);
+    send_own_sync(session, link);
+    session.work->own.shape = 0;
+}
+
+/// The link is lost while nothing of the unit has been sent: tells the client what that means.
+void tell_of_lost_link(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    const int node = link.node();
+    const protocol::pg_error lost{.sqlstate = "08006",
+                                  .message = fmt::format("connection to server {} was lost", node)};
+    if (session.is_bound()) {
+        client.send_fatal(lost);
+        client.is_ending = true;
+        return;
+    }
+    const bool has_transaction = session.status() != 'I';
+    client.send_error(has_transaction ? rolled_back_error(node) : lost);
+    session.drop(link);
+    if (has_transaction) lose_transaction(session);
+}
+
+}  // namespace
+
+task<bool> bring_statements(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    const auto facts = session.work->facts;
+    const bool is_single = facts && !facts->is_multi();
+    const bool runs_it = is_single && facts->first().kind == statement_kind::execute;
+    const bool only_names = is_single && only_names_one(*facts);
+    const auto needed = session.work->needed_statements;
+    const bool are_listed = is_single && facts->first().lists_statements;
+    const bool brings_all = must_bring_all(session, link, needed, are_listed);
+    for (const auto& each : needed) {
+        if (!brings_all && !lacks_statement(session, link, *each, each->name)) continue;
+        close_on_link(session, link, each->name);
+        if (only_names) {
+            // Anything may take the name, whether its own statement is still possible or not.
+            session.home().replies.parse(each->name, "ROLLBACK");
+            link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
+            send_own_sync(session, link);
+            if (co_await finish_own(session, link)) link.statements[each->name] = {};
+            if (client.is_over() || link.is_spoiled) co_return true;
+            continue;
+        }
+        // What may only be meant, by code that the text doesn't show, must not fail the client's
+        // transaction when it can't be prepared any more.
+        const bool is_run = runs_it && each->name == facts->first().name;
+        const bool is_guarded = link.status == 'T' && !is_run;
+        prepare_by_name(session, link, *each, is_guarded);
+        const bool is_there = co_await finish_own(session, link);
+        if (client.is_over() || link.is_spoiled) co_return true;
+        if (is_there) {
+            link.statements[each->name] = {each->id, each->content};
+        } else if (is_guarded) {
+            (void)co_await run_own(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
+            if (client.is_over() || link.is_spoiled) co_return true;
+        } else if (is_run && session.status() != 'E' && session.work->own.error) {
+            co_await tell_own_failure(session);
+            co_return false;
+        }
+    }
+    co_return true;
+}
+
+bool asks_of_shape(session_state& session, const unit& what, server_link& link)
+{
+    return session.lease.shares_links() && what.type == unit::kind::extended &&
+           session.status() != 'E' && unsure_shape(session, link) != nullptr;
+}
+
+task<bool> bring_described(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    statement_numbers renewed;
+    while (const auto* const wanted = unsure_shape(session, link, renewed)) {
+        // What another session has left there may be older than the table: its client has no part
+        // in that.
+        const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();
+        renewed.push_back(wanted->id);
+        if (is_new || wanted->is_sql || wanted->is_cut) {
+            // Drivers that prepare again by themselves go by the place in PostgreSQL's source, too.
+            client.send_error(
+                {.sqlstate = "0A000",
+                 .message = "cached plan must not change result type",
+                 .others = protocol::source_fields("plancache.c", "722", "RevalidateCachedQuery")});
+            co_await fail_own_transaction(session);
+            co_return false;
+        }
+        ask_of_shape(session, link, *wanted);
+        const auto statement = *wanted;  // the client may go meanwhile, but not its unit
+        const bool is_there = co_await finish_own(session, link);
+        if (client.is_over()) co_return false;
+        if (link.is_spoiled) {
+            tell_of_lost_link(session, link);
+            co_return false;
+        }
+        if (!is_there) {
+            co_await tell_own_failure(session);
+            co_return false;
+        }
+        link.statements[statement.link_name()] = {statement.id, statement.content,
+                                                  session.work->own.shape};
+    }
+    co_return true;
+}
+
+}  // namespace pgtorii::core

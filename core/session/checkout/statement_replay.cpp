@@ -1,0 +1,286 @@
+#include "core/session/checkout/statement_replay.hpp"
+
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/checkout/sequence_values.hpp"
+#include "core/session/parts/internal_messages.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+/// Statements of which PostgreSQL refuses some behind others of one unit, ours too (25001:
+/// CREATE DATABASE, VACUUM ...). It looks at none of their constants before they run.
+bool may_run_alone(const routing::statement_facts& facts)
+{
+    return facts.kind == statement_kind::discard || facts.kind == statement_kind::maintenance ||
+           facts.kind == statement_kind::commit_prepared ||
+           (facts.kind == statement_kind::ddl && !facts.creates_from_query);
+}
+
+/// For a server to refuse another statement of a name, or to forget it, anything may have the name;
+/// nobody will run it. The statement itself may not be possible there (any more), and a failed
+/// transaction lets nothing be prepared but its end.
+prepared_statement taken_name(session_state& session, const prepared_statement& named)
+{
+    prepared_statement taken = named;
+    taken.text = "ROLLBACK";
+    taken.parameter_types.clear();
+    taken.id = unknown_statement;
+    taken.content = 0;
+    taken.is_sql = false;
+    taken.text_settings = session.record.settings.text_settings_now();
+    taken.search_path = session.record.settings.search_path_now();
+    taken.shared_name.clear();
+    return taken;
+}
+
+/// Prepares what an item names in SQL on a link that lacks it, just before the item: its own
+/// message in the same unit, so that nothing has to be waited for. An error of it is the client's.
+void bring_named(session_state& session, server_link& link, const unit_item& item)
+{
+    if (!names_statements(item)) return;
+    const bool are_listed =
+        item.statement->facts && item.statement->facts->first().lists_statements;
+    const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.more().named;
+    const bool brings_all = must_bring_all(session, link, needed, are_listed);
+    const bool runs_them = item.statement->is_sql || !only_names_one(*item.statement->facts);
+    for (const auto& each : needed) {
+        if (!brings_all && !lacks_statement(session, link, *each, each->name)) continue;
+        bring_within(session, link, runs_them ? *each : taken_name(session, *each));
+    }
+}
+
+bool needs_statement(session_state& session, server_link& link, const unit_item& item)
+{
+    const auto* const wanted = item_statement(item);
+    if (!wanted || wanted->is_cut) return false;
+    if (wanted->is_sql && item.type != 'P') return false;  // bring_named has brought it
+    return lacks_statement(session, link, *wanted, item_name(item));
+}
+
+/// A name that is free in the session, on a link that still has an old statement under it: what the
+/// item means by it must not be found there. Null: there is none.
+const std::string* stale_name(const server_link& link, const unit_item& item)
+{
+    if (link.statements.empty() || item.is_broken) return nullptr;
+    const std::string* name = nullptr;
+    if (item.type == 'P') {
+        const bool may_be_there = item.name_bytes > 0 && item.statement && !item.more().conflict;
+        if (may_be_there) name = &item.statement->link_name();
+    } else if (item.type == 'B' || (item.type == 'D' && !item.names_portal)) {
+        if (!item.statement) name = &item.more().unknown_name;
+    }
+    return name && link.statements.contains(*name) ? name : nullptr;
+}
+
+/// Prepares a statement of the session on a link that lacks it, just before the message that needs
+/// it. The replies are ours; an error of it (the table is gone) is the client's, as if its own
+/// Parse had found out.
+void bring_statement(session_state& session, server_link& link, const prepared_statement& statement)
+{
+    auto& out = session.home().replies;
+    const auto& name = statement.link_name();
+    if (!name.empty() && link.statements.contains(name)) {
+        out.close_statement(name);
+        link.ledger.expect(protocol::expected_kind::close, own_tag, true);
+    }
+    const auto detour = detour_for(session, link, statement);
+    for (const auto& each : detour.there) run_within(session, link, each, brought_tag);
+    out.parse(name, statement.text, statement.parameter_types);
+    link.ledger.expect(protocol::expected_kind::parse,
+                       session.work->parses.add(std::make_shared<prepared_statement>(statement)),
+                       true);
+    for (const auto& each : detour.back) run_within(session, link, each, brought_tag);
+    send_built(session, link);
+    link.statements[name] = {statement.id, statement.content};
+}
+
+/// Brings a link to where the item finds just what the session has.
+void prepare_place(session_state& session, server_link& link, const unit_item& item)
+{
+    auto& home = session.home();
+    if (item.is_lost_portal) {
+        // A Query on another server has closed it for the client: PostgreSQL, protocol-flow,
+        // Extended Query.
+        home.replies.close_portal({});
+        send_built(session, link);
+        link.ledger.expect(protocol::expected_kind::close, own_tag, true);
+    } else if (const auto* const name = stale_name(link, item)) {
+        close_on_link(session, link, *name);
+    } else if (item.more().conflict) {
+        bring_statement(session, link, taken_name(session, *item.more().conflict));
+    } else {
+        bring_statement(session, link, *item.statement);
+    }
+}
+
+/// For a link on which code may have changed settings. The record does not know the way back, so
+/// the server saves the values, until the end of the transaction.
+settings_detour detour_with_saved_values(const session_settings::text_settings_ptr& from,
+                                         const session_settings::text_settings_ptr& to,
+                                         bool is_local)
+{
+    settings_detour detour;
+    if (session_settings::are_equal(from, to)) return detour;
+    session_settings::text_settings named;
+    for (const auto& each : {from, to}) {
+        if (each) named.insert(each->begin(), each->end());
+    }
+    for (const auto& [name, sql] : named) {
+        detour.there.push_back(fmt::format("SELECT pg_catalog.set_config('pgtorii.saved_{0}',"
+                                           " pg_catalog.current_setting('{0}'), true)",
+                                           name));
+        detour.back.push_back(fmt::format("SELECT pg_catalog.set_config('{0}',"
+                                          " pg_catalog.current_setting('pgtorii.saved_{0}'), {1})",
+                                          name, is_local));
+    }
+    const auto until =
+        is_local ? session_settings::reach::transaction : session_settings::reach::session;
+    std::ranges::move(session_settings::statements_between(from, to, until),
+                      std::back_inserter(detour.there));
+    return detour;
+}
+
+}  // namespace
+
+bool lacks_statement(session_state& session, server_link& link, const prepared_statement& wanted,
+                     const std::string& name)
+{
+    const auto there = link.statements.find(name);
+    if (there == link.statements.end() || !there->second.serves_as(wanted)) return true;
+    if (there->second.is_unread &&
+        !session_settings::are_equal(wanted.text_settings,
+                                     session.record.settings.text_settings_now())) {
+        return true;
+    }
+    // Of another session or another name, perhaps: from now on it is this one.
+    there->second.id = wanted.id;
+    return false;
+}
+
+bool lacks_statements(session_state& session, server_link& link)
+{
+    return std::ranges::any_of(session.work->needed_statements, [&](const prepared_ptr& each) {
+        return lacks_statement(session, link, *each, each->name);
+    });
+}
+
+bool must_bring_all(session_state& session, server_link& link,
+                    const std::vector<prepared_ptr>& wanted, bool are_listed)
+{
+    return are_listed && std::ranges::any_of(wanted, [&](const prepared_ptr& each) {
+               return lacks_statement(session, link, *each, each->name);
+           });
+}
+
+settings_detour detour_for(session_state& session, const server_link& link,
+                           const prepared_statement& wanted)
+{
+    auto& record = session.record;
+    if (wanted.facts && !wanted.facts->is_multi() && may_run_alone(wanted.facts->first()))
+        return {};
+    const auto& now = record.settings.text_settings_now();
+    // Under another search_path PostgreSQL reads the text anew, by the settings of then.
+    if (wanted.search_path != record.settings.search_path_now()) return {};
+    if (!routing::is_unlikely(link.doubt))
+        return detour_with_saved_values(now, wanted.text_settings, session.status() != 'I');
+    const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
+                                                         : session_settings::reach::session;
+    return {.there = session_settings::statements_between(now, wanted.text_settings, until),
+            .back = session_settings::statements_between(wanted.text_settings, now, until)};
+}
+
+void bring_within(session_state& session, server_link& link, const prepared_statement& wanted)
+{
+    auto& home = session.home();
+    close_on_link(session, link, wanted.name);
+    const auto detour = detour_for(session, link, wanted);
+    for (const auto& each : detour.there) run_within(session, link, each, brought_tag);
+    if (wanted.is_sql) {
+        run_within(session, link, wanted.text, brought_tag);
+    } else {
+        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
+        link.ledger.expect(protocol::expected_kind::parse, brought_tag, true);
+    }
+    for (const auto& each : detour.back) run_within(session, link, each, brought_tag);
+    send_built(session, link);
+    link.statements[wanted.name] = {wanted.id, wanted.content};
+    link.note_brought(wanted.name);
+}
+
+void close_stale_names(session_state& session, server_link& link)
+{
+    bool is_closed = false;
+    for (const auto& each : session.work->facts->statements) {
+        if (!names_one(each.kind)) continue;
+        if (session.record.prepared.find(each.name) || !link.statements.contains(each.name))
+            continue;
+        close_on_link(session, link, each.name);
+        is_closed = true;
+    }
+    if (!is_closed) return;
+    send_own_sync(session, link);
+}
+
+void close_forgotten(session_state& session, server_link& link, bool needs_sync)
+{
+    bool is_closed = false;
+    for (const auto& name : std::exchange(link.names_to_close, {})) {
+        const auto there = link.statements.find(name);
+        if (there == link.statements.end()) continue;
+        const auto now = session.record.prepared.find(name);
+        if (now && now->id == there->second.id) continue;
+        close_on_link(session, link, name);
+        is_closed = true;
+    }
+    if (!is_closed || !needs_sync) return;
+    send_own_sync(session, link);
+}
+
+bool prepare_item(session_state& session, server_link& link, const unit_item& item,
+                  std::span<const std::byte> before)
+{
+    bool is_written = false;
+    const auto write_before = [&] {
+        if (!std::exchange(is_written, true)) link.send(before);
+    };
+    // A plain read means no other statement, and takes nothing from sequences.
+    const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
+    const bool asks_more = facts && !facts->is_plain_read;
+    if (asks_more && !link.ledger.is_skipping()) {
+        // A portal finds what was there for its Bind.
+        const bool is_of_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
+        if (!is_of_portal) {
+            for (const auto& name : foreign_statements(session, link, *facts)) {
+                write_before();
+                close_on_link(session, link, name);
+            }
+        }
+        if (names_statements(item)) {
+            write_before();
+            bring_named(session, link, item);
+        }
+    }
+    if (needs_statement(session, link, item) || stale_name(link, item) || item.is_lost_portal) {
+        write_before();
+        prepare_place(session, link, item);
+    }
+    if (asks_more && item.type == 'E' &&
+        must_discard_sequences(session, link, item.statement->facts)) {
+        write_before();
+        discard_sequences_within(session, link);
+    }
+    return is_written;
+}
+
+}  // namespace pgtorii::core

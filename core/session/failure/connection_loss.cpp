@@ -1,0 +1,224 @@
+#include "core/session/failure/connection_loss.hpp"
+
+#include "core/session/cache/invalidation.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/state/loss.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+using runtime::task;
+
+namespace {
+
+/// Nothing of it is anywhere any more.
+void forget_transaction(session_state& session)
+{
+    session.record.tracker.lost_transaction();
+    session.record.settings.rolled_back();
+    session.work->portals.close_all();
+    for (const auto& each : session.lease.links) {
+        if (each->in_shared_transaction) leave_shared_transaction(session, *each);
+    }
+    session.transaction.forget();
+    end_writes(session);
+    if (!session.binding.is_lasting()) session.binding.unpin();
+}
+
+/// Fails the primary's part of the transaction, after a reader's part has failed: then the primary
+/// itself refuses what follows and answers COMMIT with ROLLBACK, and nothing is committed that the
+/// client was told has failed.
+task<bool> fail_transaction(session_state& session)
+{
+    auto* const primary = session.lease.main_link();
+    if (!primary) co_return true;
+    if (std::exchange(session.work->now.has_failed_on_main, false) && session.status() == 'I') {
+        // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
+        (void)co_await finish_own(session, *primary);
+        co_return !primary->is_spoiled;
+    }
+    // An ordinary mistake with an ordinary error: no side effect, and it tells the reader of the
+    // server's log why.
+    co_await run_own(session, *primary,
+                     "ROLLBACK TO SAVEPOINT \"pgtorii: a read on a standby has failed\"");
+    co_return primary->transport.is_open() && !primary->is_spoiled && primary->status == 'E';
+}
+
+/// The client has all answers that it has asked for, and looks for none: an error would reach it
+/// unasked.
+bool is_answered_already(session_state& session, const server_link& link)
+{
+    return session.work->now.is_open_ended && session.stream.passing_bytes() == 0 &&
+           !link.ledger.is_copying_in() && link.ledger.is_settled() &&
+           session.client.input.bytes().empty() && !session.client.socket.is_readable();
+}
+
+/// The client is told of the end of its unit, or at least of its failure.
+void end_lost_unit(session_state& session, const loss_situation& now,
+                   const protocol::pg_error& told)
+{
+    auto& work = *session.work;
+    const bool may_be_done = work.now.is_query && loss_of(now) == loss::rolled_back;
+    const auto* const end = may_be_done ? plain_end(session) : nullptr;
+    if (end && end->kind == statement_kind::rollback)
+        session.home().replies.command_complete("ROLLBACK");
+    else if (!work.now.has_failed)
+        session.home().replies.error_response(told);
+    session.client.send_replies();
+    work.now.has_failed = true;
+    drop_unended_parts(session);
+    work.now.is_routed = false;
+}
+
+/// What the client has still to send of its unit is dropped, and the unit ends.
+void drop_lost_rest(session_state& session)
+{
+    auto& work = *session.work;
+    session.stream.drop_rest();
+    const bool has_rest = std::exchange(work.now.is_open_ended, false);
+    if (has_rest && !work.now.is_query) return session.stream.drop_until_sync();
+    session.home().replies.ready_for_query(session.status());
+    session.client.send_replies();
+}
+
+}  // namespace
+
+task<bool> is_gone(session_state& session, int node)
+{
+    auto& lease = session.lease;
+    auto& client = session.client;
+    auto& home = session.home();
+    session.cluster().report_trouble(node);
+    const auto is_away = [&, node] {
+        return !session.cluster().view->is_valid(node) || lease.lets_nobody_in(node);
+    };
+    runtime::deadline pause{client.events, event_pause};
+    home.loop.arm(pause, verdict_patience);
+    lease.waits_for_view = true;
+    while (!is_away() && !client.is_over() && !client.pause_has_passed)
+        client.note(co_await client.events);
+    lease.waits_for_view = false;
+    client.pause_has_passed = false;
+    co_return is_away();
+}
+
+protocol::pg_error state_lost_error(const session_state& session, int node)
+{
+    return {.sqlstate = "57P01",
+            .message = fmt::format("connection to server {} was lost", node),
+            .detail = session.lease.is_exclusive
+                          ? "The client had proven himself to that server."
+                          : fmt::format("What the session had there is gone: {}.",
+                                        session.binding.words())};
+}
+
+void lose_transaction(session_state& session, std::optional<int> untold)
+{
+    session.transaction.lose(untold);
+    forget_transaction(session);
+}
+
+task<bool> fail_for_certain(session_state& session)
+{
+    if (co_await fail_transaction(session)) co_return true;
+    auto* const primary = session.lease.main_link();
+    if (session.client.is_over() || session.status() == 'I' || session.is_bound() || !primary ||
+        !primary->is_spoiled)
+        co_return false;
+    session.drop(*primary);
+    lose_transaction(session);
+    co_return true;
+}
+
+task<> fail_own_transaction(session_state& session)
+{
+    if (session.status() != 'T') co_return;
+    if (co_await fail_for_certain(session)) {
+        if (!session.transaction.is_gone()) session.record.tracker.ready('E');
+    } else {
+        session.client.is_gone = true;  // how it stands can't be told: when in doubt, close
+    }
+}
+
+const routing::statement_facts* plain_end(const session_state& session)
+{
+    const auto& facts = session.work->facts;
+    if (!facts || !facts->is_parsed || facts->is_multi()) return nullptr;
+    const auto& first = facts->first();
+    return ends_transaction(first) && !first.chain ? &first : nullptr;
+}
+
+task<bool> lose_link(session_state& session, server_link& link)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    auto& tracker = session.record.tracker;
+    auto& transaction = session.transaction;
+    const int node = link.node();
+    // By what it was when the unit began: the view may know already that it is down.
+    const int main = transaction.writing_node();
+    const bool is_main = session.lease.is_exclusive || node == main;
+    const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
+    const bool was_joined = link.in_shared_transaction && !is_main;
+    const bool is_open = is_main && tracker.unit_is_open();
+    const auto said = std::exchange(work.lost_error, nullptr);
+    leave_writes(session, link);
+    bool is_by_hand = false;
+    if (!said) {
+        session.cluster().report_trouble(node);
+    } else if (is_main) {
+        is_by_hand = !co_await is_gone(session, node);
+        if (client.is_over()) co_return false;
+    }
+    const loss_situation now{.is_main = is_main,
+                             .is_bound = session.is_bound(),
+                             .is_by_hand = is_by_hand,
+                             .in_transaction = session.status() != 'I' || is_open,
+                             .may_be_committed = tracker.unit_may_commit()};
+    const bool ends = loss_of(now) == loss::session_ends;
+    // Its last statement may have been committed: the session's reads have to see it.
+    if (is_main && std::exchange(transaction.touches_data, false)) session.causal.note_touched();
+    const auto state_lost = state_lost_error(session, node);
+    if (!ends && is_answered_already(session, link)) {
+        // With its next statement it hears of an open transaction. What was done without one is
+        // undone, and that must be told before anything more is done.
+        if (is_open || !tracker.unit_is_at_work()) {
+            session.drop(link);
+            work.now.is_open_ended = work.now.is_routed = false;
+            if (is_open)
+                lose_transaction(session, node);
+            else
+                forget_transaction(session);
+            co_return true;
+        }
+        while (is_answered_already(session, link) && !client.is_over())
+            client.note(co_await client.events);
+        if (client.is_over()) co_return false;
+    }
+    session.drop(link);
+    if (is_cut) co_return false;  // in the middle of a message nothing else can be said
+    const auto told = error_of_loss(now, node);
+    if (ends) {
+        const bool is_doubtful = now.may_be_committed && !is_by_hand;
+        client.send_fatal(is_doubtful ? told : said ? *said : state_lost);
+        co_return false;
+    }
+    end_lost_unit(session, now, told);
+    if (was_joined) {
+        work.now.ready_is_held = true;
+        if (std::exchange(work.now.is_open_ended, false)) session.stream.drop_until_sync();
+        co_return true;
+    }
+    if (is_open)
+        lose_transaction(session);
+    else if (is_main)
+        forget_transaction(session);
+    drop_lost_rest(session);
+    co_return true;
+}
+
+}  // namespace pgtorii::core

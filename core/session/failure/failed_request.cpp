@@ -1,0 +1,69 @@
+#include "core/session/failure/failed_request.hpp"
+
+#include "core/session/parts/internal_messages.hpp"
+#include "protocol/message.hpp"
+
+namespace pgtorii::core {
+
+void skip_unit(session_state& session, const unit& what)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    const auto total = what.type == unit::kind::query
+                           ? protocol::peek_header(client.input.bytes())->total()
+                           : what.bytes;
+    work.portals.close({});
+    client.input.consume(what.bytes);
+    // After an error a function call, too, is dropped up to the Sync.
+    const bool ends_by_call =
+        what.type == unit::kind::extended && !work.items.empty() && work.items.back().type == 'F';
+    if (what.type != unit::kind::query && (!what.has_end || ends_by_call)) {
+        session.stream.drop_until_sync();
+        return;
+    }
+    session.stream.drop(total - what.bytes);
+    session.home().replies.ready_for_query(session.status());
+    client.send_replies();
+}
+
+void end_unit_elsewhere(session_state& session, const server_link* at)
+{
+    auto& home = session.home();
+    for (const auto& each : session.lease.links) {
+        if (each.get() == at || !each->ledger.awaits_sync()) continue;
+        if (session.work->now.has_failed && !each->ledger.is_skipping()) {
+            if (at && each.get() == session.lease.main_link() && session.status() == 'I')
+                session.work->now.has_failed_on_main = true;
+            home.replies.parse({}, "pgtorii: another part of this unit has failed");
+            each->ledger.expect(protocol::expected_kind::parse, own_tag, true);
+            each->statements.erase(std::string{});
+        }
+        home.replies.sync();
+        each->ledger.expect(protocol::expected_kind::sync, own_tag, true);
+        send_built(session, *each);
+    }
+}
+
+void drop_unended_parts(session_state& session)
+{
+    if (session.status() != 'I') {
+        end_unit_elsewhere(session, nullptr);
+        return;
+    }
+    std::erase_if(session.lease.links, [](const auto& each) { return each->ledger.awaits_sync(); });
+    session.record.settings.rolled_back();
+    session.record.tracker.lost_transaction();
+    session.work->portals.close_all();
+}
+
+void abandon_unit(session_state& session)
+{
+    auto& work = *session.work;
+    work.now.has_failed = true;
+    drop_unended_parts(session);
+    work.now.is_open_ended = false;
+    work.now.is_routed = false;
+    session.stream.drop_until_sync();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,217 @@
+#include "core/session/local/cacheable_read.hpp"
+
+#include "core/cache/cache_key.hpp"
+#include "core/cache/query_cache.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/route/router.hpp"
+#include "protocol/message.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::cache_refusal;
+using routing::statement_kind;
+
+namespace {
+
+/// The only read of an extended unit. Nothing: there is more in it, or less, or a row limit.
+std::optional<asked_read> read_of_items(const session_state& session)
+{
+    asked_read found;
+    found.wants_description = false;
+    int execute_count = 0;
+    const prepared_statement* parsed = nullptr;
+    for (const auto& item : session.work->items) {
+        const bool is_plain = !item.is_broken && !item.more().conflict && !item.is_lost_portal;
+        if (!is_plain) return std::nullopt;
+        switch (item.type) {
+        case 'P':
+            // What no server has read may be wrong.
+            if (parsed || found.statement) return std::nullopt;
+            parsed = item.statement.get();
+            break;
+        case 'S': break;
+        case 'B': {
+            if (found.statement || !item.statement || item.statement->is_sql) return std::nullopt;
+            if (parsed && parsed != item.statement.get()) return std::nullopt;
+            found.statement = item.statement.get();
+            const auto input = session.client.unread().subspan(item.offset, item.total);
+            const std::string_view message{reinterpret_cast<const char*>(input.data()),
+                                           input.size()};
+            const auto portal_end = message.find('\0', protocol::frame_header::size);
+            const auto names_end = message.find('\0', portal_end + 1);
+            found.arguments = message.substr(names_end + 1);
+            break;
+        }
+        case 'D':
+            if (!item.names_portal || !found.statement || item.statement.get() != found.statement)
+                return std::nullopt;
+            found.wants_description = true;
+            break;
+        case 'E':
+            // Another portal may not be open.
+            if (!found.statement || item.statement.get() != found.statement) return std::nullopt;
+            if (item.max_rows != 0 || ++execute_count > 1) return std::nullopt;
+            break;
+        default: return std::nullopt;
+        }
+    }
+    if (!found.statement || execute_count != 1 || !found.statement->facts) return std::nullopt;
+    found.facts = &found.statement->facts;
+    found.sql = found.statement->text;
+    return found;
+}
+
+/// The one read that the unit is.
+std::optional<asked_read> read_of(const session_state& session, const unit& what)
+{
+    if (!what.is_whole || !what.has_end) return std::nullopt;
+    if (what.type == unit::kind::extended) return read_of_items(session);
+    if (what.type != unit::kind::query) return std::nullopt;
+    const auto bytes = session.client.unread().first(what.bytes);
+    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
+    return asked_read{.facts = &session.work->facts, .sql = body.substr(0, body.find('\0'))};
+}
+
+/// Another statement of a transaction sees what was committed before it.
+bool is_read_committed(const session_state& session)
+{
+    const auto known = session.record.tracker.traits();
+    const auto level = known.transaction_isolation != routing::isolation::unspecified
+                           ? known.transaction_isolation
+                           : known.default_isolation;
+    if (level != routing::isolation::unspecified)
+        return level == routing::isolation::read_committed;
+    // The default of the role, as a reader has been asked for it.
+    return std::ranges::any_of(session.lease.links, [&session](const auto& link) {
+        return link->isolation == link_isolation::read_committed &&
+               link->settings_version == session.record.settings.version();
+    });
+}
+
+/// Appends the replies that a server would have sent.
+void add_answer(session_state& session, const asked_read& read, const cached_result& known)
+{
+    auto& out = session.home().replies;
+    const auto add = [&out](std::string_view messages) {
+        out.raw(std::as_bytes(std::span{messages}));
+    };
+    if (!read.statement) {
+        add(known.description);
+        add(known.rows);
+        return;
+    }
+    for (const auto& item : session.work->items) {
+        switch (item.type) {
+        case 'P':
+            out.parse_complete();
+            session.record.prepared.add(item.statement);
+            break;
+        case 'B':
+            out.bind_complete();
+            session.record.prepared.note_reading(item.statement);
+            break;
+        case 'D': add(known.description); break;
+        case 'E': add(known.rows); break;
+        default: break;
+        }
+    }
+}
+
+}  // namespace
+
+std::optional<asked_read> asked_read_of(const session_state& session, const unit& what)
+{
+    auto read = read_of(session, what);
+    const bool is_read = read && *read->facts && !(*read->facts)->is_multi() &&
+                         (*read->facts)->first().kind == statement_kind::select;
+    return is_read ? read : std::nullopt;
+}
+
+cache_refusal judge_session(session_state& session, const asked_read& read)
+{
+    auto& record = session.record;
+    if (session.status() != 'I') {
+        const bool is_free = session.status() == 'T' && !session.transaction.touches_data &&
+                             !record.tracker.traits().transaction_written && !read.statement;
+        if (!is_free || !is_read_committed(session)) return cache_refusal::in_transaction;
+    }
+    if (record.tracker.is_pinned() || session.binding.has_state() ||
+        !record.settings.is_certain() || record.settings.has_uncommitted() ||
+        session.doubts.void_facts() || is_in_doubt(session))
+        return cache_refusal::session_state;
+    if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
+        return cache_refusal::catalog_unknown;
+    if (!read.statement) return cache_refusal::none;
+    // Its constants were read under the settings of its Parse.
+    const auto& then = read.statement->text_settings;
+    const auto& now = record.settings.text_settings_now();
+    const bool are_equal = then == now || (then && now && *then == *now);
+    return are_equal && !read.statement->may_be_misread ? cache_refusal::none
+                                                        : cache_refusal::session_state;
+}
+
+std::uint64_t defaults_at(const session_state& session, int node)
+{
+    const auto& links = session.lease.links;
+    if (links.empty()) return session.client.pool->defaults.load();
+    auto found = server_link::defaults_unknown;
+    for (const auto& link : links) {
+        if (link->node() == node || found == server_link::defaults_unknown) found = link->defaults;
+    }
+    return found;
+}
+
+std::string_view key_of(session_state& session, const asked_read& read, std::uint64_t defaults)
+{
+    const auto& pool = *session.client.pool;
+    cache_key key{session.home().cache_key, pool.database, pool.user, read.sql};
+    key.add(pool.key).add(defaults);
+    // Any change of the schema may mean another answer, or other types in it. Those who share a
+    // memcached count other changes, and one may have made a result before another first looked.
+    const auto& catalog = session.catalog();
+    if (!session.cluster().cache->shared)
+        key.add(catalog.generation.load());
+    else if (!routing::is_nameless(**read.facts))
+        key.add(catalog.stamp_hash.load());
+    if (const auto& settings = session.record.settings.link_settings()) {
+        for (const auto& each : *settings) key.add(each.sql);
+    }
+    if (read.statement) {
+        key.add("extended").add(read.arguments);
+        for (const auto type : read.statement->parameter_types) key.add(std::uint64_t{type});
+    }
+    return key.text();
+}
+
+bool tell_result(session_state& session, const asked_read& read, const cached_result& known)
+{
+    if (read.wants_description && known.description.empty()) return false;
+    auto& home = session.home();
+    add_answer(session, read, known);
+    session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
+    if (!read.statement) end_unnamed(session);
+    if (session.status() == 'I')
+        session.work->portals.close_all();
+    else
+        session.transaction.reader_has_queried = true;  // for its characteristics
+    home.replies.ready_for_query(session.status());
+    return true;
+}
+
+void end_told_unit(session_state& session, const unit& what, const asked_read& read)
+{
+    auto& client = session.client;
+    client.send_replies();
+    if (client.settings->log_per_node_statement)
+        client.log_asked(fmt::format("query result fetched from cache. statement: {}", read.sql));
+    client.input.consume(what.bytes);
+}
+
+}  // namespace pgtorii::core

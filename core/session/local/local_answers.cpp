@@ -1,0 +1,158 @@
+#include "core/session/local/local_answers.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/local/cached_reads.hpp"
+#include "core/session/route/router.hpp"
+#include "core/session/worker/session_census.hpp"
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+using routing::target;
+using runtime::task;
+
+namespace {
+
+/// Asks the admin side. PGPOOL SET takes effect from the next statement on, whatever becomes of the
+/// transaction.
+std::optional<protocol::pg_error>
+answer_command(session_state& session, protocol::message_buffer& out, const census* everybody)
+{
+    auto& client = session.client;
+    auto& home = session.home();
+    const auto& statement = session.work->facts->first();
+    const bool is_change = statement.kind == statement_kind::pgpool_set ||
+                           statement.kind == statement_kind::pgpool_reset;
+    if (is_change && !client.changed) client.changed = std::make_unique<own_settings>();
+    config::session_changes none;
+    const local_commands::question asked{.statement = statement,
+                                         .settings = *client.settings,
+                                         .configured = *home.settings,
+                                         .changes = client.changed ? client.changed->changes : none,
+                                         .view = session.cluster().view,
+                                         .balanced_node = session.balanced_node,
+                                         .everybody = everybody,
+                                         .cache = session.cluster().cache,
+                                         .user = client.pool->user,
+                                         .database = client.pool->database,
+                                         .login_user = client.login_user(),
+                                         .is_superuser = client.is_superuser};
+    auto refused = home.services.commands.answer(asked, out);
+    if (!is_change) return refused;
+    if (client.changed->changes.empty()) {
+        client.changed.reset();
+    } else if (!refused) {
+        client.changed->refresh(home.settings, true);
+    }
+    client.take_settings();  // the limits of an idle client count from now on
+    return refused;
+}
+
+}  // namespace
+
+void answer_locally(session_state& session, const unit& what, const census* everybody)
+{
+    auto& work = *session.work;
+    auto& out = session.home().replies;
+    if (what.type == unit::kind::query) {
+        end_unnamed(session);
+        if (session.status() == 'E') {
+            out.error_response({.sqlstate = "25P02",
+                                .message = "current transaction is aborted, commands ignored until "
+                                           "end of transaction block"});
+        } else if (work.facts->first().kind == statement_kind::explain_route) {
+            out.row_description({"QUERY PLAN"});
+            auto lines = explain_route(session);
+            const auto& asked = work.facts->first();
+            if (asked.inner && session.cluster().cache)
+                lines.push_back("Cache: " + explain_caching(session, asked.inner, asked.value));
+            for (const auto& line : lines) out.data_row(std::span<const std::string>{&line, 1});
+            out.command_complete("EXPLAIN");
+        } else if (work.facts->first().kind == statement_kind::deallocate) {
+            session.record.prepared.remove(work.facts->first().name);
+            close_everywhere(session, work.facts->first().name);
+            out.command_complete("DEALLOCATE");
+        } else {
+            // The session's load balance node, as Pgpool-II has chosen it when the session began.
+            if (session.balanced_node < 0)
+                (void)resolve(session, {target::balanced, routing::reason::read_balanced});
+            if (const auto refused = answer_command(session, out, everybody))
+                out.error_response(*refused);
+        }
+    } else {
+        for (const auto& item : work.items) {
+            if (item.type != 'C') continue;
+            if (!item.names_portal && item.statement) {
+                session.record.prepared.remove(item.statement->name);
+                close_everywhere(session, item.statement->name);
+            }
+            out.close_complete();
+        }
+    }
+    out.ready_for_query(session.status());
+    session.client.send_replies();
+    session.client.input.consume(what.bytes);
+}
+
+bool needs_census(const session_state& session, const unit& what)
+{
+    return what.type == unit::kind::query && session.status() != 'E' &&
+           session.home().services.commands.needs_census(session.work->facts->first());
+}
+
+task<> answer_after_census(session_state& session, const unit& what)
+{
+    auto& client = session.client;
+    auto& home = session.home();
+    const auto& services = home.services;
+    const auto taking =
+        start_census(services, [&services, asker = home.loop.index(), id = client.id] {
+            services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
+        });
+    home.loop.arm(client.deadline, census_wait_limit);
+    while (!taking->is_complete() && !client.is_over() && !client.wants_cancel &&
+           !client.deadline_has_passed) {
+        client.note(co_await client.events);
+        client.flush();
+    }
+    client.deadline.disarm();
+    client.deadline_has_passed = false;
+    if (client.is_over()) co_return;
+    if (!taking->is_complete()) {
+        client.tell_not_served(
+            {.sqlstate = "58000", .message = "the sessions could not be counted"});
+        skip_unit(session, what);
+        co_return;
+    }
+    const census seen{.sessions = taking->collect(),
+                      .parked = session.cluster().links.parked_links(),
+                      .link_count_max = session.cluster().links.link_count_max()};
+    answer_locally(session, what, &seen);
+}
+
+bool tells_of_servers(const session_state& session, const unit& what)
+{
+    return what.type == unit::kind::query &&
+           session.work->facts->first().kind == statement_kind::pool_show &&
+           !session.cluster().view->is_settled();
+}
+
+task<> wait_for_verdicts(session_state& session)
+{
+    auto& client = session.client;
+    auto& home = session.home();
+    for (const auto& node : session.cluster().view->nodes) {
+        if (node.is_doubtful) session.cluster().report_trouble(node.id);
+    }
+    runtime::deadline pause{client.events, event_pause};
+    home.loop.arm(pause, verdict_patience);
+    session.lease.waits_for_view = true;
+    while (!session.cluster().view->is_settled() && !client.is_over() && !client.pause_has_passed)
+        client.note(co_await client.events);
+    session.lease.waits_for_view = false;
+    client.pause_has_passed = false;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,12 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+/// answer_from_cache() where results are in memcached.
+runtime::task<bool> answer_from_shared(session_state& session, const unit& what,
+                                       const unit_route& way);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,220 @@
+#include "core/session/parts/client.hpp"
+
+#include "core/session/worker/cluster_context.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace pgtorii::core {
+
+client::client(session_home& where, std::uint64_t number, runtime::descriptor accepted,
+               std::string host, int port)
+    : home(where),
+      events(where.loop.ready()),
+      deadline(events, event_deadline),
+      input(where.loop),
+      id(number),
+      peer_host(std::move(host)),
+      peer_port(port),
+      settings(where.settings)
+{
+    const auto failure = socket.open(home.loop.source(), std::move(accepted), events,
+                                     event_client_in, event_client_out);
+    if (failure) is_gone = true;
+    home.figures.of(activity_).add();
+}
+
+client::~client()
+{
+    home.figures.of(activity_).take();
+}
+
+session_key client::identity() const
+{
+    return {.worker = home.loop.index(), .session = id};
+}
+
+const rules_ptr& client::rules() const
+{
+    return changed ? changed->rules() : cluster().rules;
+}
+
+void client::join(std::shared_ptr<core::pool> of, std::string_view start_name)
+{
+    auto names = start_name == of->application_name
+                     ? nullptr
+                     : std::make_unique<application_names>(
+                           application_names{std::string{start_name}, std::string{start_name}});
+    pool = std::move(of);
+    names_ = std::move(names);
+}
+
+void client::set_application_name(std::string_view value)
+{
+    if (value == application_name()) return;
+    if (!names_)
+        names_ = std::make_unique<application_names>(application_names{pool->application_name, {}});
+    names_->now = value;
+    if (names_->at_start == pool->application_name && names_->now == pool->application_name)
+        names_.reset();
+}
+
+void client::note_parameter(std::string_view name, std::string_view value)
+{
+    if (name == "is_superuser") {
+        is_superuser = value == "on";
+    } else if (name == "standard_conforming_strings") {
+        text_rules.standard_conforming_strings = value == "on";
+    } else if (name == "client_encoding") {
+        constexpr std::array<std::string_view, 7> unsafe{
+            "SJIS", "BIG5", "GBK", "GB18030", "UHC", "JOHAB", "SHIFT_JIS_2004"};
+        text_rules.ascii_safe_encoding = std::ranges::find(unsafe, value) == unsafe.end();
+    } else if (name == "application_name") {
+        set_application_name(value);
+    }
+}
+
+void client::take_settings()
+{
+    if (!changed) {
+        if (settings != home.settings) settings = home.settings;
+        return;
+    }
+    changed->refresh(home.settings);
+    settings = changed->values();
+}
+
+void client::note_activity(session_activity what)
+{
+    if (what == activity_) return;
+    home.figures.of(std::exchange(activity_, what)).take();
+    home.figures.of(what).add();
+}
+
+runtime::task<bool> client::wait_for(std::uint32_t event, clock::duration limit)
+{
+    home.loop.arm(deadline, std::chrono::ceil<std::chrono::milliseconds>(limit));
+    bool has_come = false;
+    while (!has_come && !is_over() && !wants_cancel && !deadline_has_passed) {
+        const auto happened = co_await events;
+        note(happened);
+        flush();
+        has_come = (happened & event) != 0;
+    }
+    deadline.disarm();
+    deadline_has_passed = false;
+    co_return has_come;
+}
+
+void client::note(std::uint32_t happened)
+{
+    if (happened & event_end) is_ending = true;
+    if (happened & event_stop) is_stopped = true;
+    if (happened & event_finish) is_finishing = true;
+    if (happened & event_cancel) wants_cancel = true;
+    if (happened & event_deadline) deadline_has_passed = true;
+    if (happened & event_pause) pause_has_passed = true;
+    if (happened & event_client_in && !is_gone) {
+        // Once more after a read that came short only if the peer has closed: its end has no edge
+        // of its own.
+        while (socket.is_readable() && input.has_room() && read(input.size() + 1)) {
+        }
+        if (!input.has_room() && socket.has_hung_up()) is_gone = true;
+    }
+}
+
+bool client::read(std::size_t wanted)
+{
+    if (!socket.is_readable() || is_gone) return !is_gone;
+    const auto room = input.prepare(wanted);
+    const auto got = socket.read(room);
+    if (got.has_error()) {
+        is_gone = true;
+        if (input.is_empty()) input.consume(0);
+        return false;
+    }
+    input.commit(*got);
+    if (figures) figures->received_bytes.add(*got);
+    if (input.is_empty()) input.consume(0);
+    return true;
+}
+
+bool client::read_more(std::size_t wanted)
+{
+    const auto before = input.size();
+    return socket.is_readable() && read(wanted) && input.size() != before;
+}
+
+bool client::flush()
+{
+    if (output.is_empty() || is_gone) return !is_gone;
+    if (!socket.is_writable()) return true;
+    const auto sent = socket.write(output.bytes());
+    if (sent.has_error()) {
+        is_gone = true;
+        output.clear();
+        return false;
+    }
+    output.consume(*sent);
+    if (figures) figures->sent_bytes.add(*sent);
+    return true;
+}
+
+void client::send(std::span<const std::byte> bytes)
+{
+    if (is_gone || bytes.empty()) return;
+    if (!output.is_empty()) {
+        output.append(bytes);
+        return;
+    }
+    const auto sent = socket.is_writable() ? socket.write(bytes) : result<std::size_t>{0};
+    if (sent.has_error()) {
+        is_gone = true;
+        return;
+    }
+    if (figures) figures->sent_bytes.add(*sent);
+    output.append(bytes.subspan(*sent));
+}
+
+void client::send_replies()
+{
+    send(home.replies.bytes());
+    home.replies.clear();
+}
+
+void client::send_error(const protocol::pg_error& error)
+{
+    home.replies.error_response(error);
+    send_replies();
+}
+
+void client::tell_not_served(const protocol::pg_error& otherwise)
+{
+    if (is_over()) return;
+    const protocol::pg_error cancelled{.sqlstate = "57014",
+                                       .message = "canceling statement due to user request"};
+    send_error(std::exchange(wants_cancel, false) ? cancelled : otherwise);
+}
+
+void client::send_fatal(const protocol::pg_error& error)
+{
+    if (has_said_goodbye) return;
+    has_said_goodbye = true;
+    auto fatal = error;
+    fatal.severity = "FATAL";
+    home.replies.error_response(fatal);
+    send_replies();
+}
+
+void client::refuse_message(protocol::frame_header header)
+{
+    const auto wrong = check_message(header);
+    const bool has_bad_length = wrong && wrong != protocol::errc::unknown_message_type;
+    const auto type = static_cast<int>(static_cast<unsigned char>(header.type));
+    send_fatal({.sqlstate = "08P01",
+                .message = has_bad_length ? std::string{"invalid message length"}
+                                          : fmt::format("invalid frontend message type {}", type)});
+}
+
+}  // namespace pgtorii::core

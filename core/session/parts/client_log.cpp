@@ -1,0 +1,166 @@
+// What is written of a client to the server log, and what of it the client is told: scripts read
+// these words.
+
+#include "core/runtime/log.hpp"
+#include "core/runtime/log_text.hpp"
+#include "core/session/parts/client.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+#include "protocol/message.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// More notices than that are not kept for a client.
+constexpr std::size_t held_bytes_max = 64 * 1024;
+
+/// A text as it stands in a message: up to its zero byte, or what is there of it.
+std::string_view text_at(std::span<const std::byte> bytes)
+{
+    const std::string_view all{reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+    return all.substr(0, all.find('\0'));
+}
+
+std::string text_of_query(std::span<const std::byte> body, bool is_whole)
+{
+    return is_whole ? std::string{text_at(body)} : runtime::log::beginning_of(text_at(body));
+}
+
+}  // namespace
+
+void client::log(config::message_level level, std::string_view message, std::string_view detail,
+                 std::source_location where)
+{
+    log(level, {.message = message, .detail = detail}, where);
+}
+
+void client::log_asked(std::string_view message, std::string_view detail,
+                       std::source_location where)
+{
+    log(config::message_level::log, {.message = message, .detail = detail, .is_asked_for = true},
+        where);
+}
+
+void client::log(config::message_level level, const runtime::log::entry& what,
+                 std::source_location where)
+{
+    const runtime::log::origin from{.application = application_name(),
+                                    .process_kind = "CHILD",
+                                    .user = login_user(),
+                                    .database = login_database(),
+                                    .session = pid,
+                                    .remote_host = peer_name(),
+                                    .remote_port = peer_port};
+    runtime::log::write(level, from, what, *settings, where);
+    if (!is_told_of(level)) return;
+    const auto code = level < config::message_level::warning
+                          ? protocol::sqlstate::successful_completion
+                          : protocol::sqlstate::warning;
+    notify(level, {.sqlstate = std::string{code},
+                   .message = std::string{what.message},
+                   .detail = std::string{what.detail}});
+}
+
+/// Whether the client gets a notice of this level from us now.
+bool client::is_told_of(config::message_level level) const
+{
+    // An error has its own way to the client.
+    const bool is_wanted = level < config::message_level::error &&
+                           config::is_sent_to_client(level, settings->client_min_messages);
+    // In a login clients expect none, and in a replication connection bytes pass unread.
+    return is_wanted && is_served && !is_over() && !has_said_goodbye;
+}
+
+void client::notify(config::message_level level, protocol::pg_error notice)
+{
+    if (!is_told_of(level)) return;
+    notice.severity = runtime::log::severity_word(level);
+    protocol::message_buffer out;
+    out.notice_response(notice);
+    if (!is_in_message) return send(out.bytes());
+    if (!held_notices_) held_notices_ = std::make_unique<std::string>();
+    if (held_notices_->size() < held_bytes_max) *held_notices_ += protocol::as_text(out.bytes());
+}
+
+void client::release_notices()
+{
+    if (is_in_message || !held_notices_) return;
+    const auto held = std::move(held_notices_);
+    send(std::as_bytes(std::span{*held}));
+}
+
+/// What log_client_messages and log_statement write of messages. The last one may be there in part:
+/// then it is too long to be kept.
+void client::log_messages(std::span<const std::byte> bytes)
+{
+    while (const auto header = protocol::peek_header(bytes)) {
+        const auto there = std::min(header->total(), bytes.size());
+        const auto body = bytes.first(there).subspan(protocol::frame_header::size);
+        const bool is_whole = there == header->total();
+        if (settings->log_client_messages) log_message(header->type, body, is_whole);
+        if (settings->log_statement && header->type == 'Q')
+            log_statement(text_of_query(body, is_whole));
+        bytes = bytes.subspan(there);
+    }
+}
+
+void client::log_statement(std::string_view sql)
+{
+    log_asked(fmt::format("statement: {}", sql));
+}
+
+void client::log_message(char type, std::span<const std::byte> body, bool is_whole)
+{
+    std::string detail;
+    const auto named = [](char kind, std::string_view name) {
+        return kind == 'P' ? fmt::format("portal: \"{}\"", name)
+                           : fmt::format("statement: \"{}\"", name);
+    };
+    switch (type) {
+    case 'Q': detail = fmt::format("query: \"{}\"", text_of_query(body, is_whole)); break;
+    case 'P':
+        if (const auto name = text_at(body); name.size() < body.size()) {
+            detail = fmt::format("statement: \"{}\", query: \"{}\"", name,
+                                 text_of_query(body.subspan(name.size() + 1), is_whole));
+        }
+        break;
+    case 'B':
+        if (const auto bind = protocol::read_bind_names(body)) {
+            detail =
+                fmt::format("portal: \"{}\", statement: \"{}\"", bind->portal, bind->statement);
+        }
+        break;
+    case 'D':
+        if (const auto each = protocol::read_describe(body)) detail = named(each->kind, each->name);
+        break;
+    case 'C':
+        if (const auto each = protocol::read_close(body)) detail = named(each->kind, each->name);
+        break;
+    case 'E':
+        if (const auto execute = protocol::read_execute(body)) detail = named('P', execute->portal);
+        break;
+    case 'F':
+        if (const auto call = protocol::read_function_call(body))
+            detail = fmt::format("oid: \"{}\"", call->function_oid);
+        break;
+    case 'c':
+    case 'f': log_copy_data(); break;
+    default: break;
+    }
+    log_asked(fmt::format("{} message from frontend.",
+                          protocol::name_of(protocol::direction::from_client, type)),
+              detail);
+}
+
+/// All CopyData messages of a COPY are told at its end, by their number.
+void client::log_copy_data()
+{
+    const auto count = std::exchange(copy_data_count, 0);
+    if (count == 0) return;
+    log_asked("CopyData message from frontend.", fmt::format("count: {}", count));
+}
+
+}  // namespace pgtorii::core

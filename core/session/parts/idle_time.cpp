@@ -1,0 +1,42 @@
+#include "core/session/parts/idle_time.hpp"
+
+#include "core/session/worker/session_home.hpp"
+
+namespace pgtorii::core {
+
+void silence::start(bool is_open)
+{
+    since_ = client_.home.loop.now();
+    const auto limit = idle_limit_of(*client_.settings, is_open);
+    if (limit.what != idle_limit::kind::none) client_.home.loop.arm(client_.deadline, limit.length);
+}
+
+void silence::stop()
+{
+    since_ = {};
+    client_.deadline.disarm();
+    client_.deadline_has_passed = false;
+}
+
+bool silence::tell_of_limit(bool is_open)
+{
+    tell(idle_limit_of(*client_.settings, is_open));
+    return true;
+}
+
+void silence::evict()
+{
+    tell({idle_limit::kind::recovery, client_.settings->client_idle_limit_in_recovery});
+    client_.is_ending = true;
+}
+
+void silence::tell(const idle_limit& passed)
+{
+    const auto told = idle_limit_error(passed);
+    client_.log(config::message_level::log,
+                {.message = told.message, .detail = told.detail, .sqlstate = told.sqlstate});
+    // In the middle of a message (a notification that came in part) nothing else can be said.
+    if (!client_.is_in_message) client_.send_fatal(told);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,302 @@
+#include "core/session/parts/lease.hpp"
+
+#include "core/links/link_opener.hpp"
+#include "core/session/worker/cluster_context.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/startup.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// The longest time that a link may take from connect to ReadyForQuery beyond the connect itself.
+constexpr std::chrono::seconds link_login_limit{60};
+
+const ha::node_view* node_of(const ha::cluster_view& view, int id)
+{
+    if (id < 0 || static_cast<std::size_t>(id) >= view.nodes.size()) return nullptr;
+    return &view.nodes[static_cast<std::size_t>(id)];
+}
+
+}  // namespace
+
+lease::~lease()
+{
+    leave_queue();
+    close();
+    return_turn();
+}
+
+void lease::drop(server_link& link)
+{
+    std::erase_if(links, [&link](const auto& each) { return each.get() == &link; });
+}
+
+void lease::close()
+{
+    if (seldom_) seldom_->cancels.clear();
+    links.clear();
+}
+
+bool lease::has_dead_link() const
+{
+    return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
+}
+
+/// A primary that has crashed may let readers in before its recovery has ended.
+bool lease::is_main_in_recovery(const server_link& link) const
+{
+    const auto node = static_cast<std::size_t>(link.node());
+    const auto& nodes = cluster_->view->nodes;
+    const bool is_expected = client_.settings->backend_clustering_mode !=
+                                 config::clustering_mode::streaming_replication ||
+                             node >= nodes.size() || nodes[node].may_be_in_recovery;
+    const auto is_standby = [](const auto& each) {
+        return each.first == "in_hot_standby" && each.second == "on";
+    };
+    return !is_expected &&
+           (link.began_in_recovery || std::ranges::any_of(link.parameters, is_standby));
+}
+
+void lease::note_role(int node, std::string_view parameter, std::string_view value) const
+{
+    if (parameter != "in_hot_standby" || value != "off") return;
+    const auto* const known = node_of(*cluster_->view, node);
+    if (known && known->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
+}
+
+task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
+{
+    always_assert(!link_to(node));
+    opening outcome;
+    std::unique_ptr<server_link> parked;
+    if (!must_be_unused) {
+        parked = cluster_->links.take(*client_.pool, node, &record_.custom_names);
+        if (!parked && is_blind) parked = cluster_->links.take(*client_.pool, node);
+    }
+    // The pool mode has changed since the last session that had it.
+    if (parked && !shares_links() && !parked->is_fresh()) parked.reset();
+    if (parked && !cluster_->view->is_current(node, parked->node_generation)) parked.reset();
+    if (parked) {
+        auto& link = *parked;
+        links.push_back(std::move(parked));
+        if (!link.transport.resume(cluster_->loop.source(), client_.events, event_link_in,
+                                   event_link_out)) {
+            outcome.what = opening::outcome::ready;
+        }
+        note_taken_over(link);
+        co_return outcome;
+    }
+    if (lets_nobody_in(node)) {
+        outcome.error = {.sqlstate = "57P03",
+                         .message = "the database system is not accepting connections",
+                         .detail = fmt::format("Server {} is starting up or shutting down.", node)};
+        co_return outcome;
+    }
+    const bool is_main = node == cluster_->view->primary;  // that may change meanwhile
+    auto made = cluster_->links.make(client_.pool, node);
+    if (!made) {
+        outcome.what = opening::outcome::no_room;
+        outcome.error = no_room_error(node);
+        co_return outcome;
+    }
+    links.push_back(std::move(made));
+    auto& link = *links.back();
+    outcome = co_await open(link, {});
+    link.note_leased(cluster_->loop.now());
+    link.note_sharer(client_.began);
+    if (outcome.what == opening::outcome::ready && is_main && is_main_in_recovery(link)) {
+        outcome.what = opening::outcome::unreachable;
+        outcome.error = {.sqlstate = "57P03", .message = "the database system is starting up"};
+    }
+    if (outcome.what == opening::outcome::ready) {
+        for (const auto& [name, value] : link.parameters) note_role(node, name, value);
+        const bool is_known = outcome.is_proven || !client_.pool->credential;
+        if (is_known && node == cluster_->view->primary) keep_welcome(welcome_by(link));
+        co_return outcome;
+    }
+    drop(link);
+    if (outcome.what != opening::outcome::abandoned) {
+        client_.log(config::message_level::log,
+                    fmt::format("failed to create a backend {} connection", node),
+                    outcome.error.message);
+    }
+    co_return outcome;
+}
+
+task<> lease::open_ahead(bool needs_proof)
+{
+    auto& pool = cluster_->links;
+    const int node = cluster_->view->primary;
+    if (has_turn_ || !cluster_->view->is_valid(node) || lets_nobody_in(node) || is_held_back() ||
+        cluster_->idle.has(*client_.pool) || pool.has_parked(*client_.pool, node) ||
+        pool.has_waiters())
+        co_return;
+    has_turn_ = pool.take_turn(client_.pool);
+    auto made = has_turn_ ? pool.make(client_.pool, node) : nullptr;
+    if (made) {
+        links.push_back(std::move(made));
+        auto& link = *links.back();
+        const auto outcome = co_await open(link, {});
+        const bool is_in =
+            outcome.what == opening::outcome::ready && (outcome.is_proven || !needs_proof);
+        if (is_in && !is_main_in_recovery(link)) co_return;
+        drop(link);
+    }
+    return_turn();
+}
+
+/// Nobody waits for this link any more, or nobody will answer on it: a server that hangs says
+/// nothing, so what the control plane has found out counts.
+bool lease::is_given_up(const server_link& link, opening& outcome) const
+{
+    if (client_.is_over() || client_.deadline_has_passed) {
+        outcome.what = opening::outcome::abandoned;
+        return true;
+    }
+    if (!is_dead(link)) return false;
+    outcome.what = opening::outcome::unreachable;
+    outcome.error.message = "the server is down";
+    return true;
+}
+
+task<opening> lease::open(server_link& link, const challenge_relay& relay)
+{
+    const auto* const node = node_of(*cluster_->view, link.node());
+    if (!node || node->addresses.empty()) {
+        opening failed;
+        failed.error.message = "the host name does not resolve";
+        co_return failed;
+    }
+    const bool was_waiting = node->status == ha::node_status::waiting;
+    // While a client logs in, its own timer is running and is the shorter one.
+    const bool uses_timer = !client_.deadline.is_armed();
+    auto outcome = co_await reach_server(link, relay, node->connect_timeout, uses_timer);
+    if (uses_timer) {
+        client_.deadline.disarm();
+        if (std::exchange(client_.deadline_has_passed, false)) {
+            outcome.what = opening::outcome::unreachable;
+            outcome.error.message = "timeout";
+        }
+    }
+    if (outcome.what == opening::outcome::ready && was_waiting) {
+        cluster_->report_connected(link.node());
+    }
+    co_return outcome;
+}
+
+/// `limit`: for the connection itself; zero is none.
+task<opening> lease::reach_server(server_link& link, const challenge_relay& relay,
+                                  std::chrono::milliseconds limit, bool uses_timer)
+{
+    const auto& pool = *client_.pool;
+    const auto name = client_.start_name();
+    auto packet = name == pool.application_name
+                      ? pool.key
+                      : protocol::with_startup_value(pool.key, "application_name", name);
+    const server_dial::listener told{cluster_->loop.source(), client_.events, event_link_in,
+                                     event_link_out};
+    const bool relays = relay != nullptr;
+    link_opener opener{*cluster_,         link,           told,  event_login,
+                       std::move(packet), client_.user(), relays};
+    runtime::deadline patience{client_.events, event_pause};
+    if (limit.count() > 0) cluster_->loop.arm(patience, limit);
+    bool was_connected = false;
+    opening outcome;
+    for (;;) {
+        using step = link_opener::step;
+        const auto reached = opener.go_on();
+        if (reached == step::over) co_return opener.outcome();
+        if (opener.is_connected() && !std::exchange(was_connected, true)) {
+            patience.disarm();
+            client_.pause_has_passed = false;
+            if (uses_timer) cluster_->loop.arm(client_.deadline, link_login_limit);
+        }
+        if (reached != step::waits) {
+            if (co_await relay(link, opener.message(), reached == step::asks)) continue;
+            outcome.what = opening::outcome::abandoned;
+            co_return outcome;
+        }
+        client_.note(co_await client_.events);
+        client_.flush();
+        if (is_given_up(link, outcome)) co_return outcome;
+        if (!was_connected && std::exchange(client_.pause_has_passed, false)) {
+            outcome.error.message = "timeout";
+            co_return outcome;
+        }
+    }
+}
+
+/// His writes go to the primary, whoever lets him in. Drivers that look for one
+/// (target_session_attrs, targetServerType) go by this.
+welcome lease::welcome_by(const server_link& link) const
+{
+    welcome told{link.parameters, cluster_->loop.now()};
+    const auto& view = *cluster_->view;
+    const auto node = static_cast<std::size_t>(link.node());
+    if (is_exclusive || link.node() == view.primary || node >= view.nodes.size()) return told;
+    const auto text_of = [](bool is_on) { return is_on ? "on" : "off"; };
+    const bool is_primary_known = view.is_valid(view.primary);
+    const bool is_read_only =
+        is_primary_known && view.nodes[static_cast<std::size_t>(view.primary)].is_read_only;
+    for (auto& [name, value] : told.parameters) {
+        if (name == "in_hot_standby") value = text_of(false);
+        // What its role has set is the same everywhere.
+        const bool is_of_server = name == "default_transaction_read_only" &&
+                                  value == text_of(view.nodes[node].is_read_only);
+        if (is_of_server) value = text_of(is_read_only);
+    }
+    return told;
+}
+
+void lease::keep_welcome(welcome told)
+{
+    protocol::message_buffer messages;
+    for (const auto& [name, value] : told.parameters) {
+        if (name == "application_name") {
+            told.name_at = messages.size();
+        } else {
+            messages.parameter_status(name, value);
+        }
+    }
+    told.messages = messages.take();
+    cluster_->links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(told)));
+}
+
+void lease::cancel(server_link& link)
+{
+    if (link.backend_pid != 0 && !link.ledger.is_idle()) cancel_now(link);
+}
+
+void lease::cancel_now(server_link& link)
+{
+    forget_cancels();
+    client_.home.replies.cancel_request(link.backend_pid, link.cancel_secret);
+    std::string request{protocol::as_text(client_.home.replies.bytes())};
+    client_.home.replies.clear();
+    ++link.cancels_under_way;
+    // Found again by its node: the link may be gone by the time the request is through.
+    auto done = [this, node = link.node(), pid = link.backend_pid](bool may_strike) {
+        if (auto* const there = link_to(node); there && there->backend_pid == pid) {
+            --there->cancels_under_way;
+            there->may_be_struck |= may_strike;
+        }
+        client_.events.raise(event_cancel_sent);
+    };
+    auto& cancels = seldom().cancels;
+    cancels.push_front(std::make_unique<cancel_sender>(cluster_->loop, cluster_->place_of(link),
+                                                       std::move(request), std::move(done)));
+    cancels.front()->start();
+}
+
+void lease::forget_cancels()
+{
+    if (seldom_) seldom_->cancels.remove_if([](const auto& each) { return each->is_done(); });
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,69 @@
+// Which servers a session can turn to, and its waits for one.
+
+#include "core/session/parts/lease.hpp"
+
+#include "core/session/worker/cluster_context.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// How soon a primary that refused a connection is tried again.
+constexpr std::chrono::seconds primary_retry_pause{1};
+
+}  // namespace
+
+void lease::avoid(int node)
+{
+    cluster_->report_trouble(node);
+    const auto epoch = cluster_->view->epoch;
+    auto& known = seldom();
+    if (std::exchange(known.avoided_epoch, epoch) != epoch) known.avoided.clear();
+    known.avoided.push_back(node);
+}
+
+task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> or_else)
+{
+    bool is_found = false;
+    runtime::deadline pause{client_.events, event_pause};
+    waits_for_view = true;
+    while (!client_.is_over() && !client_.wants_cancel && !client_.deadline_has_passed) {
+        const auto node = cluster_->view->primary;
+        is_found = node >= 0 && !avoids(node) && !lets_nobody_in(node);
+        is_found = is_found || (or_else && or_else());
+        if (is_found || cluster_->loop.now() >= until) break;
+        if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);
+        client_.note(co_await client_.events);
+        client_.flush();
+        if (std::exchange(client_.pause_has_passed, false) && seldom_) seldom_->avoided.clear();
+    }
+    waits_for_view = false;
+    pause.disarm();
+    client_.pause_has_passed = false;
+    co_return is_found;
+}
+
+bool lease::is_paused() const
+{
+    const auto& paused = *cluster_->paused;
+    return paused.contains(std::string{}) || paused.contains(std::string{client_.database()});
+}
+
+task<> lease::wait_for_resume()
+{
+    waits_for_view = true;
+    seldom().held_since = cluster_->loop.now();
+    while (is_held_back() && !client_.is_over() && !client_.wants_cancel) {
+        client_.note(co_await client_.events);
+        client_.flush();
+    }
+    seldom().held_since = {};
+    waits_for_view = false;
+}
+
+}  // namespace pgtorii::core

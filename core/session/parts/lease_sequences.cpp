@@ -1,0 +1,58 @@
+// What currval() and lastval() tell is on the link where the numbers were taken: for a session that
+// asks for them later it is kept for a moment.
+
+#include "core/session/parts/lease.hpp"
+
+#include "core/session/worker/cluster_context.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+/// They are asked for in another transaction than they were taken in. This time they may be gone,
+/// since another session has had the link: it shall not happen again.
+void lease::note_numbers_missed()
+{
+    if (!cluster_->links.keep_numbers(*client_.pool)) return;
+    client_.log(
+        config::message_level::log,
+        fmt::format("currval() or lastval() was called in a later transaction: sessions of user "
+                    "\"{}\" at database \"{}\" keep their server connection for a moment when they "
+                    "have taken numbers from sequences",
+                    client_.user(), client_.database()));
+}
+
+/// The links go. For whom they are kept, since a program that asks for its numbers does so soon:
+/// this session, or nobody.
+session_key lease::keeper_of_numbers()
+{
+    constexpr std::uint8_t keeping_count = 3;  // a DEALLOCATE of the driver's may come between
+    if (number_keeping_ > 0) --number_keeping_;
+    for (const auto& link : links) {
+        if (!std::exchange(link->has_taken_numbers, false)) continue;
+        has_left_numbers_ = true;
+        number_keeping_ = keeping_count;
+    }
+    return keeps_numbers() ? client_.identity() : session_key{};
+}
+
+/// When others wait for links, those that are kept for this session are kept for a moment only.
+void lease::bound_keeping()
+{
+    if (!keeps_numbers()) return;
+    auto& keeping = seldom().keeping;
+    if (!keeping) keeping = std::make_unique<runtime::deadline>(client_.events, event_keeping);
+    cluster_->loop.arm(*keeping, idle_leases::keep_time);
+}
+
+/// That moment is over, DISCARD ALL has run, or the session ends.
+void lease::forget_numbers()
+{
+    if (keeps_numbers()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
+    has_left_numbers_ = false;
+    number_keeping_ = 0;
+    if (seldom_) seldom_->keeping.reset();
+    for (const auto& link : links) link->has_taken_numbers = false;
+}
+
+}  // namespace pgtorii::core

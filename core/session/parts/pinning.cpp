@@ -1,0 +1,54 @@
+#include "core/session/parts/pinning.hpp"
+
+#include "core/session/worker/cluster_context.hpp"
+
+#include <chrono>
+#include <utility>
+
+namespace pgtorii::core {
+
+void binding::pin(const char* why, pin_end until, std::uint8_t traces)
+{
+    traces_ |= traces;
+    is_by_standbys_ = false;
+    is_doubtful_ = true;  // a statement that fails, or ends at once what it does, leaves nothing
+    if (until == pin_end::discard) is_lasting_ = true;
+    if (pin_) return;
+    pin_ = why;
+    list(why);
+}
+
+void binding::note_unpooled()
+{
+    list("pgtorii does not know the password");
+    is_unpooled_ = true;
+}
+
+void binding::list(const char* why)
+{
+    if (is_unpooled_) return;
+    is_listed_ = true;
+    client_.cluster().pins.add(
+        client_.identity(), {.user = std::string{client_.user()},
+                             .database = std::string{client_.database()},
+                             .application_name = std::string{client_.application_name()},
+                             .client = fmt::format("{}({})", client_.peer_host, client_.peer_port),
+                             .why = why,
+                             .since = std::chrono::system_clock::now()});
+}
+
+void binding::unpin()
+{
+    is_lasting_ = false;
+    traces_ = 0;
+    pin_ = nullptr;
+    unlist();
+}
+
+void binding::unlist()
+{
+    if (!is_unpooled_ && std::exchange(is_listed_, false))
+        client_.cluster().pins.remove(client_.identity());
+}
+
+}  // namespace pgtorii::core

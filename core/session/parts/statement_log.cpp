@@ -1,0 +1,49 @@
+#include "core/session/parts/statement_log.hpp"
+
+#include "protocol/message.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+void log_replies(session_state& session, server_link& link, std::span<const std::byte> bytes)
+{
+    auto& client = session.client;
+    const auto how = client.settings->log_backend_messages;
+    if (how == config::message_detail::none || session.work->own.is_at_work) return;
+    const auto name_of = [](char type) {
+        return protocol::name_of(protocol::direction::from_server, type);
+    };
+    while (const auto header = protocol::peek_header(bytes)) {
+        bytes = bytes.subspan(std::min(header->total(), bytes.size()));
+        if (how == config::message_detail::terse) {
+            auto& run = link.logged_replies;
+            if (run.takes(header->type)) continue;
+            if (run.repeat_count() > 0) {
+                client.log_asked(fmt::format("last {} message from backend {} repeated {} times",
+                                             name_of(run.type()), link.node(), run.repeat_count()));
+            }
+            run.begin(header->type);
+        }
+        client.log_asked(
+            fmt::format("{} message from backend {}", name_of(header->type), link.node()));
+    }
+}
+
+void write_node_statement(session_state& session, const server_link& link, std::string_view prefix,
+                          std::string_view text)
+{
+    auto& client = session.client;
+    if (client.settings->log_per_node_statement) {
+        client.log_asked(fmt::format("DB node id: {} backend pid: {} statement: {}{}", link.node(),
+                                     link.backend_pid, prefix, text),
+                         fmt::format("route: {}", routing::text_of(session.work->way.reason)));
+    }
+    if (client.settings->notice_per_node_statement) {
+        const auto message =
+            fmt::format("DB node id: {} statement: {}{}", link.node(), prefix, text);
+        client.log(config::message_level::notice, {.message = message, .is_asked_for = true});
+    }
+}
+
+}  // namespace pgtorii::core

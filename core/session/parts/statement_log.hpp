@@ -1,0 +1,23 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+// What a session writes to the log of servers' messages, and of what it sends them.
+
+/// What log_backend_messages writes of a server's messages. Those that answer our own queries are
+/// left out.
+void log_replies(session_state& session, server_link& link, std::span<const std::byte> bytes);
+/// For log_per_node_statement and notice_per_node_statement.
+void write_node_statement(session_state& session, const server_link& link, std::string_view prefix,
+                          std::string_view text);
+inline void log_node_statement(session_state& session, const server_link& link,
+                               std::string_view prefix, std::string_view text)
+{
+    const auto& settings = *session.client.settings;
+    if (settings.log_per_node_statement || settings.notice_per_node_statement)
+        write_node_statement(session, link, prefix, text);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,95 @@
+#include "core/session/relay/lost_transaction.hpp"
+
+#include "core/session/checkout/checkout.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/relay/segments.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/session/route/router.hpp"
+#include "core/state/loss.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+using runtime::task;
+
+namespace {
+
+/// Fails a transaction, and tells the reader of the server's log why.
+constexpr std::string_view failing_statement =
+    "ROLLBACK TO SAVEPOINT \"pgtorii: the server that had this transaction was lost\"";
+
+/// It commits, and has more to do in the same unit: an error in the middle would be one too many.
+bool commits_and_goes_on(const session_state& session)
+{
+    auto& work = *session.work;
+    const auto commits = [](const routing::statement_facts& facts) {
+        return ends_transaction(facts) && facts.kind != statement_kind::rollback;
+    };
+    if (work.items.empty()) {
+        const auto& facts = work.facts;
+        return facts && facts->is_multi() && std::ranges::any_of(facts->statements, commits);
+    }
+    const auto end = std::ranges::find_if(work.items, [&commits](const unit_item& each) {
+        return each.type == 'E' && each.statement && each.statement->facts &&
+               commits(each.statement->facts->first());
+    });
+    return end != work.items.end() && std::any_of(end + 1, work.items.end(), [](auto& each) {
+               return each.type != 'S' && each.type != 'H';
+           });
+}
+
+}  // namespace
+
+task<bool> remake_transaction(session_state& session, unit& what)
+{
+    auto& client = session.client;
+    auto& transaction = session.transaction;
+    (void)route_unit(session, what);
+    const bool is_query = what.type == unit::kind::query && what.is_whole;
+    const auto* const end = is_query ? plain_end(session) : nullptr;
+    const bool is_rollback = end && end->kind == statement_kind::rollback;
+    // Whoever asks for a commit must not take the answer for one.
+    const bool must_tell =
+        transaction.has_untold_loss() && ((end && !is_rollback) || commits_and_goes_on(session));
+    if (end || must_tell) {
+        client.log_received(client.input.bytes().first(what.bytes));
+        const auto lost = transaction.take_untold_loss();
+        if (must_tell)
+            session.home().replies.error_response(rolled_back_error(*lost));
+        else
+            session.home().replies.command_complete("ROLLBACK");
+        if (end) transaction.end_gone();
+        client.send_replies();
+        if (is_query) end_unnamed(session);
+        skip_unit(session, what);
+        co_return false;
+    }
+    const auto untold = transaction.begin_remaking();
+    auto way = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
+    auto* const link = co_await link_for(session, way);
+    bool is_made = false;
+    if (link && !client.is_over()) {
+        (void)co_await run_own(session, *link,
+                               session.record.tracker.modes().begin_statement(false));
+        if (!link->is_spoiled) (void)co_await run_own(session, *link, failing_statement);
+        is_made = !link->is_spoiled && link->status == 'E';
+    }
+    if (client.is_over()) co_return false;
+    if (is_made) {
+        session.record.tracker.ready('E');
+        transaction.end_remaking(link->node(), untold);
+        co_return true;
+    }
+    transaction.end_remaking({}, {});
+    if (link) {
+        session.drop(*link);
+        client.send_error(rolled_back_error(way.node));
+    }
+    skip_unit(session, what);
+    co_return false;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,14 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+// A transaction whose server is lost, and which its client has not ended.
+
+/// The client has not ended its transaction yet. The primary of now gets one that has failed: it
+/// knows best what is answered there. True: the unit may go to it; false: it has been answered.
+runtime::task<bool> remake_transaction(session_state& session, unit& what);
+
+}  // namespace pgtorii::core

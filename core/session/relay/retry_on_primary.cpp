@@ -1,0 +1,84 @@
+#include "core/session/relay/retry_on_primary.hpp"
+
+#include "core/cache/query_cache.hpp"
+#include "core/session/cache/invalidation.hpp"
+#include "core/session/checkout/checkout.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/route/remembered_writes.hpp"
+#include "core/session/route/router.hpp"
+#include "core/session/send/client_messages.hpp"
+#include "protocol/message.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+std::string_view text_of_repaired(const session_state& session)
+{
+    auto& work = *session.work;
+    if (work.now.is_query) {
+        const auto body = work.repair.messages().substr(protocol::frame_header::size);
+        return body.substr(0, body.find('\0'));
+    }
+    const auto executed = std::ranges::find(work.items, 'E', &unit_item::type);
+    if (executed == work.items.end() || !executed->statement) return {};
+    return executed->statement->text;
+}
+
+}  // namespace
+
+task<bool> repair_after_loss(session_state& session, server_link& link)
+{
+    auto& work = *session.work;
+    const bool is_down = work.repair.may_run_again() && co_await is_gone(session, link.node());
+    if (session.client.is_over() || (!is_down && !work.repair.is_due())) co_return false;
+    work.repair.be_due();
+    session.drop(link);
+    co_return true;
+}
+
+task<server_link*> run_repair(session_state& session, const unit& what)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    const auto messages = work.repair.begin_again();
+    session.recorded = nullptr;
+    work.way.plain_read = nullptr;  // if it was thought to be one
+    client.log(config::message_level::debug1,
+               "a read that a standby could not serve is run again on the primary");
+    // Nothing of it is on the primary that there was when it began, and another one may be there.
+    session.transaction.move_unit(-1);
+    unit_route way =
+        resolve(session, {routing::target::primary, routing::reason::remembered_write});
+    const auto* const cache = session.cluster().cache;
+    if (cache && cache->shared) co_await announce_writes(session, what, true);
+    auto* const link = co_await link_for(session, way);
+    if (client.is_over()) co_return nullptr;
+    if (!link) {
+        end_writes(session);  // that were announced
+        session.home().replies.ready_for_query(session.status());
+        client.send_replies();
+        co_return nullptr;
+    }
+    begin_unit(session);
+    work.now.node = link->node();
+    session.transaction.move_unit(link->node());
+    if (what.type == unit::kind::query) {
+        send_query(session, *link, what, messages);
+    } else {
+        send_extended(session, *link, messages);
+    }
+    co_return link;
+}
+
+void remember_refusal(session_state& session)
+{
+    if (!session.work->now.has_failed && !session.client.is_over())
+        remember_write(session, text_of_repaired(session));
+}
+
+}  // namespace pgtorii::core

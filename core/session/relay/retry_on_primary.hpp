@@ -1,0 +1,20 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+// A read that a standby has refused, or lost, before the client got anything of its answer, is run
+// again on the primary.
+
+/// The link was lost before it had answered anything that the client has seen: to a server that is
+/// down, or after its refusal. Where only this connection has ended, the statement itself may be
+/// the cause, or somebody's wish. True: the unit is to be run again, and the link is gone.
+runtime::task<bool> repair_after_loss(session_state& session, server_link& link);
+/// Runs the unit again on the primary. Null: that can't be, and the client has been told.
+runtime::task<server_link*> run_repair(session_state& session, const unit& what);
+/// The primary has run what a standby has refused since it writes: that is remembered.
+void remember_refusal(session_state& session);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,112 @@
+#include "core/session/relay/segment_service.hpp"
+
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/state_replay.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/relay/routing_waits.hpp"
+#include "core/session/relay/segments.hpp"
+#include "core/session/relay/streaming.hpp"
+#include "core/session/replies/replies.hpp"
+#include "core/session/route/router.hpp"
+#include "core/session/send/send.hpp"
+#include "protocol/message.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Waits until a link has answered all that was sent of a unit that goes on elsewhere. False: it is
+/// lost, or has refused something, or the session is over.
+task<bool> settle(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
+    ask_for_replies(session, link);
+    bool goes_on = true;
+    for (;;) {
+        goes_on = pump_replies(session, link) && !client.is_over();
+        if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
+        client.note(co_await client.events);
+        if (std::exchange(client.wants_cancel, false)) session.lease.cancel(link);
+    }
+    // Found again by the caller's next pump.
+    if (!goes_on && !client.is_over()) link.is_lost = true;
+    co_return goes_on && !link.ledger.is_skipping();
+}
+
+/// The link for a segment that `link` can't serve. Null: there is none, and the client has been
+/// told (or is gone).
+task<server_link*> link_elsewhere(session_state& session, unit_route& way)
+{
+    auto* there = session.lease.link_to(way.node);
+    const bool is_of_unit = there && there->ledger.awaits_sync() && there->ledger.is_settled();
+    if (!is_of_unit) there = ready_link(session, way.node);
+    if (!there) there = co_await make_link_ready(session, way);
+    co_return there;
+}
+
+}  // namespace
+
+bool may_take_segment(const session_state& session, const server_link& link)
+{
+    return session.client.output.is_empty() && link.output.size() < server_link::output_bytes_max &&
+           link.ledger.size() < ledger_size_max && link.skip_bytes == 0;
+}
+
+task<served_segment> serve_segment(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    const served_segment nothing{&link, false};
+    const served_segment stopped{&link, true};
+    session.work->way.has_waited = false;
+    if (is_record_behind(session, link) && !co_await settle(session, link)) co_return stopped;
+    auto more = next_segment(session, link);
+    switch (more.type) {
+    case unit::kind::none: co_return nothing;
+    case unit::kind::broken: client.is_ending = true; co_return nothing;
+    case unit::kind::terminate:
+        client.log_received(client.input.bytes().first(protocol::frame_header::size));
+        client.is_gone = true;
+        co_return nothing;
+    default: break;
+    }
+    auto way = route_extended(session, more);
+    if (must_wait(session, way)) {
+        // Nothing may be told to the client, whatever comes of the wait, before what it has asked.
+        if (!co_await settle(session, link)) co_return stopped;
+        way = co_await wait_to_route(session, more);
+        if (client.is_over()) co_return nothing;
+        if (client.wants_cancel) {
+            client.tell_not_served({});
+            abandon_unit(session);
+            co_return served_segment{};
+        }
+    }
+    client.log_received(client.input.bytes().first(more.bytes));
+    auto* there = &link;
+    // After an error only its Sync is left of the unit, and that is this server's. So is whatever
+    // comes while it takes COPY data.
+    if (link.ledger.is_skipping() || link.ledger.is_copying_in()) way.node = link.node();
+    if (way.node != link.node()) {
+        // After an error the segment is dropped with the rest.
+        if (!co_await settle(session, link)) co_return stopped;
+        if (more.bytes == 0) need_statements_of_query(session);
+        there = co_await link_elsewhere(session, way);
+        if (client.is_over()) co_return nothing;
+        if (!there) {
+            abandon_unit(session);
+            co_return served_segment{};
+        }
+    }
+    session.work->way.reason = way.choice.reason;
+    send_unit(session, *there, more);
+    co_return served_segment{there, true};
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,227 @@
+#include "core/session/relay/streaming.hpp"
+
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/checkout/sequence_values.hpp"
+#include "core/session/checkout/statement_replay.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/replies.hpp"
+#include "core/session/route/router.hpp"
+#include "core/session/send/client_messages.hpp"
+#include "protocol/message.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// A Query that came inside an extended unit: `bytes` hold what is there of it. Before it goes to
+/// the server, the statements that it may name are made those of this session.
+void prepare_query_within(session_state& session, server_link& link,
+                          std::span<const std::byte> bytes, bool is_whole)
+{
+    auto& work = *session.work;
+    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
+    if (is_whole) {
+        analyze(session, body.substr(0, body.find('\0')));
+    } else {
+        work.facts = session.home().unreadable_facts;
+    }
+    if (link.ledger.is_skipping() || session.status() == 'E') return;
+    for (const auto& name : foreign_statements(session, link, *work.facts))
+        close_on_link(session, link, name);
+    if (must_discard_sequences(session, link, work.facts)) discard_sequences_within(session, link);
+    work.needed_statements.clear();
+    for (const auto& each : work.facts->statements) need_statement(session, each);
+    for (const auto& each : std::exchange(work.needed_statements, {})) {
+        if (lacks_statement(session, link, *each, each->name)) bring_within(session, link, *each);
+    }
+}
+
+void note_query_within(session_state& session, server_link& link, std::span<const std::byte> bytes,
+                       bool is_whole)
+{
+    auto& work = *session.work;
+    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
+    if (!is_whole) {
+        session.record.tracker.pin();
+        pin(session, "a text longer than analyze_bytes_max");
+    }
+    note_sent(session, link, work.facts);
+    work.now.has_effects = is_whole && routing::has_session_effects(*work.facts);
+    work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
+    work.now.statement_index = 0;
+    work.now.has_query_within = true;
+    work.portals.close({});
+    link.statements.erase(std::string{});  // as any Query does
+}
+
+/// How much of a message must be there before it can be passed on: all of it when we look into it.
+std::size_t needed_bytes(const session_state& session, protocol::frame_header header)
+{
+    if (header.type == 'd' || header.type == 'f') return protocol::frame_header::size;
+    if (header.total() <= whole_bytes_max(*session.client.settings)) return header.total();
+    // A Bind or Parse that is too long to be kept is known by the names at its head.
+    return std::min(header.total(), head_bytes_max);
+}
+
+/// All the COPY data that is there at once.
+void forward_copy_data(session_state& session, server_link& link, protocol::frame_header first)
+{
+    auto& client = session.client;
+    const auto present = client.input.bytes();
+    auto run = first.total();
+    ++client.copy_data_count;
+    while (run < present.size()) {
+        const auto next = protocol::peek_header(present.subspan(run));
+        if (!next || next->type != 'd' || client.check_message(*next)) break;
+        run += next->total();
+        ++client.copy_data_count;
+    }
+    const auto there = std::min(run, present.size());
+    link.is_corked = false;
+    link.send(present.first(there));
+    session.stream.begin_passing(run - there);
+    client.input.consume(there);
+}
+
+/// One message of an open-ended unit. False: it ends the session.
+bool forward_message(session_state& session, server_link& link, protocol::frame_header header)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    const auto present = client.input.bytes();
+    const auto there = std::min(present.size(), header.total());
+    const bool is_whole = there == header.total();
+    bool is_written = false;
+    switch (header.type) {
+    case 'X':
+        client.log_received(present.first(there));
+        client.is_gone = true;
+        return false;
+    case 'd': forward_copy_data(session, link, header); return true;
+    case 'c':
+    case 'f':
+        client.log_received(present.first(there));
+        link.ledger.copy_ended();
+        if (work.now.is_query) work.now.is_open_ended = !is_whole;
+        break;
+    case 'Q':
+        client.log_received(present.first(there));
+        // A Query inside an extended unit ends it.
+        if (session.lease.links.size() > 1) end_unit_elsewhere(session, &link);
+        prepare_query_within(session, link, present.first(there), is_whole);
+        link.ledger.expect(protocol::expected_kind::query);
+        note_query_within(session, link, present.first(there), is_whole);
+        work.now.is_query = true;
+        work.now.is_open_ended = !is_whole;
+        break;
+    default: {
+        if (work.now.is_query) {
+            // While a simple COPY takes data the server ignores Flush and Sync; other messages fail
+            // the COPY there.
+            if (header.type != 'H' && header.type != 'S') break;
+            client.input.consume(there);
+            return true;
+        }
+        client.log_received(present.first(there));
+        unit_item item;
+        if (is_whole) {
+            read_item(session, header, 0, item);
+        } else {
+            item = read_item_head(session, header);
+        }
+        apply_item(session, item);
+        work.portals.place(link.node());
+        prepare_item(session, link, item, {});
+        expect_item(session, link, item, link.node() != session.lease.main_node());
+        is_written = is_renamed(item);
+        if (is_written) write_renamed(session, link, item, client.input.bytes().first(there));
+        // Behind the last byte of a function call only its answer is to come, as behind a Query.
+        if (header.type == 'F' && !is_whole) work.now.is_query = work.now.is_open_ended = true;
+        break;
+    }
+    }
+    if (!is_written) link.send(client.input.bytes().first(there));
+    session.stream.begin_passing(header.total() - there);
+    client.input.consume(there);
+    return true;
+}
+
+/// Passes on the client's messages of a unit that is not over: the rest of a long statement, an
+/// extended unit served as it comes, COPY data. Whether anything was moved.
+bool forward_client(session_state& session, server_link& link)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    auto& stream = session.stream;
+    bool has_moved = false;
+    while (work.now.is_open_ended && link.output.size() < server_link::output_bytes_max &&
+           link.ledger.size() < ledger_size_max && !client.is_gone) {
+        const auto present = client.input.bytes();
+        if (const auto count = stream.take_dropped(present.size())) {
+            client.input.consume(count);
+            continue;
+        }
+        if (stream.passing_bytes() > 0 && !present.empty()) {
+            const auto count = std::min(stream.passing_bytes(), present.size());
+            link.send(present.first(count));
+            stream.note_passed(count);
+            read_long_text(session, present.first(count));
+            client.input.consume(count);
+            has_moved = true;
+            const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
+            if (stream.passing_bytes() == 0 && work.now.is_query && !takes_data)
+                work.now.is_open_ended = false;
+            continue;
+        }
+        const auto header = protocol::peek_header(present);
+        if (header && (client.check_message(*header) || header->type == 'p')) {
+            if (!session.lease.is_message_under_way()) client.refuse_message(*header);
+            client.is_ending = true;
+            break;
+        }
+        // The server would drop it. What it skips is noted nowhere, however much a client sends
+        // without looking at its error.
+        if (header && link.ledger.is_skipping() && header->type != 'S' && header->type != 'X') {
+            stream.drop(header->total());
+            continue;
+        }
+        if (header && depends_on_record(header->type) && is_record_behind(session, link)) {
+            ask_for_replies(session, link);
+            break;
+        }
+        const auto needed = header ? needed_bytes(session, *header) : protocol::frame_header::size;
+        if (present.size() < needed) {
+            if (!client.read_more(needed)) break;
+            continue;
+        }
+        // Small messages gather in the link's output, and go out with one call.
+        link.is_corked = true;
+        const bool goes_on = forward_message(session, link, *header);
+        link.is_corked = false;
+        if (!goes_on) break;
+        has_moved = true;
+    }
+    // What does not fit is found again by pump. A Sync has gone to other links of the unit, too,
+    // and nothing else would send it off.
+    for (const auto& each : session.lease.links) (void)each->flush();
+    return has_moved;
+}
+
+}  // namespace
+
+bool pump(session_state& session, server_link& link)
+{
+    const auto& now = session.work->now;
+    return pump_link(session, link, [&] {
+        return now.is_open_ended && !now.is_routed &&
+               link.output.size() < server_link::output_bytes_max && forward_client(session, link);
+    });
+}
+
+}  // namespace pgtorii::core

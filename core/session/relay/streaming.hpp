@@ -1,0 +1,16 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+// The client's messages of a unit that is not over.
+
+/// While a server owes so many replies nothing more is sent to it.
+inline constexpr std::size_t ledger_size_max = 50'000;
+
+/// Moves what can be moved between the client and `link` now, in both directions. False: the link
+/// is lost.
+bool pump(session_state& session, server_link& link);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,489 @@
+#include "core/session/replies/replies.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/cache/invalidation.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/statement_log.hpp"
+#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/server_errors.hpp"
+#include "core/session/replies/statement_effects.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/message.hpp"
+#include "protocol/server_messages.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Replies that we look into are taken whole up to this size; longer ones (an error with a megabyte
+/// of text) stream.
+constexpr std::size_t seen_bytes_max = 32 * 1024;
+
+/// Shorter rows are never sent by halves: a client can be told an error between two of them.
+constexpr std::size_t held_row_bytes_max = 2048;
+
+/// The ledger needs this much of an ErrorResponse.
+constexpr std::size_t error_bytes_min = 69;
+
+/// Replies that tell the client something of a statement's outcome: after them it can't be run
+/// again elsewhere without the client noticing. An error is judged on its own.
+constexpr bool ends_hold(char type)
+{
+    switch (type) {
+    case 'D':
+    case 'C':
+    case 'I':
+    case 's':
+    case 'G':
+    case 'H':
+    case 'd':
+    case 'c':
+    case 'A':
+    case 'Z': return true;
+    default: return false;
+    }
+}
+
+/// A server that restarts after a crash tells its clients that they lose their connection.
+bool speaks_of_end(std::span<const std::byte> notice)
+{
+    return protocol::read_error(notice).sqlstate == "57P02";
+}
+
+/// Replies whose body tells the session something. Rows and COPY data pass by.
+constexpr bool is_looked_into(char type)
+{
+    switch (type) {
+    case 'D':
+    case 'd':
+    case 'T':
+    case 't':
+    case 'V': return false;
+    default: return true;
+    }
+}
+
+/// The first column of a row of our own query.
+void note_own_value(session_state& session, std::span<const std::byte> body)
+{
+    if (body.size() < 6) return;
+    const auto length = protocol::read_uint32(body.data() + 2);
+    if (length > body.size() - 6) return;  // NULL has all bits set
+    session.work->own.value.assign(reinterpret_cast<const char*>(body.data()) + 6, length);
+}
+
+/// A server has told what a statement gives.
+void note_described(session_state& session, server_link& link, char type,
+                    std::span<const std::byte> body, const protocol::step& what)
+{
+    auto& work = *session.work;
+    using protocol::expected_kind;
+    if (what.kind != expected_kind::describe_statement &&
+        what.kind != expected_kind::describe_portal) {
+        return;
+    }
+    const auto shape = [type, body] {
+        return type == 'T' ? protocol::shape_of_row(body) : no_result_shape;
+    };
+    if (what.tag == own_tag) {
+        work.own.shape = shape();
+        return;
+    }
+    work.described.answered(what.tag, [&](const prepared_ptr& statement) {
+        if (!statement || statement->name.empty()) return;
+        statement->shape = shape();
+        const auto there = link.statements.find(statement->link_name());
+        if (there != link.statements.end() && there->second.id == statement->id)
+            there->second.shape = statement->shape;
+    });
+}
+
+/// Whether the report of application_name that has come is that of a RESET. PostgreSQL 13 reports
+/// while the statement runs, later versions at the end of the unit.
+bool reports_reset(session_state& session, const protocol::step& reply)
+{
+    using routing::setting_change;
+    auto& work = *session.work;
+    const routing::statement_facts* running = nullptr;
+    if (reply.kind == protocol::expected_kind::execute) {
+        const auto* const statement = work.executes.find(reply.tag);
+        if (statement && *statement && (*statement)->facts) running = &(*statement)->facts->first();
+    } else if (work.now.is_query && work.now.has_effects && !work.now.has_failed && work.facts &&
+               work.now.statement_index < work.facts->statements.size()) {
+        running = &work.facts->statements[work.now.statement_index];
+    }
+    const bool was_reset = std::exchange(work.now.name_is_reset, false);
+    if (!running) return was_reset;
+    return running->change != setting_change::none && running->change != setting_change::set &&
+           running->change != setting_change::set_local;
+}
+
+/// It is no part of session_settings: where links are shared, RESET leads a server to the name of
+/// whoever has opened the link, and its reports tell at any time what it has.
+bool on_application_name(session_state& session, server_link& link, std::string_view value,
+                         const protocol::step& reply)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    link.application_name = value;
+    if (work.own.is_at_work || &link != session.lease.main_link()) return false;
+    const bool is_reset = reports_reset(session, reply) && client.pool->shares_names;
+    const auto now = is_reset ? client.start_name() : value;
+    if (now == client.application_name()) return false;
+    if (is_reset) {
+        protocol::message_buffer told;
+        told.parameter_status("application_name", now);
+        work.told_instead.assign(reinterpret_cast<const char*>(told.bytes().data()),
+                                 told.bytes().size());
+    }
+    client.set_application_name(now);
+    return !is_reset;
+}
+
+/// A session that has sent a notification itself knows it by the process id that it was told.
+bool on_notification(session_state& session, const server_link& link,
+                     std::span<const std::byte> body)
+{
+    if (body.size() < sizeof link.backend_pid) return true;
+    const auto sender = protocol::read_uint32(body.data());
+    if (sender != link.backend_pid && sender != session.client.pid) return true;
+    // Somebody else who has the client's number by chance gets another.
+    const auto shown = sender == link.backend_pid ? session.client.pid : link.backend_pid;
+    const std::array number{std::byte(shown >> 24), std::byte(shown >> 16), std::byte(shown >> 8),
+                            std::byte(shown)};
+    protocol::message_buffer told;
+    told.head('A', static_cast<std::uint32_t>(body.size() + 4));
+    told.raw(number).raw(body.subspan(number.size()));
+    session.work->told_instead.assign(reinterpret_cast<const char*>(told.bytes().data()),
+                                      told.bytes().size());
+    return false;
+}
+
+/// ParameterStatus: told to the client, but for what only says that this server is a standby, or
+/// what our own work does.
+bool on_parameter(session_state& session, server_link& link, std::span<const std::byte> body,
+                  const protocol::step& reply)
+{
+    const auto told = protocol::read_parameter_status(body);
+    if (!told) return false;
+    if (told->name == "application_name")
+        return on_application_name(session, link, told->value, reply);
+    session.lease.note_role(link.node(), told->name, told->value);
+    // Before a Sync, also one of ours, servers report what the client's statements have changed.
+    const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
+    if (session.work->own.is_at_work || is_ours) return false;
+    session.client.note_parameter(told->name, told->value);
+    if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
+        note_text_setting_changed(session);
+    const bool is_main = &link == session.lease.main_link();
+    const bool tells_role =
+        told->name == "in_hot_standby" || told->name == "default_transaction_read_only";
+    return is_main || !tells_role;
+}
+
+/// A statement has been completed by its server: its effects on the session hold.
+void on_completed(session_state& session, server_link& link, const protocol::step& what,
+                  std::span<const std::byte> body)
+{
+    auto& work = *session.work;
+    const auto apply = [&](const routing::statement_facts& facts, std::string_view text) {
+        const auto tag = protocol::read_command_complete(body);  // none: an empty statement
+        apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
+    };
+    if (what.kind == protocol::expected_kind::query) {
+        const auto index = work.now.statement_index++;
+        if (!work.now.has_effects || !work.facts || index >= work.facts->statements.size()) return;
+        const auto& facts = work.facts->statements[index];
+        std::string_view text = work.effects_text;
+        // No length: up to the end of the text.
+        text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
+        if (facts.text_length > 0) text = text.substr(0, facts.text_length);
+        apply(facts, text);
+    } else {
+        work.executes.answered(what.tag, [&](const prepared_ptr& statement) {
+            if (statement && statement->facts) apply(statement->facts->first(), statement->text);
+        });
+    }
+}
+
+/// The end of the unit (or of a statement's implicit transaction). Whether the client is told now:
+/// not when a reader has failed inside a transaction, whose part on the primary has to be failed
+/// first, nor when the server has to be asked about the catalog.
+bool on_ready(session_state& session, server_link& link, char status)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    auto& record = session.record;
+    auto& transaction = session.transaction;
+    // What was sent but never confirmed is not there.
+    work.parses.for_each([&link](const prepared_ptr& each) {
+        if (!each) return;
+        // Nor is it known what stands under that name now: the next to use the name closes it
+        // first. A later message of the unit may have taken it for another one of its content.
+        const auto there = link.statements.find(each->link_name());
+        if (there != link.statements.end() && there->second.serves_as(*each))
+            there->second = {.id = unknown_statement};
+    });
+    work.parses.clear();
+    if (status == 'E') work.portals.bring_back();
+    work.portals.forget_journal();
+    const bool is_main = &link == session.lease.main_link();
+    if (work.now.has_failed_on_main && !is_main) {
+        work.now.ready_is_held = true;
+        return false;
+    }
+    if (link.in_shared_transaction && !is_main) {
+        if (status == 'E') {
+            work.now.ready_is_held = true;
+            return false;
+        }
+        record.tracker.ready(status);
+        return true;
+    }
+    const char before = record.tracker.status();
+    record.tracker.ready(status);
+    if (before == 'I') transaction.is_at(link.node());
+    // PostgreSQL 18 answers a Query inside a pipeline so, and a Sync behind that leaves its process
+    // in a state in which the next statement fails.
+    if (work.now.has_query_within && before == 'I' && status == 'T') link.is_for_one = true;
+    const auto version_before = record.settings.version();
+    if (status == 'I') {
+        work.portals.close_all();
+        if (work.now.has_failed) {
+            record.settings.rolled_back();
+        } else {
+            record.settings.committed();
+        }
+    }
+    // Before the client is told: another session may be told by it.
+    const bool has_ended = status == 'I' || work.now.has_ended_transaction;
+    const bool is_held =
+        has_ended && is_main && session.doubts.are_open() && close_verdicts(session, link, status);
+    if (record.tracker.unit_changes_schema()) {
+        session.catalog().changed();
+        if (has_ended && std::exchange(session.doubts.of_defaults, false))
+            session.cluster().links.forget_welcomes();
+    }
+    if (session.writes && has_ended && !is_held) end_writes(session);
+    if (has_ended && transaction.touches_data) {
+        session.causal.note_touched();
+        // Behind AND CHAIN, what else the unit held may be in the new transaction.
+        transaction.touches_data = status != 'I' && !record.tracker.unit_is_single();
+    }
+    // The server has had the name already that RESET leads to there.
+    if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
+        client.set_application_name(client.start_name());
+    if (!record.tracker.published().is_empty()) note_published(session);
+    if (is_main && (link.settings_version == version_before || work.now.settings_changed) &&
+        link.settings_version != record.settings.version()) {
+        link.settings_version = record.settings.version();
+        link.settings = record.settings.link_settings();
+    }
+    work.now.settings_changed = false;
+    if (before != 'I' && (status == 'I' || work.now.has_ended_transaction)) {
+        transaction.is_fixed = false;
+        transaction.reader_has_queried = false;
+        for (const auto& each : session.lease.links) {
+            if (each->in_shared_transaction && each.get() != &link)
+                leave_shared_transaction(session, *each);
+        }
+    }
+    return !is_held;
+}
+
+/// Takes note of a reply. Whether it is for the client.
+bool on_reply(session_state& session, server_link& link, char type, std::span<const std::byte> body,
+              const protocol::step& reply)
+{
+    auto& work = *session.work;
+    const bool is_ours = reply.what == protocol::verdict::swallow || work.repair.is_due();
+    switch (type) {
+    case 'D':
+        if (is_ours) note_own_value(session, body);
+        return !is_ours;
+    case 'Z': {
+        const auto status = protocol::read_ready_for_query(body);
+        if (!status) return false;
+        link.status = *status;
+        link.note_unit_end(work.now.has_failed);
+        if (work.now.has_failed)
+            link.custom_names.doubt(link.names_before, session.record.custom_names);
+        if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
+        if (is_ours) return false;
+        return on_ready(session, link, *status);
+    }
+    case 'C':
+        if (!is_ours) on_completed(session, link, reply, body);
+        return !is_ours && work.told_instead.empty();
+    case 'I':
+        if (!is_ours) on_completed(session, link, reply, {});
+        return !is_ours;
+    case 'T':
+    case 'n': note_described(session, link, type, body, reply); return !is_ours;
+    case '1':
+        work.parses.answered(reply.tag, [&](const prepared_ptr& made) {
+            if (!is_ours && made) session.record.prepared.add(made);
+        });
+        return !is_ours;
+    case '2':
+        work.bound.answered(reply.tag, [&](const prepared_ptr& bound) {
+            work.portals.note_answered('B', reply.tag);
+            if (!is_ours && bound) session.record.prepared.note_reading(bound);
+        });
+        return !is_ours;
+    case '3':
+        work.closes.answered(reply.tag, [&](const prepared_ptr& closed) {
+            work.portals.note_answered('C', reply.tag);
+            if (!is_ours && closed) note_closed(session, *closed);
+        });
+        return !is_ours;
+    case 's': work.executes.answered(reply.tag); return !is_ours;
+    case 'E': return on_error(session, link, body, reply);
+    case 'S': return on_parameter(session, link, body, reply);
+    case 'N': return !work.own.is_at_work && !is_ours && !speaks_of_end(body);
+    case 'A': return on_notification(session, link, body);
+    case 'G':
+        // COPY ... FROM STDIN: the client's data belongs to this unit; an extended one still needs
+        // a Sync behind it.
+        if (!is_ours && !link.ledger.has_copy_end()) {
+            work.now.is_open_ended = true;
+            work.now.is_routed = false;  // the data, and what follows it, is for this link
+        }
+        return !is_ours;
+    default: return !is_ours;
+    }
+}
+
+/// For log_backend_messages. What the client is told of the log comes before its ReadyForQuery:
+/// behind that, it reads no more until its next request.
+void pass_and_log(session_state& session, server_link& link, std::span<const std::byte> passed,
+                  std::span<const std::byte> logged)
+{
+    constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
+    constexpr std::size_t ready_bytes = ready_header.size() + 1;
+    const bool ends_ready = link.ledger.is_idle() && link.skip_bytes == 0 &&
+                            passed.size() >= ready_bytes &&
+                            protocol::as_text(passed.last(ready_bytes)).starts_with(ready_header);
+    pass(session, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
+    log_replies(session, link, logged);
+    if (!ends_ready) return;
+    auto& client = session.client;
+    client.is_in_message = false;
+    client.release_notices();
+    client.is_in_message = true;
+    pass(session, passed.last(ready_bytes));
+}
+
+/// Walks over a run of the link's replies, forwards what is the client's, and tells how far it
+/// came; the rest (less than a message that must be seen whole) is to be presented again. Nullopt:
+/// a misfit.
+std::optional<std::size_t> scan_replies(session_state& session, server_link& link,
+                                        std::span<const std::byte> bytes)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    std::size_t at = 0;
+    std::size_t run = 0;  // [run, at) is the client's
+    if (link.skip_bytes > 0) {
+        at = std::min(link.skip_bytes, bytes.size());
+        link.skip_bytes -= at;
+        if (!link.skip_is_forwarded) run = at;
+        if (link.skip_bytes == 0 && client.has_held_notices()) {
+            pass(session, bytes.subspan(run, at - run));
+            run = at;
+            client.is_in_message = false;
+            client.release_notices();
+            client.is_in_message = true;
+        }
+    }
+    const auto first = at;
+    while (const auto header = protocol::peek_header(bytes.subspan(at))) {
+        if (!protocol::is_possible(protocol::server_lengths, *header)) return std::nullopt;
+        const auto there = std::min(bytes.size() - at, header->total());
+        const bool is_whole = there == header->total();
+        if (!is_whole && is_looked_into(header->type)) {
+            if (header->total() <= seen_bytes_max || there < error_bytes_min) break;
+        }
+        if (!is_whole && header->total() <= held_row_bytes_max) break;
+        const auto body =
+            bytes.subspan(at + protocol::frame_header::size, there - protocol::frame_header::size);
+        const auto reply = link.ledger.on_message(header->type, body);
+        if (reply.what == protocol::verdict::misfit) {
+            pass(session, bytes.subspan(run, at - run));
+            log_replies(session, link,
+                        bytes.subspan(first, at + protocol::frame_header::size - first));
+            client.log(
+                config::message_level::error,
+                fmt::format("server {} sent a {} message that answers nothing", link.node(),
+                            protocol::name_of(protocol::direction::from_server, header->type)));
+            return std::nullopt;
+        }
+        if (work.repair.may_run_again() && ends_hold(header->type)) release_held(session);
+        const bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
+                                    ? true
+                                    : on_reply(session, link, header->type, body, reply);
+        if (!is_clients) {
+            pass(session, bytes.subspan(run, at - run));
+            run = at + there;
+            if (!work.told_instead.empty()) {
+                pass(session, std::as_bytes(std::span{work.told_instead}));
+                work.told_instead.clear();
+            }
+        }
+        at += there;
+        if (!is_whole) {
+            link.skip_bytes = header->total() - there;
+            link.skip_is_forwarded = is_clients;
+            break;
+        }
+    }
+    // Not in the loop: it is the way of every row.
+    if (client.settings->log_backend_messages == config::message_detail::none)
+        pass(session, bytes.subspan(run, at - run));
+    else
+        pass_and_log(session, link, bytes.subspan(run, at - run), bytes.subspan(first, at - first));
+    return at;
+}
+
+}  // namespace
+
+bool read_replies(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    const auto scratch = session.home().loop.scratch();
+    const auto carried = link.carry.size();
+    if (carried > 0) std::ranges::copy(link.carry, scratch.begin());
+    const auto got = link.transport.read(scratch.subspan(carried));
+    if (got.has_error()) return false;
+    if (*got == 0) return true;
+    if (!client.is_served) session.work->drained_bytes += *got;
+    link.carry.clear();
+    const auto bytes = std::span<const std::byte>{scratch}.first(carried + *got);
+    client.is_in_message = true;
+    const auto used = scan_replies(session, link, bytes);
+    client.is_in_message = session.lease.is_message_under_way();
+    if (!used) return false;
+    link.carry.assign(bytes.begin() + static_cast<std::ptrdiff_t>(*used), bytes.end());
+    if (client.has_held_notices()) client.release_notices();
+    return true;
+}
+
+bool pump_replies(session_state& session, server_link& link)
+{
+    return pump_link(session, link, [] { return false; });
+}
+
+bool pump_own(session_state& session, server_link& link)
+{
+    session.work->own.is_at_work = true;
+    const bool goes_on = pump_replies(session, link);
+    session.work->own.is_at_work = false;
+    return goes_on;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,132 @@
+#include "core/session/replies/server_errors.hpp"
+
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/held_replies.hpp"
+#include "core/session/route/remembered_writes.hpp"
+#include "core/state/loss.hpp"
+#include "protocol/server_messages.hpp"
+
+#include <memory>
+#include <string>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// An error message that calls a statement by its name on links, in the client's words; empty: it
+/// doesn't.
+std::string with_own_name(std::span<const std::byte> error, const prepared_statement& statement)
+{
+    std::string told{reinterpret_cast<const char*>(error.data()), error.size()};
+    const auto at = told.find(statement.shared_name);
+    if (statement.shared_name.empty() || at == std::string::npos) return {};
+    told.replace(at, statement.shared_name.size(), statement.name);
+    protocol::message_buffer out;
+    out.head('E', static_cast<std::uint32_t>(told.size() + 4));
+    out.raw(std::as_bytes(std::span{told}));
+    return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
+}
+
+/// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
+/// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
+/// Its query goes to the primary from now on, and the client is told that it may try again.
+void tell_cursor_is_away(session_state& session, const server_link& link,
+                         const protocol::error_fields& said)
+{
+    const auto away = session.work->portals.statements_away(link.node());
+    if (away.empty() || session.client.settings->repair_memory_size == 0) return;
+    for (const auto& each : away) {
+        if (each) remember_write(session, each->text);
+    }
+    auto told = said.to_error();
+    told.sqlstate = "40001";
+    told.detail = "A cursor that was opened by the protocol is on a standby.";
+    told.hint = "Run the transaction again: its cursor will be on the primary.";
+    session.work->tell_instead(told);
+}
+
+/// A server ends the connection. Whether the client hears it in the server's words.
+bool on_end(session_state& session, server_link& link, const protocol::error_fields& said)
+{
+    link.is_message_cut = true;  // no Terminate: nobody is there to read it
+    const bool is_main = &link == session.lease.main_link();
+    // The server may end, or only this connection: see lose_link.
+    const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
+    if (is_unclear) session.cluster().report_shutdown(link.node());
+    // The session's transaction_timeout ends it on any server. A standby's idle timeouts do not:
+    // the session may have been at work on another server.
+    const bool ends_session =
+        is_main ? !is_unclear : said.sqlstate == "25P04" && !session.work->repair.is_due();
+    if (ends_session && !session.work->own.is_at_work && session.transaction.is_in_unit()) {
+        if (session.work->repair.may_run_again()) release_held(session);
+        session.client.has_said_goodbye = true;
+        return true;
+    }
+    // The session can do without this link, or says so itself.
+    session.work->lost_error = std::make_unique<protocol::pg_error>(said.to_error());
+    return false;
+}
+
+void on_refusal_of_primary(session_state& session, const server_link& link,
+                           const protocol::error_fields& said)
+{
+    // It is in recovery, and so not what the view says; or the statement writes in a way that the
+    // text does not show.
+    if (said.sqlstate == "25006") session.cluster().report_trouble(link.node());
+    if (said.sqlstate == "34000") tell_cursor_is_away(session, link, said);
+}
+
+}  // namespace
+
+bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
+              const protocol::step& reply)
+{
+    auto& work = *session.work;
+    const bool is_ours = reply.what == protocol::verdict::swallow;
+    const auto fields = protocol::read_error(body);
+    const auto code = fields.sqlstate.value_or(std::string_view{});
+    session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
+    const bool is_brought = reply.tag == brought_tag ||
+                            (reply.kind == protocol::expected_kind::parse && reply.tag != own_tag);
+    if (is_ours && !is_brought) {
+        work.own.has_failed = true;
+        work.own.value = fields.message.value_or(std::string_view{});
+        work.own.error = std::make_unique<protocol::pg_error>(fields.to_error());
+        return false;
+    }
+    if (reply.is_fatal) return on_end(session, link, fields);
+    if (work.repair.is_due_by(code)) return false;
+    if (work.repair.may_run_again()) release_held(session);
+    if (reply.kind == protocol::expected_kind::parse && !is_ours) {
+        const auto* const refused = work.parses.find(reply.tag);
+        if (refused && *refused && (*refused)->name.empty())
+            session.record.prepared.remove(std::string{});
+    }
+    work.now.has_failed = true;
+    session.record.tracker.failed();
+    if (link.ledger.is_skipping()) {
+        // The server drops everything up to a Sync that the client has not sent yet, a Query inside
+        // the unit too.
+        work.now.is_query = false;
+        work.now.is_open_ended = true;
+    } else if (work.now.is_query) {
+        work.now.is_open_ended =
+            session.stream.passing_bytes() > 0;  // a COPY that failed takes no more
+    }
+    if (&link == session.lease.main_link()) on_refusal_of_primary(session, link, fields);
+    // The schema has changed behind our back: what is prepared from now on is another statement.
+    if (code == "0A000" && fields.routine == "RevalidateCachedQuery")
+        session.cluster().forget_catalog(session.client.database());
+    if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
+        const auto lost = code == "25P02" ? session.transaction.take_untold_loss()
+                                          : session.transaction.tell_loss();
+        if (lost) work.tell_instead(rolled_back_error(*lost));
+    }
+    if (reply.kind == protocol::expected_kind::bind) {
+        const auto* const refused = work.bound.find(reply.tag);
+        if (refused && *refused) work.told_instead = with_own_name(body, **refused);
+    }
+    return work.told_instead.empty();
+}
+
+}  // namespace pgtorii::core

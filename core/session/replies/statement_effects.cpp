@@ -1,0 +1,161 @@
+#include "core/session/replies/statement_effects.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/state/loss.hpp"
+
+#include <array>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+/// FETCH, MOVE or CLOSE has been completed. No name: of all cursors.
+void note_cursor(session_state& session, std::string_view name, std::string_view tag)
+{
+    if (!tag.starts_with("CLOSE")) return;
+    if (!name.empty()) return session.work->portals.close(significant_part(name));
+    // What is on a standby must not keep its name from another one.
+    for (const auto& link : session.lease.links) {
+        if (link->in_shared_transaction && link->ledger.is_idle())
+            send_own_query(session, *link, "CLOSE ALL");
+    }
+    session.work->portals.close_all();
+}
+
+/// State that only this server has binds the session to it. `is_made`: of LISTEN and LOAD.
+void note_state(session_state& session, const server_link& link,
+                const routing::statement_facts& facts, bool is_made)
+{
+    struct cause {
+        bool is_so;
+        const char* why;
+        std::uint8_t traces;
+    };
+    const bool listens = facts.kind == statement_kind::listen;
+    const std::array causes{
+        cause{is_made && listens, "LISTEN", binding::listening},
+        cause{is_made && !listens, "LOAD", binding::anything},
+        cause{facts.creates_temp && !facts.drops_at_commit, "temporary tables",
+              binding::temporary_tables},
+        cause{facts.calls_set_config, "set_config()", binding::anything},
+        cause{facts.takes_advisory_lock, "advisory locks", binding::advisory_locks},
+        cause{facts.holds_cursor, "a cursor WITH HOLD", binding::held_cursors},
+        cause{facts.effects_unknown, "a statement that may have any effect", binding::anything}};
+    const bool is_lasting = facts.kind == statement_kind::load;
+    const auto until = is_lasting              ? pin_end::discard
+                       : facts.effects_unknown ? end_of_unknown(session)
+                                               : pin_end::audit;
+    bool is_first = true;
+    for (const auto& each : causes) {
+        if (!each.is_so) continue;
+        if (std::exchange(is_first, false)) session.binding.note_state(each.why, link.node());
+        pin(session, each.why, until, each.traces);
+    }
+}
+
+/// SET or RESET. What RESET leads application_name to, each server tells by itself.
+void note_setting(session_state& session, const routing::statement_facts& facts)
+{
+    using routing::setting_change;
+    auto& now = session.work->now;
+    now.settings_changed = true;
+    const bool is_name = facts.name == "application_name";
+    if (facts.change == setting_change::set || facts.change == setting_change::set_local) {
+        now.name_is_reset = now.name_is_reset && !is_name;
+    } else {
+        now.name_is_reset = now.name_is_reset || is_name || facts.change != setting_change::reset;
+    }
+}
+
+}  // namespace
+
+void note_published(session_state& session)
+{
+    const bool is_wanted = session.client.rules()->parameters().disable_load_balance_on_write ==
+                           config::write_effect::dml_adaptive_global;
+    if (is_wanted)
+        session.cluster().tables.note(session.client.database(), session.record.tracker.published(),
+                                      session.home().loop.now());
+}
+
+void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,
+                   std::string_view text, std::string_view tag)
+{
+    auto& work = *session.work;
+    auto& record = session.record;
+    bool makes_state = false;  // that only this server has
+    switch (facts.kind) {
+    case statement_kind::commit:
+    case statement_kind::prepare_transaction:
+        if (tag == "ROLLBACK") {
+            // No driver looks at the tag of its COMMIT.
+            if (const auto lost = session.transaction.take_end())
+                work.tell_instead(rolled_back_error(*lost));
+            record.settings.rolled_back();
+        } else {
+            record.settings.committed();
+            work.now.settings_changed = true;
+        }
+        work.now.has_ended_transaction = true;
+        work.portals.forget_elsewhere(link.node());
+        break;
+    case statement_kind::rollback:
+        (void)session.transaction.take_end();
+        record.settings.rolled_back();
+        work.now.has_ended_transaction = true;
+        work.portals.forget_elsewhere(link.node());
+        break;
+    // Portals may be gone here: what isn't known is the primary's, and may be anything. Those of a
+    // standby are older than all savepoints, behind which no standby reads.
+    case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
+    case statement_kind::cursor: note_cursor(session, facts.name, tag); break;
+    case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
+    case statement_kind::load: makes_state = true; break;
+    case statement_kind::prepare: note_prepared(session, link, facts.name, text); break;
+    case statement_kind::execute:
+        if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
+            record.prepared.note_reading(as_read_now(session, run));
+        break;
+    case statement_kind::ddl:
+        session.doubts.of_defaults |= tag == "ALTER ROLE" || tag == "ALTER DATABASE";
+        break;
+    case statement_kind::deallocate: forget_statements(session, link, facts.name); break;
+    case statement_kind::discard:
+        if (facts.name != "plans") break;
+        link.note_plans_discarded();
+        record.prepared.note_plans_discarded();
+        break;
+    default: break;
+    }
+    if (facts.change == routing::setting_change::discard_all) {
+        forget_statements(session, link, {});
+        session.lease.forget_numbers();
+        session.binding.forget_state();
+        // What was sent behind it in the same unit may have pinned anew.
+        if (!work.now.pins) session.binding.unpin();
+        if (record.tracker.unit_is_single()) {
+            link.doubt = routing::doubt::none;
+            session.doubts.of_namespace = session.doubts.has_temporary = false;
+        }
+    }
+    const bool may_tell_names = facts.change != routing::setting_change::none ||
+                                facts.calls_set_config || facts.effects_unknown ||
+                                facts.kind == statement_kind::execute;
+    if (may_tell_names) {
+        look_at_parts(session, facts, [&](const auto& each) {
+            record.custom_names.add(each, session.client.identity());
+        });
+    }
+    record.tracker.completed(facts, tag);
+    note_state(session, link, facts, makes_state);
+    if (facts.change != routing::setting_change::none) note_setting(session, facts);
+    const bool is_select = facts.kind == statement_kind::select;
+    record.settings.completed(facts, is_select ? std::string_view{facts.value} : text, true);
+}
+
+}  // namespace pgtorii::core

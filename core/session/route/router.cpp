@@ -1,0 +1,333 @@
+#include "core/session/route/router.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/route/remembered_writes.hpp"
+#include "routing/choose_node.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::reason;
+using routing::statement_kind;
+using routing::target;
+
+namespace {
+
+/// The session's load balance node: drawn when it begins, when the last one is not fit any more,
+/// and for each statement outside of transactions under statement_level_load_balance (routing.md,
+/// section 6).
+void choose_balanced_node(session_state& session)
+{
+    auto& client = session.client;
+    auto& home = session.home();
+    // Inside a transaction the reader that has joined goes on: another one would be one more
+    // participant.
+    const bool draws_anew = client.settings->statement_level_load_balance &&
+                            session.status() == 'I' && !session.transaction.is_in_unit();
+    const auto draw = [&home] {
+        return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
+    };
+    if ((draws_anew && !std::exchange(session.work->way.has_drawn, true)) ||
+        !is_fit(session, session.balanced_node)) {
+        const auto* const wish = client.rules()->redirect(
+            client.login_user(), client.login_database(), client.login_application());
+        session.balanced_node = routing::choose_node(*session.cluster().view, wish, draw());
+    }
+    if (!client.settings->prefer_lower_delay_standby || session.status() != 'I' ||
+        !is_fit(session, session.balanced_node))
+        return;
+    const auto& node =
+        session.cluster().view->nodes[static_cast<std::size_t>(session.balanced_node)];
+    if (node.id == session.cluster().view->primary || !client.rules()->is_late(node)) return;
+    const int nearer =
+        routing::choose_least_delayed(*session.cluster().view, *client.rules(), draw());
+    if (nearer >= 0) session.balanced_node = nearer;
+}
+
+/// The node for the read at hand: the load balance node, or another standby that has replayed what
+/// the read must see.
+void choose_reader(session_state& session)
+{
+    choose_balanced_node(session);
+    session.work->way.reader_node = session.balanced_node;
+    if (!session.causal.is_on() || !is_fit(session, session.balanced_node) ||
+        session.balanced_node == session.cluster().view->primary)
+        return;
+    if (session.causal.has_replayed(session.balanced_node) || session.status() != 'I' ||
+        session.transaction.is_in_unit())
+        return;
+    for (const auto& node : session.cluster().view->nodes) {
+        const bool may_serve = node.id != session.cluster().view->primary && node.weight > 0 &&
+                               is_fit(session, node.id) && !session.client.rules()->is_late(node);
+        if (!may_serve || !session.causal.has_replayed(node.id)) continue;
+        session.work->way.reader_node = node.id;
+        return;
+    }
+}
+
+/// A query whose content is judged: the only kind that the catalog is asked for.
+bool is_balancing_query(const session_state& session, const routing::query_facts& facts)
+{
+    if (session.lease.is_exclusive || facts.is_multi()) return false;
+    switch (facts.first().kind) {
+    case routing::statement_kind::select:
+    case routing::statement_kind::copy_to:
+    case routing::statement_kind::prepare:
+    case routing::statement_kind::execute:
+    case routing::statement_kind::deallocate: return true;
+    default: return false;
+    }
+}
+
+routing::session_traits traits_for(session_state& session, const routing::query_facts_ptr& facts,
+                                   std::string_view sql, const routing::query_facts_ptr& prepared,
+                                   bool is_extended)
+{
+    auto& work = *session.work;
+    auto& home = session.home();
+    choose_reader(session);
+    auto known = session.record.tracker.traits();
+    known.session_pinned =
+        known.session_pinned || !session.record.settings.is_certain() ||
+        session.lease.is_exclusive ||
+        (is_primary_in_doubt(session) && (work.way.has_audited || !may_ask_primary(session)));
+    known.password_unknown = session.lease.is_exclusive;
+    known.is_extended = is_extended;
+    known.in_pipeline =
+        is_extended && work.way.is_pipeline &&
+        session.client.settings->pin_unknown_functions != config::unknown_function_policy::trust;
+    known.prepared = prepared.get();
+    known.catalog = catalog_of(session, facts, prepared);
+    known.balanced_node = work.way.reader_node;
+    known.is_remembered_write =
+        !session.cluster().repaired.is_empty() && is_remembered_write(session, sql);
+    known.is_not_replayed = session.causal.is_on() && is_fit(session, work.way.reader_node) &&
+                            work.way.reader_node != session.cluster().view->primary &&
+                            !session.causal.has_replayed(work.way.reader_node);
+    if (session.client.rules()->parameters().disable_load_balance_on_write ==
+        config::write_effect::dml_adaptive_global) {
+        known.table_clock = &session.cluster().tables;
+        known.database = session.client.database();
+        known.now = home.loop.now();
+    }
+    return known;
+}
+
+}  // namespace
+
+const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql)
+{
+    session.work->facts = session.home().facts.find_or_analyze(sql, session.client.text_rules);
+    return session.work->facts;
+}
+
+bool is_fit(const session_state& session, int node)
+{
+    return node >= 0 && static_cast<std::size_t>(node) < session.cluster().view->nodes.size() &&
+           session.cluster().view->nodes[static_cast<std::size_t>(node)].is_valid() &&
+           node != session.cluster().view->leaving && !session.lease.avoids(node);
+}
+
+const routing::catalog_facts* catalog_of(session_state& session,
+                                         const routing::query_facts_ptr& facts,
+                                         const routing::query_facts_ptr& prepared)
+{
+    if (!is_balancing_query(session, *facts)) return nullptr;
+    const auto kind = facts->first().kind;
+    const bool is_name =
+        kind == routing::statement_kind::execute || kind == routing::statement_kind::deallocate;
+    if (is_name && !prepared) return nullptr;
+    const auto& content = routing::content_of(is_name ? prepared : facts);
+    if (!content || !session.client.pool) return nullptr;
+    return facts_of(session, content);
+}
+
+routing::decision judge(session_state& session, const routing::query_facts_ptr& facts,
+                        std::string_view sql, bool is_extended)
+{
+    const auto prepared = facts->names_statements ? prepared_facts(session, *facts) : nullptr;
+    // What a name stands for the session alone knows for certain: each server has what it needed.
+    const bool is_forgetting = prepared && !is_extended && !facts->is_multi() &&
+                               facts->first().kind == routing::statement_kind::deallocate;
+    if (is_forgetting) return {target::local, routing::reason::local_command};
+    const auto known = traits_for(session, facts, sql, prepared, is_extended);
+    session.work->way.plain_read =
+        routing::is_plain_read(*facts, known.catalog) ? facts.get() : nullptr;
+    const auto decided =
+        routing::decide(*facts, known, *session.cluster().view, *session.client.rules());
+    if (!known.catalog && !session.work->question) {
+        const auto& content = routing::content_of(prepared ? prepared : facts);
+        if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
+            session.work->question = content;
+    }
+    return decided;
+}
+
+unit_route resolve(session_state& session, routing::decision why)
+{
+    auto& work = *session.work;
+    auto& lease = session.lease;
+    unit_route way{.node = lease.main_node(), .choice = why};
+    if (lease.is_exclusive && way.choice.target == target::balanced)
+        way.choice.target = target::primary;
+    if (way.choice.target != target::balanced) return way;
+    if (!is_fit(session, work.way.reader_node)) choose_reader(session);
+    if (is_fit(session, work.way.reader_node)) way.node = work.way.reader_node;
+    if (way.node == lease.main_node()) way.choice.target = target::primary;
+    return way;
+}
+
+bool wants_primary_audited(session_state& session, const unit_route& way)
+{
+    if (!is_primary_in_doubt(session) || !may_ask_primary(session) ||
+        session.record.tracker.is_pinned_for_certain()) {
+        return false;
+    }
+    if (way.choice.target == target::balanced) return way.node != session.lease.main_node();
+    const auto& facts = session.work->facts;
+    const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
+                         facts->first().kind == statement_kind::select && facts->first().is_read;
+    const bool has_others = session.cluster().view->nodes.size() > 1;
+    return is_read && session.status() == 'I' &&
+           (session.cluster().cache || (has_others && way.choice.reason == reason::session_pinned));
+}
+
+bool has_standby_to_audit(const session_state& session)
+{
+    const auto& lease = session.lease;
+    // After a failover the link to the old primary is in no doubt of this kind.
+    return !session.is_open() && !lease.is_exclusive &&
+           std::ranges::any_of(lease.links, [](const auto& link) {
+               return link->doubt != routing::doubt::none && link->is_doubt_of_standby;
+           });
+}
+
+bool must_audit(session_state& session, const unit_route& way)
+{
+    if (!session.doubts.of_links || session.work->way.has_audited || session.lease.is_exclusive)
+        return false;
+    return has_standby_to_audit(session) || wants_primary_audited(session, way);
+}
+
+bool must_wait(session_state& session, const unit_route& way)
+{
+    if (must_audit(session, way)) return true;
+    return !session.work->way.has_waited &&
+           (session.work->question ||
+            (way.choice.reason == reason::not_replayed && session.causal.can_wait()));
+}
+
+bool must_answer_locally(const session_state& session, const unit_route& way)
+{
+    return session.work->facts &&
+           session.work->facts->first().kind == routing::statement_kind::explain_route &&
+           way.choice.target != routing::target::local;
+}
+
+int node_of_cursor(const session_state& session, const routing::query_facts& facts)
+{
+    int node = -1;
+    for (const auto& each : facts.statements) {
+        const bool is_of_cursor = (each.kind == statement_kind::cursor && !each.name.empty()) ||
+                                  each.kind == statement_kind::declare_cursor;
+        const auto* const opened =
+            is_of_cursor ? session.work->portals.find(significant_part(each.name)) : nullptr;
+        const bool is_away = opened && opened->node != session.lease.main_node();
+        if (!is_away || (node >= 0 && opened->node != node)) return -1;
+        node = opened->node;
+    }
+    return node;
+}
+
+unit_route route_query(session_state& session, const unit& what)
+{
+    auto& work = *session.work;
+    work.items.clear();
+    work.question = nullptr;
+    work.way.plain_read = nullptr;
+    if (!what.is_whole) {
+        work.facts = session.home().unreadable_facts;
+        return resolve(session, {target::primary, reason::unparsed});
+    }
+    work.needed_statements.clear();
+    work.names.clear();
+    work.way.has_end = true;
+    // Up to the first zero byte, as the server reads it.
+    const auto bytes = session.client.input.bytes().first(what.bytes);
+    std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
+    sql = sql.substr(0, sql.find('\0'));
+    const auto facts = analyze(session, sql);
+    if (facts->is_plain_read) return resolve(session, judge(session, facts, sql, false));
+    const auto& first = facts->first();
+    if (first.kind == routing::statement_kind::explain_route && first.inner) {
+        // The answer is ours, but may have to wait for the catalog as the statement itself would.
+        const auto inner = resolve(session, judge(session, first.inner, first.value, false));
+        if (must_wait(session, inner)) return inner;
+    }
+    for (const auto& each : facts->statements) need_statement(session, each);
+    if (facts->runs_hidden_code) need_statements_of_sql(session);
+    if (const int node = node_of_cursor(session, *facts); node >= 0)
+        return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
+    return resolve(session, judge(session, facts, sql, false));
+}
+
+std::vector<std::string> explain_route(session_state& session)
+{
+    const auto& asked = session.work->facts->first();
+    if (!asked.inner) return {};
+    const auto prepared = prepared_facts(session, *asked.inner);
+    const auto known = traits_for(session, asked.inner, asked.value, prepared, false);
+    const auto way = resolve(session, judge(session, asked.inner, asked.value, false));
+    const auto verdicts =
+        routing::explain(*asked.inner, known, *session.cluster().view, *session.client.rules());
+    const bool has_node = way.choice.target != target::local;
+    auto lines = routing::lines_of(way.choice, has_node ? way.node : -1, verdicts);
+    const bool is_on_primary = way.choice.target != target::balanced;
+    for (auto& each : routing::lines_of(verdict_now(session, asked.inner, is_on_primary)))
+        lines.push_back(std::move(each));
+    if (known.password_unknown && way.choice.reason != reason::password_unknown)
+        lines.push_back(fmt::format("Pooling: {}", routing::text_of(reason::password_unknown)));
+    return lines;
+}
+
+int spare_reader(session_state& session)
+{
+    if (session.status() != 'I' || session.lease.is_exclusive) return -1;
+    for (const auto& node : session.cluster().view->nodes) {
+        const bool may_serve = node.id != session.cluster().view->primary &&
+                               is_fit(session, node.id) && !node.is_closed &&
+                               !session.client.rules()->is_late(node);
+        if (may_serve && (!session.causal.is_on() || session.causal.has_replayed(node.id)))
+            return node.id;
+    }
+    return -1;
+}
+
+bool serve_elsewhere(session_state& session, unit_route& way)
+{
+    const int spare = spare_reader(session);
+    if (spare < 0) return false;
+    way = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
+    if (way.node < 0 || way.node == session.lease.main_node())
+        way.node = session.work->way.reader_node = spare;
+    way.choice.target = routing::target::balanced;
+    return true;
+}
+
+bool has_moved(const session_state& session, const unit_route& way, const server_link& link)
+{
+    const auto& view = *session.cluster().view;
+    const int node = link.node();
+    const bool is_free = session.status() == 'I' && !session.lease.is_exclusive &&
+                         !session.client.is_replication &&
+                         way.choice.reason != routing::reason::portal_place;
+    if (!is_free || node == view.primary) return false;
+    if (!view.is_valid(node) || node == view.leaving) return true;
+    return way.choice.target == routing::target::primary && !is_read_of_any(way.choice.reason);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,55 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+// Where statements go.
+
+/// Whether a decision is about a statement that any standby may be tried with.
+inline bool is_read_of_any(routing::reason why)
+{
+    return why == routing::reason::read_balanced || why == routing::reason::catalog_unknown;
+}
+/// The facts of a text, which are those of the unit from now on.
+const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql);
+/// A node that reads may go to, as far as the view and this session know.
+bool is_fit(const session_state& session, int node);
+/// What the catalog says for a decision about `facts`. Null: not known, or not needed.
+const routing::catalog_facts* catalog_of(session_state& session,
+                                         const routing::query_facts_ptr& facts,
+                                         const routing::query_facts_ptr& prepared);
+/// Where a statement may go.
+routing::decision judge(session_state& session, const routing::query_facts_ptr& facts,
+                        std::string_view sql, bool is_extended);
+/// Fills in the node of a decision.
+unit_route resolve(session_state& session, routing::decision why);
+/// A read that could come from a standby or the cache, unless code has set something on the
+/// primary.
+bool wants_primary_audited(session_state& session, const unit_route& way);
+/// Code may have set something on a standby, which any statement would have to see.
+bool has_standby_to_audit(const session_state& session);
+/// Either of these.
+bool must_audit(session_state& session, const unit_route& way);
+/// A decision that may become another one when something else is known.
+bool must_wait(session_state& session, const unit_route& way);
+/// An EXPLAIN (ROUTE) whose statement can't be told more about is still ours to answer.
+bool must_answer_locally(const session_state& session, const unit_route& way);
+/// The standby on which the portals are that FETCH, MOVE or CLOSE name in SQL, or DECLARE, which is
+/// refused there. Returns -1 if one is no portal of the protocol, or not sent yet: then all go to
+/// the primary.
+int node_of_cursor(const session_state& session, const routing::query_facts& facts);
+/// The way of a Query.
+unit_route route_query(session_state& session, const unit& what);
+/// EXPLAIN (ROUTE): the way of the statement in it, rule by rule.
+std::vector<std::string> explain_route(session_state& session);
+/// A standby that may serve any read, whatever its weight; -1: none.
+int spare_reader(session_state& session);
+/// A read while the primary can't be had: another standby serves it. It may be one that is the
+/// primary's only because nobody could be asked about its names: a standby lets nothing be written.
+bool serve_elsewhere(session_state& session, unit_route& way);
+/// While the session waited, another server has become the primary, or a switchover has begun.
+/// Nothing may begin on the old one any more: what looks like a read may write.
+bool has_moved(const session_state& session, const unit_route& way, const server_link& link);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,425 @@
+#include "core/session/send/client_messages.hpp"
+
+#include "core/runtime/log_text.hpp"
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/cache/invalidation.hpp"
+#include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/sequence_values.hpp"
+#include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/statement_replay.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/statement_log.hpp"
+#include "core/session/route/router.hpp"
+#include "protocol/message.hpp"
+
+#include <algorithm>
+#include <functional>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+/// SHOW and nothing at all take none.
+bool takes_snapshot(const routing::statement_facts& facts)
+{
+    return facts.kind != statement_kind::show && facts.kind != statement_kind::empty;
+}
+
+/// Behind it a transaction that has failed refuses no more.
+bool may_end_refusal(const routing::statement_facts& facts)
+{
+    return facts.kind == statement_kind::rollback_to_savepoint ||
+           facts.kind == statement_kind::commit || facts.kind == statement_kind::rollback ||
+           facts.kind == statement_kind::prepare_transaction || facts.effects_unknown;
+}
+
+/// Builtin functions by which drivers read and write large objects. What they open ends with its
+/// transaction. Source: PostgreSQL, pg_proc.dat.
+bool is_of_large_objects(std::uint32_t function)
+{
+    constexpr auto numbers = std::to_array<std::uint32_t>(
+        {715, 764, 765, 767, 952, 953, 954, 955, 956, 957, 958, 964, 1004, 3170, 3171, 3172});
+    static_assert(std::ranges::is_sorted(numbers));
+    return std::ranges::binary_search(numbers, function);
+}
+
+std::string_view prefix_of(char type)
+{
+    switch (type) {
+    case 'P': return "Parse: ";
+    case 'B': return "Bind: ";
+    default: return "Execute: ";
+    }
+}
+
+void count_statements(session_state& session, const server_link& link,
+                      const routing::query_facts& facts)
+{
+    for (const auto& each : facts.statements)
+        session.cluster().counters.count(link.node(), each.stats_class);
+}
+
+/// The primary comes into a unit whose reads are on other servers, and something in it sets up the
+/// transaction, or must not be in one with others. After a query PostgreSQL refuses that (25001).
+bool must_show_earlier_reads(const session_state& session, const server_link& link)
+{
+    auto& lease = session.lease;
+    if (lease.links.size() < 2 || session.status() != 'I' || link.node() != lease.main_node() ||
+        link.ledger.awaits_sync()) {
+        return false;
+    }
+    const bool has_parts = std::ranges::any_of(lease.links, [&link](const auto& each) {
+        return each.get() != &link && each->ledger.awaits_sync();
+    });
+    if (!has_parts) return false;
+    return std::ranges::any_of(session.work->items, [&session](const unit_item& item) {
+        if (!item.statement || !item.statement->facts) return false;
+        switch (item.statement->facts->first().kind) {
+        case statement_kind::begin:
+        case statement_kind::set_transaction: return session.transaction.reader_has_queried;
+        case statement_kind::commit_prepared:
+        case statement_kind::discard:
+        case statement_kind::maintenance:
+        case statement_kind::ddl:
+        case statement_kind::other: return session.work->now.has_executed;
+        default: return false;
+        }
+    });
+}
+
+/// An internal statement stands for what standbys have done in this request, and must not do more.
+/// In PostgreSQL the Parse of a query takes the snapshot, but only an Execute begins a pipeline.
+void show_earlier_reads(session_state& session, server_link& link)
+{
+    const auto* const sql = session.transaction.reader_has_queried ? "SELECT 1" : "SHOW port";
+    if (session.work->now.has_executed)
+        run_within(session, link, sql, own_tag);
+    else
+        parse_within(session, link, sql);
+    send_built(session, link);
+}
+
+/// What a verdict means for the session's links, its later reads and the query cache.
+void act_on(session_state& session, server_link& link, const routing::verdict& found)
+{
+    note_verdict(session, link, found);
+    if (link.node() != session.lease.main_node()) return;
+    session.transaction.touches_data |= found.touches_data;
+    note_written(session, found);
+}
+
+/// A FunctionCall is about to be sent.
+void expect_call(session_state& session, server_link& link, std::uint32_t function)
+{
+    if (session.lease.links.size() > 1 && !link.ledger.is_skipping())
+        end_unit_elsewhere(session, &link);
+    session.record.tracker.sent_unknown();
+    // Of most functions the number tells nothing.
+    if (is_of_large_objects(function)) {
+        act_on(
+            session, link,
+            {.state = 0, .catalog = routing::catalog_effect::none, .doubt = routing::doubt::none});
+    } else {
+        pin(session, "a function call");
+        act_on(session, link, {});
+    }
+    link.ledger.expect(protocol::expected_kind::function_call);
+    session.work->now.is_open_ended = link.ledger.is_skipping();
+}
+
+/// The planner runs functions, and resolves names as they are now. An Execute that follows at once
+/// accounts for both.
+void note_bind(session_state& session, server_link& link, const unit_item& item)
+{
+    if (!item.statement || !item.statement->facts) return;
+    const auto& items = session.work->items;
+    const bool is_listed =
+        !items.empty() && !std::less{}(&item, items.data()) && !std::less{}(&items.back(), &item);
+    if (is_listed) {
+        auto next = items.begin() + (&item - items.data()) + 1;
+        if (next != items.end() && next->type == 'D') ++next;
+        if (next != items.end() && next->type == 'E' && next->statement == item.statement) return;
+    }
+    const auto& content = routing::content_of(item.statement->facts);
+    if (routing::needs_catalog(*content))
+        act_on(session, link,
+               verdict_now(session, content, link.node() == session.lease.main_node()));
+}
+
+/// Of an Execute whose portal no known Bind has opened: a cursor that SQL has opened, a statement
+/// that code has prepared, or nothing.
+routing::verdict verdict_of_unknown_portal(const session_state& session, const server_link& link)
+{
+    routing::verdict found{.doubt = routing::doubt::unresolved_name};
+    const bool has_run_code = link.has_run_code || link.doubt != routing::doubt::none ||
+                              session.record.tracker.is_pinned();
+    const bool can_only_fail = session.status() == 'I' && !has_run_code &&
+                               !session.binding.is_pinned() && !session.binding.has_state() &&
+                               is_blind_to_names(session);
+    if (can_only_fail) found.state = 0;
+    return found;
+}
+
+/// A portal is about to be run.
+void note_execute(session_state& session, server_link& link, const unit_item& item)
+{
+    auto& work = *session.work;
+    if (session.client.settings->log_statement && item.statement && !work.repair.runs_again())
+        session.client.log_statement(item.statement->text);
+    if (item.statement && item.statement->facts) {
+        work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
+        count_statements(session, link, *item.statement->facts);
+        note_sent(session, link, item.statement->facts, item.statement->is_sql);
+        log_node_statement(session, link, prefix_of('E'), item.statement->text);
+    } else {
+        session.record.tracker.sent_unknown();
+        act_on(session, link,
+               item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
+                              : verdict_of_unknown_portal(session, link));
+        work.now.may_end_refusal = work.now.has_executed = true;
+    }
+    if (!changes_record(session, item)) return;
+    work.now.record_is_behind = true;
+    work.now.replies_are_asked_for = false;
+}
+
+}  // namespace
+
+void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts,
+               bool runs_content)
+{
+    auto& work = *session.work;
+    const bool is_main = link.node() == session.lease.main_node();
+    const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
+                          !session.doubts.void_facts() &&
+                          (facts.get() == work.way.plain_read ||
+                           routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
+    if (is_plain) {
+        session.record.tracker.sent_plain_read();
+        if (session.record.tracker.unit_writes()) work.repair.forbid_repetition();
+        session.transaction.reader_has_queried |= !is_main;
+        return;
+    }
+    const auto prepared = prepared_facts(session, *facts);
+    const routing::statement_context context{.catalog = catalog_of(session, facts, prepared),
+                                             .prepared = prepared.get(),
+                                             .is_on_standby = !is_main};
+    session.record.tracker.sent(*facts, *session.client.rules(), context);
+    // What may have been done already must not be done again.
+    const bool is_simple = !takes_snapshot(facts->first()) ||
+                           facts->first().kind == statement_kind::begin ||
+                           (context.catalog && !context.catalog->reading_runs_code);
+    const bool may_repeat =
+        is_simple && !facts->is_multi() && !session.record.tracker.unit_writes();
+    if (!may_repeat) work.repair.forbid_repetition();
+    if (facts->is_plain_read && !context.catalog) ask_sometimes(session, facts);
+    for (const auto& each : facts->statements) {
+        // Our own idle links must not keep it from being done (of DROP Pgpool-II: the same).
+        if (each.wants_database_alone) session.cluster().leave_database(each.name);
+        if (may_end_refusal(each)) work.now.may_end_refusal = true;
+        if (!facts->is_stateless) note_names_told(session, link, each);
+        if (!is_main && takes_snapshot(each)) session.transaction.reader_has_queried = true;
+    }
+    act_on(session, link,
+           verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
+}
+
+void begin_unit(session_state& session)
+{
+    auto& work = *session.work;
+    work.parses.clear();
+    work.executes.clear();
+    work.closes.clear();
+    work.bound.clear();
+    work.described.clear();
+    work.effects_text.clear();
+    work.now = {};
+}
+
+void read_long_text(session_state& session, std::span<const std::byte> part)
+{
+    auto& scan = session.work->long_text;
+    if (!scan) return;
+    scan->read({reinterpret_cast<const char*>(part.data()), part.size()});
+    if (session.stream.passing_bytes() > 0) return;
+    const bool is_plain = session.client.text_rules.standard_conforming_strings &&
+                          session.client.text_rules.ascii_safe_encoding && scan->is_single() &&
+                          routing::is_plain_start(scan->first_word());
+    scan.reset();
+    constexpr auto why = "a text longer than analyze_bytes_max";
+    if (is_plain)
+        return pin(session, why, end_of_unknown(session));  // a function in it, or a trigger
+    session.record.tracker.pin();
+    pin(session, why);
+}
+
+void send_query(session_state& session, server_link& link, const unit& what,
+                std::span<const std::byte> bytes)
+{
+    auto& work = *session.work;
+    auto& client = session.client;
+    const auto total = protocol::peek_header(bytes)->total();
+    work.now.is_query = true;
+    const std::string_view begun{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
+    work.query_text = begun.substr(0, kept_statement_bytes);
+    if (what.is_whole) {
+        const std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, total - 6};
+        count_statements(session, link, *work.facts);
+        if (work.facts.get() != work.way.plain_read &&
+            must_discard_sequences(session, link, work.facts))
+            send_own_query(session, link, "DISCARD SEQUENCES");
+        note_sent(session, link, work.facts);
+        work.now.has_effects = routing::has_session_effects(*work.facts);
+        if (work.now.has_effects) work.effects_text = sql;
+        if (!work.facts->is_parsed) {
+            client.log(config::message_level::log,
+                       fmt::format("Unable to parse the query: \"{}\" from client {}({})",
+                                   runtime::log::beginning_of(sql), client.peer_name(),
+                                   client.peer_port));
+        }
+        log_node_statement(session, link, {}, sql);
+    } else {
+        // Too long to be looked at: a write.
+        work.facts = session.home().unreadable_facts;
+        count_statements(session, link, *work.facts);
+        note_sent(session, link, work.facts);
+        work.long_text.emplace();
+        log_node_statement(session, link, {}, "(statement longer than analyze_bytes_max)");
+    }
+    if (!link.statements.empty()) {
+        link.statements.erase(std::string{});
+        close_stale_names(session, link);
+    }
+    end_unnamed(session);
+    link.ledger.expect(protocol::expected_kind::query);
+    link.send(bytes);
+    session.stream.begin_passing(total - bytes.size());
+    work.now.is_open_ended = session.stream.passing_bytes() > 0;
+    if (!what.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
+}
+
+void write_renamed(session_state& session, server_link& link, const unit_item& item,
+                   std::span<const std::byte> bytes)
+{
+    const auto& name = item.statement->shared_name;
+    // Before the name stand the header, and the portal's name or what kind of name it is.
+    const std::size_t before =
+        protocol::frame_header::size + (item.type == 'B'   ? item.name_bytes + 1
+                                        : item.type == 'D' ? 1
+                                                           : 0);
+    const auto own = bytes.subspan(before);
+    const auto own_length =
+        static_cast<std::size_t>(std::ranges::find(own, std::byte{}) - own.begin());
+    const auto header = protocol::peek_header(bytes);
+    const auto length = static_cast<std::uint32_t>(header->length - own_length + name.size());
+    auto& out = session.home().replies;
+    out.head(item.type, length);
+    out.raw(bytes.subspan(protocol::frame_header::size, before - protocol::frame_header::size));
+    out.raw(std::as_bytes(std::span{name}));
+    out.raw(own.subspan(own_length));
+    send_built(session, link);
+}
+
+void expect_item(session_state& session, server_link& link, const unit_item& item, bool is_away)
+{
+    auto& work = *session.work;
+    auto& lease = session.lease;
+    using protocol::expected_kind;
+    std::uint32_t number = 0;
+    const bool is_of_journal = item.names_portal && !item.is_broken;  // see apply_item()
+    // A Parse takes a snapshot, too.
+    if (is_away && item.statement && item.statement->facts &&
+        takes_snapshot(item.statement->facts->first())) {
+        session.transaction.reader_has_queried = true;
+    }
+    switch (item.type) {
+    case 'P':
+        // It can't be brought elsewhere.
+        if (item.statement && item.statement->is_cut) pin(session, "a long statement");
+        if (item.statement) {
+            if (!item.more().conflict)
+                link.statements[item.statement->link_name()] = {item.statement->id,
+                                                                item.statement->content};
+            log_node_statement(session, link, prefix_of('P'), item.statement->text);
+        }
+        link.ledger.expect(expected_kind::parse, work.parses.add(item.statement));
+        break;
+    case 'B':
+        if (item.statement) log_node_statement(session, link, prefix_of('B'), item.statement->text);
+        note_bind(session, link, item);
+        number = work.bound.add(item.statement);
+        if (is_of_journal) work.portals.note_sent('B', link.node(), number);
+        link.ledger.expect(expected_kind::bind, number);
+        break;
+    case 'D':
+        log_node_statement(session, link, {}, "D message");
+        // Whoever may read a result by what he was told of it before: see asks_of_shape().
+        if (lease.shares_links() && item.statement && !item.statement->name.empty())
+            number = work.described.add(item.statement);
+        link.ledger.expect(item.names_portal ? expected_kind::describe_portal
+                                             : expected_kind::describe_statement,
+                           number);
+        break;
+    case 'E':
+        note_execute(session, link, item);
+        // What a plain read completes has no effects.
+        if (!item.statement || !item.statement->facts || !item.statement->facts->is_plain_read)
+            number = work.executes.add(item.statement);
+        link.ledger.expect(expected_kind::execute, number);
+        break;
+    case 'C':
+        log_node_statement(session, link, {}, "C message");
+        number = work.closes.add(item.names_portal ? nullptr : item.statement);
+        if (item.names_portal) {
+            if (is_of_journal) work.portals.note_sent('C', link.node(), number);
+        } else if (!item.is_broken) {
+            link.note_close_sent(item.statement ? item.statement->name : item.more().unknown_name);
+        }
+        link.ledger.expect(expected_kind::close, number);
+        break;
+    case 'S':
+        if (lease.links.size() > 1) end_unit_elsewhere(session, &link);
+        // While a server takes COPY data it ignores a Sync: the unit goes on.
+        work.now.is_open_ended = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
+        link.ledger.expect(expected_kind::sync);
+        break;
+    case 'F': expect_call(session, link, item.function); break;
+    default: break;
+    }
+}
+
+void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes)
+{
+    auto& work = *session.work;
+    work.now.is_query = false;
+    work.now.is_open_ended = true;  // until its Sync (or function call) has been sent
+    std::size_t run = 0;
+    const bool is_away = link.node() != session.lease.main_node();
+    const bool may_rename = session.lease.shares_links();
+    // One call for all of it, though it isn't in one piece.
+    link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
+    if (must_show_earlier_reads(session, link)) show_earlier_reads(session, link);
+    for (const auto& item : work.items) {
+        if (prepare_item(session, link, item, bytes.subspan(run, item.offset - run)))
+            run = item.offset;
+        expect_item(session, link, item, is_away);
+        if (may_rename && is_renamed(item)) {
+            link.send(bytes.subspan(run, item.offset - run));
+            run = item.offset + item.total;
+            write_renamed(session, link, item, bytes.subspan(item.offset, item.total));
+        }
+    }
+    link.send(bytes.subspan(run));
+    link.is_corked = false;
+    // What is wrong with one is found again by pump. A Sync may have gone to other links, too, and
+    // nothing else would send it off.
+    for (const auto& each : session.lease.links) (void)each->flush();
+}
+
+}  // namespace pgtorii::core

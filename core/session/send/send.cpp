@@ -1,0 +1,90 @@
+#include "core/session/send/send.hpp"
+
+#include "core/session/checkout/sequence_values.hpp"
+#include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/statement_replay.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/send/client_messages.hpp"
+#include "core/session/send/single_reads.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// It changes nothing on its server: another one may run it again.
+bool is_repeatable(const session_state& session)
+{
+    auto& work = *session.work;
+    if (session.is_bound()) return false;
+    const auto is_harmless = [](const routing::query_facts_ptr& facts) {
+        return facts && std::ranges::all_of(facts->statements, [](const auto& each) {
+                   return each.is_read || each.kind == routing::statement_kind::begin;
+               });
+    };
+    if (work.items.empty()) return is_harmless(work.facts);
+    if (work.way.is_single_read) return true;
+    return std::ranges::all_of(work.items, [&](const unit_item& item) {
+        return item.type != 'F' && (!item.statement || is_harmless(item.statement->facts));
+    });
+}
+
+/// Keeps the messages of a read that goes to a standby by itself: one autocommit Query, or a unit
+/// of one Execute. Inside a transaction it can't be run again elsewhere.
+void keep_for_repair(session_state& session, const server_link& link, const unit& what,
+                     std::span<const std::byte> bytes)
+{
+    auto& work = *session.work;
+    work.repair.forget();
+    const bool is_main = link.node() == session.lease.main_node();
+    if (session.status() != 'I' || session.lease.is_exclusive ||
+        (is_main && !is_repeatable(session)))
+        return;
+    const auto limit = static_cast<std::size_t>(session.client.settings->repair_bytes_max);
+    if (bytes.size() > limit || !what.is_whole || !what.has_end) return;
+    if (what.type != unit::kind::query && !work.way.is_single_read) {
+        const auto count = std::ranges::count(work.items, 'E', &unit_item::type);
+        if (what.type != unit::kind::extended || count != 1) return;
+    }
+    work.repair.offer(bytes, is_main);
+}
+
+}  // namespace
+
+void send_unit(session_state& session, server_link& link, const unit& what)
+{
+    auto& work = *session.work;
+    auto& lease = session.lease;
+    auto& transaction = session.transaction;
+    const auto bytes = session.client.input.bytes().first(what.bytes);
+    const bool is_new = !transaction.is_in_unit();
+    const int main = lease.main_node();
+    if (is_new) {
+        transaction.reader_has_queried = transaction.reader_has_queried && session.status() != 'I';
+        begin_unit(session);
+        keep_for_repair(session, link, what, bytes);
+    }
+    if (lacks_name(session, link) && link.ledger.is_idle())
+        send_own_query(session, link, name_statement(session));
+    if (!link.names_to_close.empty() && link.ledger.is_idle())
+        close_forgotten(session, link, what.type != unit::kind::extended);
+    if (what.type != unit::kind::query && link.ledger.is_idle())
+        discard_sequences_before(session, link);
+    if (is_new) transaction.begin_unit(main);
+    work.now.replies_are_asked_for = false;
+    work.now.node = link.node();
+    if (what.type == unit::kind::query) {
+        send_query(session, link, what, bytes);
+    } else if (!work.way.is_single_read || !send_single_read(session, link, bytes)) {
+        work.portals.place(link.node());
+        send_extended(session, link, bytes);
+        // On the primary the rest can flow as it comes, but for what belongs to portals elsewhere.
+        work.now.is_routed = work.now.is_open_ended && what.is_whole &&
+                             (link.node() != lease.main_node() ||
+                              (lease.links.size() > 1 && work.portals.has_away(lease.main_node())));
+    }
+    session.client.input.consume(bytes.size());
+}
+
+}  // namespace pgtorii::core

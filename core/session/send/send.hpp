@@ -1,0 +1,10 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+
+namespace pgtorii::core {
+
+/// Sends a unit, or a segment of one, to the link that was made ready for it.
+void send_unit(session_state& session, server_link& link, const unit& what);
+
+}  // namespace pgtorii::core

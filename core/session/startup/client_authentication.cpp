@@ -1,0 +1,455 @@
+// Who a client is: what pool_hba.conf or the servers ask of him, and how he shows it.
+
+#include "core/session/startup/client_login.hpp"
+
+#include "core/login/ldap_check.hpp"
+#include "core/login/pam_check.hpp"
+#include "core/login/peer_name.hpp"
+#include "core/runtime/tls_stream.hpp"
+#include "protocol/authentication.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+#include "protocol/login_errors.hpp"
+#include "protocol/scram_server.hpp"
+
+#include <openssl/rand.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+config::hba_replication replication_of(const protocol::startup_result& asked)
+{
+    switch (asked.replication) {
+    case protocol::replication_mode::none: return config::hba_replication::none;
+    case protocol::replication_mode::physical: return config::hba_replication::physical;
+    case protocol::replication_mode::database: return config::hba_replication::database;
+    }
+    return config::hba_replication::none;
+}
+
+/// A directory that takes longer is as good as none: half of the usual authentication_timeout.
+constexpr std::chrono::seconds ldap_time_limit{30};
+
+/// So long a login waits for a server that knows the users, and so often it asks.
+constexpr std::chrono::seconds user_wait_limit{30};
+
+constexpr std::chrono::seconds user_retry_pause{1};
+
+/// Whether any server lets somebody in, as far as is known.
+bool has_open_node(const ha::cluster_view& view)
+{
+    return std::ranges::any_of(
+        view.nodes, [](const ha::node_view& node) { return node.is_valid() && !node.is_closed; });
+}
+
+/// The channel binding that SCRAM-SHA-256-PLUS is offered with. Nothing: without TLS, or with a
+/// certificate that has none.
+std::optional<std::string> end_point_of(const runtime::transport& client)
+{
+    if (!client.tls()) return std::nullopt;
+    const auto hash = client.tls()->server_end_point();
+    if (hash.empty()) return std::nullopt;
+    return std::string{protocol::as_text(hash)};
+}
+
+/// What PAM or a directory says of a password. `host`: the client's address, or "[local]".
+password_verdict ask_elsewhere(const config::hba_record& record, std::string_view user,
+                               std::string_view password, std::string_view host)
+{
+    if (record.method == config::hba_method::ldap)
+        return check_by_ldap(*record.ldap, user, password, ldap_time_limit);
+    const pam_question asked{.service = record.pam_service,
+                             .user = std::string{user},
+                             .remote_host = host == "[local]" ? std::string{} : std::string{host}};
+    return check_by_pam(asked, password);
+}
+
+constexpr const char* method_of(config::hba_method method)
+{
+    return method == config::hba_method::pam ? "PAM" : "LDAP";
+}
+
+}  // namespace
+
+/// The client has shown that he knows this secret, or needs none: from here on he is one of the
+/// pool that its links are opened for.
+void client_login::become(credential_ptr proven)
+{
+    lease_.return_turn();
+    if (proven && !proven->can_prove()) proven = nullptr;
+    client_.join(client_.cluster().links.find(client_.pool->key, client_.user(), client_.database(),
+                                              proven, alias()),
+                 std::string{client_.start_name()});
+}
+
+/// An md5 challenge of ours. Who has no secret here gets one as well.
+task<bool> client_login::check_md5(credential_ptr known)
+{
+    std::array<std::byte, 4> salt{};
+    if (RAND_bytes(reinterpret_cast<unsigned char*>(salt.data()), salt.size()) != 1)
+        co_return false;
+    home_.replies.authentication_md5_password(salt);
+    client_.send_replies();
+    const auto body = co_await read_answer(false);
+    if (!body) co_return false;
+    const auto answer = protocol::read_password(std::as_bytes(std::span{body->view()}));
+    if (!answer) {
+        refuse_answer(protocol::malformed_answer(false));
+        co_return false;
+    }
+    auto verifier = known ? known->md5_verifier(client_.user()) : std::string{};
+    const bool is_right = protocol::is_md5_response(*answer, verifier, salt);
+    config::wipe(verifier);
+    if (is_right) co_return true;
+    co_await refuse_login(protocol::password_failed(client_.user()),
+                          known ? "password does not match" : "there is no password for this user");
+    co_return false;
+}
+
+/// What the client's SCRAM proof is held against: for users whom we don't know one that nobody can
+/// tell from a real one.
+task<std::optional<protocol::scram_verifier>> client_login::verifier_for(credential_ptr known)
+{
+    auto mock = home_.login->mock_verifier(client_.user());
+    if (!mock) co_return std::nullopt;
+    auto& usual = client_.cluster().iteration_count;
+    if (!known || !known->is_fit_for(challenge::scram)) {
+        if (home_.login->credentials.empty() && usual > 0) mock->iteration_count = usual;
+        co_return *mock;
+    }
+    if (auto made = known->verifier()) {
+        std::uint32_t none = 0;
+        usual.compare_exchange_strong(none, made->iteration_count);
+        co_return made;
+    }
+    const auto derive = [known, salt = mock->salt] { return known->make_verifier(salt); };
+    auto made = co_await run_aside(home_.services.calculations, derive);
+    co_return made ? std::move(*made) : std::nullopt;
+}
+
+task<bool> client_login::check_scram(credential_ptr known)
+{
+    const auto verifier = co_await verifier_for(known);
+    auto nonce = protocol::scram_client::make_nonce();
+    if (!verifier || !nonce) co_return false;
+    const auto end_point = end_point_of(client_.socket);
+    protocol::scram_server server{*verifier, std::move(*nonce), end_point};
+    home_.replies.authentication_sasl(protocol::offered_scram_mechanisms(end_point.has_value()));
+    client_.send_replies();
+
+    auto body = co_await read_answer(true);
+    if (!body) co_return false;
+    const auto first = protocol::read_sasl_initial_response(std::as_bytes(std::span{body->view()}));
+    if (!first) {
+        refuse_answer(protocol::malformed_answer(true));
+        co_return false;
+    }
+    const std::string mechanism{first->mechanism};
+    std::string data{first->data.value_or("")};
+    if (!first->data) {
+        // It wants to be asked first. Source: PostgreSQL, CheckSASLAuth.
+        home_.replies.authentication_sasl_continue({});
+        client_.send_replies();
+        body = co_await read_answer(true);
+        if (!body) co_return false;
+        data = body->view();
+    }
+    auto told = server.client_first(mechanism, data);
+    if (told) {
+        home_.replies.authentication_sasl_continue(*told);
+        client_.send_replies();
+        body = co_await read_answer(true);
+        if (!body) co_return false;
+        told = server.client_final(body->view());
+    }
+    if (!told) {
+        co_await refuse_login(protocol::scram_failed(told.error(), client_.user()),
+                              told.error().message());
+        co_return false;
+    }
+    home_.replies.authentication_sasl_final(*told);
+    client_.send_replies();
+    if (known) known->learn(server.client_keys());
+    co_return true;
+}
+
+/// A challenge of ours, and what the client is when he has answered it.
+task<bool> client_login::check_answer(challenge how, credential_ptr known)
+{
+    bool is_proven = false;
+    if (how == challenge::scram) {
+        is_proven = co_await check_scram(known);
+    } else {
+        is_proven = co_await check_md5(known);
+    }
+    if (is_proven) become(known);
+    co_return is_proven;
+}
+
+/// The password that the client types is the one that we know; without one, the server judges it.
+task<bool> client_login::check_clear_text(credential_ptr known)
+{
+    const auto typed = co_await ask_for_password();
+    if (!typed) co_return false;
+    must_be_judged_ = !known;
+    if (known) {
+        const auto compare = [known, typed, name = std::string{client_.user()}] {
+            return known->is_shown_by(*typed, name);
+        };
+        const auto is_right = co_await run_aside(home_.services.calculations, compare);
+        if (!is_right) co_return false;
+        if (!*is_right) {
+            co_await refuse_login(protocol::password_failed(client_.user()),
+                                  "password does not match");
+            co_return false;
+        }
+    }
+    become(typed);
+    co_return true;
+}
+
+/// PAM and LDAP: somebody else knows the password.
+task<bool> client_login::check_elsewhere(login_rules_ptr rules, const config::hba_record& record,
+                                         credential_ptr known)
+{
+    const auto typed = co_await ask_for_password();
+    if (!typed) co_return false;
+    // The rules live as long as the record is looked at.
+    const auto ask = [typed, name = std::string{client_.user()}, host = client_.peer_host, rules,
+                      &record] { return ask_elsewhere(record, name, typed->password(), host); };
+    const auto verdict = co_await run_aside(home_.services.look_ups, ask);
+    if (!verdict) co_return false;
+    if (!verdict->is_right) {
+        co_await pause_login(verdict->delay);
+        co_await refuse_login(
+            protocol::authentication_failed(method_of(record.method), client_.user()),
+            verdict->reason);
+        co_return false;
+    }
+    become(known && known->can_prove() && !record.passes_password_on ? known : typed);
+    co_return true;
+}
+
+/// The secret that we have of the user, and his roles where pool_hba.conf names some. Nothing: the
+/// login is over.
+task<std::optional<user_facts>> client_login::look_up_user(const login_rules& rules)
+{
+    user_facts found{.credential = rules.find(client_.user()), .roles = {}};
+    const bool has_question = !found.credential && !client_.settings->auth_query.empty();
+    if (!has_question && !rules.names_roles) co_return found;
+    const auto give_up = home_.loop.now() + user_wait_limit;
+    user_facts_ptr told;
+    bool was_open = false;  // when it was asked; the directory may learn of a server a bit later
+    for (;;) {
+        runtime::awaited_value<user_facts_ptr> answer{home_.loop, client_.events, event_login};
+        client_.cluster().users.ask(std::string{client_.user()}, answer.deliver(),
+                                    answer.is_wanted());
+        while (!answer.is_there()) {
+            if (!co_await wait_for_login_step()) co_return std::nullopt;
+        }
+        told = answer.take();
+        if (told || was_open || home_.loop.now() >= give_up) break;
+        // The servers are starting, gone, or not looked at yet: clients without such a look-up wait
+        // for them, too.
+        was_open = has_open_node(*client_.cluster().view) && client_.cluster().view->primary >= 0;
+        co_await pause_login(user_retry_pause);
+    }
+    if (!told || (rules.names_roles && !told->knows_roles)) {
+        client_.send_fatal(
+            {.sqlstate = "57P03", .message = "no server is available that knows the users"});
+        co_return std::nullopt;
+    }
+    if (!found.credential) found.credential = told->credential;
+    found.roles = told->roles;
+    co_return found;
+}
+
+/// The record of pool_hba.conf that decides. Null: there is none, or the login is over; the client
+/// has been told.
+task<const config::hba_record*> client_login::find_record(const login_rules& rules,
+                                                          const protocol::startup_result& asked,
+                                                          const std::vector<std::string>& roles)
+{
+    const auto peer = config::ip_address::parse(client_.peer_host);
+    std::string name;
+    config::hba_question question{
+        .is_local = !peer,
+        .is_encrypted = client_.socket.tls() != nullptr,
+        .peer = peer.value_or(config::ip_address{}),
+        .database = asked.database,
+        .user = client_.pool->user,
+        .replication = replication_of(asked),
+        .peer_name = {},
+        .interfaces = rules.interfaces,
+        .is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
+            return std::ranges::find(roles, role) != roles.end();
+        }};
+    auto answer = rules.hba.match(question);
+    if (answer.what == config::hba_answer::kind::needs_name) {
+        const auto look_up = [peer = *peer] { return peer_name_of(peer); };
+        const auto found = co_await run_aside(home_.services.names, look_up);
+        if (!found) co_return nullptr;
+        using state = config::hba_question::name_state;
+        question.name = found->empty() ? state::unknown : state::known;
+        name = *found;
+        question.peer_name = name;
+        answer = rules.hba.match(question);
+    }
+    if (answer.record && answer.record->method != config::hba_method::reject)
+        co_return answer.record;
+    const std::string host = question.is_local ? std::string{} : client_.peer_host;
+    const protocol::hba_refusal refused{.host = host,
+                                        .user = client_.user(),
+                                        .database = asked.database,
+                                        .is_encrypted = question.is_encrypted,
+                                        .is_replication = question.replication ==
+                                                          config::hba_replication::physical};
+    co_await refuse_login(protocol::refused_by_hba(refused),
+                          answer.record ? fmt::format("line {} of {} rejects", answer.record->line,
+                                                      answer.record->file)
+                                        : "no record fits");
+    co_return nullptr;
+}
+
+/// A certificate that the record demands. False: there is none that will do.
+task<bool> client_login::check_certificate(const login_rules& rules,
+                                           const config::hba_record& record,
+                                           const std::vector<std::string>& roles)
+{
+    using config::client_certificate;
+    if (record.certificate == client_certificate::not_demanded) co_return true;
+    const auto shown =
+        client_.socket.tls() ? client_.socket.tls()->client_certificate() : std::nullopt;
+    if (!shown) {
+        co_await refuse_login(protocol::certificate_demanded(), {});
+        co_return false;
+    }
+    if (record.certificate == client_certificate::verify_ca) co_return true;
+    const auto& name = record.name_in_certificate == config::certificate_name::common_name
+                           ? shown->common_name
+                           : shown->distinguished_name;
+    const auto is_in_role = [&roles](std::string_view role) -> std::optional<bool> {
+        return std::ranges::find(roles, role) != roles.end();
+    };
+    if (!name.empty() && rules.maps.allows(record.map, name, client_.user(), is_in_role)) {
+        client_.log(config::message_level::log,
+                    fmt::format("SSL certificate authentication for user \"{}\" with "
+                                "Pgpool-II is successful",
+                                client_.user()));
+        co_return true;
+    }
+    co_await refuse_login(protocol::authentication_failed("certificate", client_.user()),
+                          fmt::format("the certificate is of \"{}\"", name));
+    co_return false;
+}
+
+/// pool_hba.conf decides, before any server hears of the client.
+task<bool> client_login::prove_by_hba(const protocol::startup_result& asked)
+{
+    const auto rules = home_.login;  // those of now, whatever a reload does meanwhile
+    std::optional<user_facts> facts;
+    if (rules->names_roles) facts = co_await look_up_user(*rules);
+    if (rules->names_roles && !facts) co_return false;
+    const std::vector<std::string> no_roles;
+    const auto& roles = facts ? facts->roles : no_roles;
+    const auto* const record = co_await find_record(*rules, asked, roles);
+    if (!record || !co_await check_certificate(*rules, *record, roles)) co_return false;
+    // Whom a record refuses nobody has to ask a server about.
+    if (!facts) facts = co_await look_up_user(*rules);
+    if (!facts) co_return false;
+    const auto& known = facts->credential;
+    using config::hba_method;
+    switch (record->method) {
+    case hba_method::reject: co_return false;
+    case hba_method::trust:
+    case hba_method::cert: become(known); co_return true;
+    case hba_method::password: co_return co_await check_clear_text(known);
+    case hba_method::pam:
+    case hba_method::ldap: co_return co_await check_elsewhere(rules, *record, known);
+    case hba_method::md5:
+    case hba_method::scram_sha_256: break;
+    }
+    // As PostgreSQL has it, md5 means SCRAM for who has a verifier of it. Who has nothing is asked
+    // like most others.
+    const bool has_verifier =
+        known ? known->what() == credential::kind::verifier : !client_.settings->auth_query.empty();
+    const bool is_scram = record->method == hba_method::scram_sha_256 || has_verifier;
+    co_return co_await check_answer(is_scram ? challenge::scram : challenge::md5, known);
+}
+
+/// Without pool_hba.conf a client has to do what a server asks of him. Where we have a secret of
+/// his that answers the server, we ask him the same; else the server's challenge goes through to
+/// him, and the link that he proves himself on is all that he gets.
+task<bool> client_login::prove_as_servers_ask()
+{
+    auto& pool = client_.cluster().links;
+    // They ask for nothing.
+    if (pool.welcome_of(*client_.pool, home_.loop.now() - client_.settings->auth_cache_expire))
+        co_return true;
+    const auto rules = home_.login;  // a reload may replace them before the answer is there
+    const auto facts = co_await look_up_user(*rules);
+    if (!facts) co_return false;
+    const auto& known = facts->credential;
+    const bool asks_clear_text = !known && client_.settings->allow_clear_text_frontend_auth;
+    auto demand = pool.demand_of(*client_.pool, home_.loop.now());
+    if (!demand) {
+        const auto outcome = co_await open_login_link(!known && !asks_clear_text);
+        if (outcome.what == opening::outcome::ready) co_return true;
+        if (outcome.what != opening::outcome::challenged || !outcome.asked) {
+            co_await tell_login_failure(outcome);
+            co_return false;
+        }
+        demand = outcome.asked;
+        pool.set_demand(*client_.pool, *demand, home_.loop.now());
+    }
+    if (*demand == challenge::clear_text || asks_clear_text)
+        co_return co_await check_clear_text({});
+    if (!known || !known->is_fit_for(*demand)) {
+        const auto outcome = co_await open_login_link(true);
+        if (outcome.what != opening::outcome::ready) co_await tell_login_failure(outcome);
+        co_return outcome.what == opening::outcome::ready;
+    }
+    co_return co_await check_answer(*demand, known);
+}
+
+/// For a client that no server will see under its own name: by pool_hba.conf, else by the secret in
+/// pool_passwd or auth_query.
+task<bool> client_login::prove_without_servers(const protocol::startup_result& asked)
+{
+    if (!client_.settings->enable_pool_hba) {
+        const auto rules = home_.login;
+        const auto facts = co_await look_up_user(*rules);
+        if (!facts) co_return false;
+        const auto& known = facts->credential;
+        const bool is_scram = !known || known->is_fit_for(challenge::scram);
+        co_return co_await check_answer(is_scram ? challenge::scram : challenge::md5, known);
+    }
+    if (!co_await prove_by_hba(asked)) co_return false;
+    if (!must_be_judged_) co_return true;
+    co_await refuse_login(protocol::password_failed(client_.user()),
+                          "there is no password for this user");
+    co_return false;
+}
+
+/// Whether the client may use the console, and is who it says.
+task<bool> client_login::prove_to_console(const protocol::startup_result& asked)
+{
+    const std::string name{client_.user()};
+    const bool is_allowed = client_.settings->admin_users.contains(name) ||
+                            client_.settings->stats_users.contains(name);
+    const bool is_proven = co_await prove_without_servers(asked);
+    if (is_proven && !is_allowed) {
+        co_await refuse_login({.severity = "FATAL", .sqlstate = "42501", .message = "not allowed"},
+                              "neither admin_users nor stats_users has this user");
+        co_return false;
+    }
+    co_return is_proven;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,285 @@
+// A client's login, from the start-up packet to the welcome.
+
+#include "core/session/startup/client_login.hpp"
+
+#include "config/parameters/database_names.hpp"
+#include "core/login/client_application.hpp"
+#include "core/login/peer_name.hpp"
+#include "protocol/login_errors.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Whether a refusal depends on who the user is, or on what he may.
+bool tells_of_users(const protocol::pg_error& refusal)
+{
+    const auto& code = refusal.sqlstate;
+    return code.starts_with("28") || code.starts_with("3D") || code.starts_with("42");
+}
+
+}  // namespace
+
+/// What a login needs takes no memory behind it.
+task<bool> client_login::log_in(client& who, lease& links)
+{
+    client_login login{who, links};
+    co_return co_await login.log_in();
+}
+
+task<bool> client_login::log_in()
+{
+    // One timer for all of it: the start-up packet, the wait for a server, the password.
+    if (client_.settings->authentication_timeout.count() > 0) {
+        home_.loop.arm(client_.deadline, client_.settings->authentication_timeout);
+    }
+    protocol::startup_result asked;
+    if (!co_await read_startup(asked)) co_return false;
+
+    client_.is_replication = asked.is_replication();
+    if (client_.is_replication) {
+        const bool is_physical = asked.replication == protocol::replication_mode::physical;
+        asked.parameters.emplace_back("replication", is_physical ? "true" : "database");
+    }
+    lease_.select_cluster(home_.cluster_for(asked.database));
+    join_pool(asked);
+    if (client_.settings->log_hostname) co_await learn_peer_name();
+    const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
+    client_.pid = key.pid;
+    client_.has_key = true;
+    if (client_.settings->log_connections) {
+        client_.log_asked(
+            "new connection received",
+            fmt::format("connecting host={} port={}", client_.peer_name(), client_.peer_port));
+    }
+    const bool is_for_console = client_.wants_console();
+    if (!co_await (is_for_console ? prove_to_console(asked) : authenticate(asked))) co_return false;
+    client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
+    home_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
+    if (is_for_console) {
+        enter_console(key);
+    } else if (!co_await enter(key)) {
+        co_return false;
+    }
+    client_.deadline.disarm();
+    client_.deadline_has_passed = false;
+    client_.is_logged_in = !client_.is_over();
+    client_.is_served = client_.is_logged_in && !client_.is_replication;
+    co_return client_.is_logged_in;
+}
+
+/// Makes the client one of the pool that its startup message leads to, under its own user name.
+void client_login::join_pool(const protocol::startup_result& asked)
+{
+    const auto& settings = *client_.settings;
+    const bool is_for_console =
+        !client_.is_replication && asked.database == settings.console_database;
+    const auto database =
+        is_for_console ? asked.database : config::server_database_of(settings, asked.database);
+    // synchronous_standby_names goes by the name of a replication client.
+    const bool adds_host =
+        settings.application_name_add_host && !is_for_console && !client_.is_replication;
+    auto packet = protocol::startup_packet(asked.user, database, asked.parameters);
+    const auto name_in = [](std::string_view of) {
+        return protocol::startup_value(of, "application_name").value_or(std::string_view{});
+    };
+    if (adds_host || database != asked.database || !settings.server_user_list.empty()) {
+        client_.login = std::make_unique<const client::login_names>(
+            client::login_names{asked.user, asked.database, std::string{name_in(packet)}});
+    }
+    if (adds_host) {
+        packet = protocol::startup_packet(
+            asked.user, database,
+            with_client_address(asked.parameters, client_.peer_host, client_.peer_port));
+    }
+    const auto alias = database == asked.database ? std::string_view{} : asked.database;
+    client_.join(client_.cluster().links.find(packet, asked.user, database, {}, alias),
+                 name_in(packet));
+    client_.mode = config::pool_mode_of(settings, asked.user, asked.database);
+    // What only a server may report is not taken from the client.
+    for (const auto& [name, value] : protocol::startup_settings(packet)) {
+        if (name != "is_superuser") client_.note_parameter(name, value);
+    }
+}
+
+/// Empty: the client has named the database itself.
+std::string_view client_login::alias() const
+{
+    const auto name = client_.login_database();
+    return name == client_.database() ? std::string_view{} : name;
+}
+
+/// Who the client is, and whether it may have this database. False: it has been refused.
+task<bool> client_login::authenticate(const protocol::startup_result& asked)
+{
+    const auto& settings = *client_.settings;
+    const bool is_allowed = config::is_database_allowed(settings, asked.database);
+    const auto server_user = config::server_user_of(settings, asked.database);
+    bool is_known = true;
+    if (is_allowed && server_user) {
+        is_known = co_await prove_without_servers(asked);
+    } else if (settings.enable_pool_hba) {
+        is_known = co_await prove_by_hba(asked);
+    } else if (is_allowed) {
+        is_known = co_await prove_as_servers_ask();
+    }
+    if (!is_known) co_return false;
+    if (!is_allowed) {
+        co_await refuse_login(
+            {.sqlstate = "3D000", .message = fmt::format("no such database: {}", asked.database)},
+            "allowed_database_list or denied_database_list excludes it");
+        co_return false;
+    }
+    if (server_user) become_server_user(*server_user);
+    co_return true;
+}
+
+/// For server_user_list. The client has authenticated under its own name.
+void client_login::become_server_user(const std::string& user)
+{
+    has_server_user_ = true;
+    auto known = home_.login->find_for_servers(user);
+    if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
+    if (known && !known->can_prove()) known = nullptr;
+    const auto packet = protocol::with_startup_value(client_.pool->key, "user", user);
+    client_.join(client_.cluster().links.find(packet, user, client_.database(), known, alias()),
+                 std::string{client_.start_name()});
+}
+
+/// For the log: finds out what the client's address is called. A resolver that takes long holds no
+/// login up.
+task<> client_login::learn_peer_name()
+{
+    constexpr std::chrono::seconds patience{1};
+    const auto address = config::ip_address::parse(client_.peer_host);
+    if (!address) co_return;
+    runtime::awaited_value<std::string> name{home_.loop, client_.events, event_login};
+    const bool is_taken = home_.services.names.run(
+        [address = *address, deliver = name.deliver(), is_wanted = name.is_wanted()] {
+            if (is_wanted()) deliver(host_name_of(address));
+        },
+        client_.peer_host);
+    if (!is_taken) co_return;
+    runtime::deadline pause{client_.events, event_pause};
+    home_.loop.arm(pause, patience);
+    while (!name.is_there() && !std::exchange(client_.pause_has_passed, false) &&
+           !client_.is_over() && !client_.deadline_has_passed) {
+        client_.note(co_await client_.events);
+    }
+    if (!name.is_there()) co_return;
+    auto found = name.take();
+    if (!found.empty()) client_.known_name = std::make_unique<const std::string>(std::move(found));
+}
+
+void client_login::enter_console(const cancel_key& key)
+{
+    const welcome told{.parameters = {{"server_version", "1.18.0/bouncer"},
+                                      {"client_encoding", "UTF8"},
+                                      {"server_encoding", "UTF8"},
+                                      {"DateStyle", "ISO"},
+                                      {"TimeZone", "UTC"},
+                                      {"integer_datetimes", "on"},
+                                      {"is_superuser", "on"},
+                                      {"standard_conforming_strings", "on"}},
+                       .told_at = home_.loop.now()};
+    send_welcome(told, key, {});
+}
+
+/// The client is who he says. Most often a server has let others of his pool in lately, and its
+/// welcome is his too; else one is asked.
+task<bool> client_login::enter(const cancel_key& key)
+{
+    auto& pool = client_.cluster().links;
+    const auto now = home_.loop.now();
+    const auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);
+    // The welcome holds for the links that the pool has. A new one may have other parameters.
+    if (known && lease_.links.empty()) co_await lease_.open_ahead(must_be_judged_);
+    if (lease_.links.empty()) {
+        if (known) {
+            if (client_.deadline_has_passed && !client_.is_over())
+                client_.send_fatal(protocol::authentication_late());
+            if (client_.is_over() || client_.deadline_has_passed) co_return false;
+            send_welcome(*known, key, {});
+            co_return !client_.is_over();
+        }
+        auto outcome = co_await open_login_link(!has_server_user_);
+        if (has_server_user_ && outcome.what == opening::outcome::challenged) {
+            co_await refuse_login(
+                {.sqlstate = "28000",
+                 .message = fmt::format("server login failed for database \"{}\"",
+                                        client_.login_database())},
+                fmt::format("pool_passwd has no password of server user \"{}\" that the server "
+                            "accepts",
+                            client_.user()));
+            co_return false;
+        }
+        if (outcome.what == opening::outcome::challenged && client_.pool->credential &&
+            !was_asked_) {
+            // What we know of him is not what the server wants, but he may know it.
+            become({});
+            outcome = co_await open_login_link(true);
+        }
+        if (outcome.asked == challenge::clear_text && !client_.pool->credential &&
+            !has_server_user_) {
+            // Nobody has asked him yet, and a password that we are told serves for all servers.
+            if (!co_await check_clear_text({})) co_return false;
+            outcome = co_await open_login_link(false);
+        }
+        const bool is_in = outcome.what == opening::outcome::ready;
+        if (must_be_judged_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
+            // A server that asks for nothing can't tell us whether the password is right; and what
+            // else it says of the user is nobody's business who has not proven to be him.
+            if (is_in) lease_.drop(*lease_.links.back());
+            co_await refuse_login(
+                protocol::password_failed(client_.user()),
+                "pool_passwd doesn't know this user, and the server has asked him "
+                "for no password: " +
+                    outcome.error.message);
+            co_return false;
+        }
+        if (!is_in) {
+            co_await tell_login_failure(outcome);
+            co_return false;
+        }
+    }
+    lease_.end_being_stranger();
+    auto& link = *lease_.links.back();
+    lease_.is_exclusive = link.was_challenged || client_.is_replication;
+    const auto told = lease_.welcome_by(link);
+    send_welcome(told, key, std::exchange(link.login_notices, {}));
+    // What a standby asks for nothing may need a password at the primary: that is no proof for the
+    // next.
+    const bool is_proof =
+        client_.pool->credential || link.node() == client_.cluster().view->primary;
+    if (!lease_.is_exclusive && is_proof) lease_.keep_welcome(told);
+    lease_.keep_login_link();
+    co_return !client_.is_over();
+}
+
+/// AuthenticationOk, what the server has remarked at its login, ParameterStatus, the session's
+/// cancel key, ReadyForQuery.
+void client_login::send_welcome(const welcome& told, const cancel_key& key,
+                                std::span<const std::byte> notices)
+{
+    home_.replies.authentication_ok();
+    home_.replies.raw(notices);
+    const std::span made{told.messages};
+    home_.replies.raw(made.first(told.name_at));
+    for (const auto& [name, value] : told.parameters) {
+        const bool is_name = name == "application_name";
+        const auto own_value =
+            is_name && client_.pool->shares_names ? client_.start_name() : std::string_view{value};
+        if (is_name || told.messages.empty()) home_.replies.parameter_status(name, own_value);
+        client_.note_parameter(name, own_value);
+    }
+    home_.replies.raw(made.subspan(told.name_at));
+    home_.replies.backend_key_data(key.pid, key.secret);
+    home_.replies.ready_for_query('I');
+    client_.send_replies();
+}
+
+}  // namespace pgtorii::core

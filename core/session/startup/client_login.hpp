@@ -1,0 +1,128 @@
+#pragma once
+
+#include "core/login/login_rules.hpp"
+#include "core/login/user_directory.hpp"
+#include "core/runtime/awaited_value.hpp"
+#include "core/runtime/side_threads.hpp"
+#include "core/runtime/task.hpp"
+#include "core/session/parts/client.hpp"
+#include "core/session/parts/lease.hpp"
+#include "core/session/worker/session_home.hpp"
+#include "protocol/startup.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// What an administrator can do for users whose password is not known here.
+inline constexpr const char* unknown_password_hint =
+    "Set auth_query, put the user into pool_passwd, or set allow_clear_text_frontend_auth to on.";
+
+/// From the accepted socket to the first ReadyForQuery: what a client asks for, who it is, and a
+/// server that lets it in. client_login.cpp has the order of things; it builds on
+/// client_startup.cpp (the first packets), client_proof.cpp (who it is), client_admission.cpp (a
+/// server) and client_answers.cpp (what a client says when it is asked).
+///
+/// Invariants:
+/// - Nothing is told of users to who has not proven to be one of them.
+/// - No link that was opened with a secret serves who has not shown that he knows it.
+class client_login {
+public:
+    /// False: the session is over, and the client has been told what there is to tell.
+    static runtime::task<bool> log_in(client& who, lease& links);
+
+private:
+    client_login(client& who, lease& links) : client_(who), home_(who.home), lease_(links) {}
+
+    runtime::task<bool> log_in();
+    void join_pool(const protocol::startup_result& asked);
+    std::string_view alias() const;
+    runtime::task<bool> authenticate(const protocol::startup_result& asked);
+    void become_server_user(const std::string& user);
+    runtime::task<> learn_peer_name();
+    runtime::task<bool> enter(const cancel_key& key);
+    void enter_console(const cancel_key& key);
+    void send_welcome(const welcome& told, const cancel_key& key,
+                      std::span<const std::byte> notices);
+
+    runtime::task<bool> read_startup(protocol::startup_result& asked);
+    bool takes_tls() const;
+    bool take_place(const protocol::startup_result& asked);
+    runtime::task<bool> answer_ssl_request(protocol::startup_parser& parser);
+    runtime::task<bool> encrypt(protocol::startup_parser& parser, bool is_direct);
+    void serve_cancel_request(std::span<const std::byte> key, std::uint32_t pid);
+
+    runtime::task<opening> open_login_link(bool relays);
+    runtime::task<opening> open_with_turn(bool relays);
+    int stand_in(bool takes_any) const;
+    runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up);
+    bool may_try_another(const server_link& link, opening& outcome);
+    runtime::task<> tell_login_failure(opening outcome);
+    runtime::task<bool> relay_challenge(server_link& link, std::span<const std::byte> challenge,
+                                        bool wants_answer);
+
+    runtime::task<bool> prove_by_hba(const protocol::startup_result& asked);
+    runtime::task<bool> prove_as_servers_ask();
+    runtime::task<bool> prove_without_servers(const protocol::startup_result& asked);
+    runtime::task<bool> prove_to_console(const protocol::startup_result& asked);
+    void become(credential_ptr proven);
+    runtime::task<> refuse_login(protocol::pg_error told, std::string why);
+    void refuse_answer(const protocol::pg_error& told);
+    runtime::task<> pause_login(clock::duration length);
+    runtime::task<bool> wait_for_login_step();
+    runtime::task<std::size_t> await_answer(bool wants_sasl);
+    runtime::task<std::optional<config::secret>> read_answer(bool wants_sasl);
+    runtime::task<credential_ptr> ask_for_password();
+    runtime::task<bool> check_answer(challenge how, credential_ptr known);
+    runtime::task<bool> check_md5(credential_ptr known);
+    runtime::task<bool> check_scram(credential_ptr known);
+    runtime::task<bool> check_clear_text(credential_ptr known);
+    runtime::task<bool> check_elsewhere(login_rules_ptr rules, const config::hba_record& record,
+                                        credential_ptr known);
+    runtime::task<bool> check_certificate(const login_rules& rules,
+                                          const config::hba_record& record,
+                                          const std::vector<std::string>& roles);
+    runtime::task<std::optional<protocol::scram_verifier>> verifier_for(credential_ptr known);
+    runtime::task<std::optional<user_facts>> look_up_user(const login_rules& rules);
+    runtime::task<const config::hba_record*> find_record(const login_rules& rules,
+                                                         const protocol::startup_result& asked,
+                                                         const std::vector<std::string>& roles);
+    /// Runs `work` where nobody waits, and gives what it gives. Nothing: the login is over.
+    template <class Work>
+    runtime::task<std::optional<std::invoke_result_t<Work>>> run_aside(runtime::side_threads& where,
+                                                                       Work work)
+    {
+        runtime::awaited_value<std::invoke_result_t<Work>> value{home_.loop, client_.events,
+                                                                 event_login};
+        const bool is_taken = where.run(
+            [deliver = value.deliver(), is_wanted = value.is_wanted(), work = std::move(work)] {
+                if (is_wanted()) deliver(work());
+            },
+            client_.peer_host);
+        if (!is_taken) {
+            client_.send_fatal({.sqlstate = "53300", .message = "sorry, too many clients already"});
+            co_return std::nullopt;
+        }
+        while (!value.is_there()) {
+            if (!co_await wait_for_login_step()) co_return std::nullopt;
+        }
+        co_return value.take();
+    }
+
+    client& client_;
+    session_home& home_;
+    lease& lease_;
+    bool must_be_judged_ = false;  // nobody but a server can tell whether the password is right
+    bool has_server_user_ =
+        false;                // by server_user_list: the servers have nothing to ask the client
+    bool was_asked_ = false;  // for a password, by us
+};
+
+}  // namespace pgtorii::core

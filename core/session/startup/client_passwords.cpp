@@ -1,0 +1,142 @@
+// What a client says during its login, and the last words to one who may not log in.
+
+#include "core/session/startup/client_login.hpp"
+
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+#include "protocol/login_errors.hpp"
+#include "protocol/message.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// A client that a server waits for may take so long to answer it while others wait for a turn.
+/// Programs answer at once; psql leaves, asks its user, and comes again.
+constexpr std::chrono::seconds relay_patience{1};
+
+}  // namespace
+
+task<> client_login::pause_login(clock::duration length)
+{
+    if (length.count() <= 0) co_return;
+    runtime::deadline pause{client_.events, event_pause};
+    home_.loop.arm(pause, length);
+    while (!std::exchange(client_.pause_has_passed, false) && !client_.is_over() &&
+           !client_.deadline_has_passed)
+        client_.note(co_await client_.events);
+}
+
+/// The last words to a client who may not log in; `why` is for the log alone. A guess costs time.
+task<> client_login::refuse_login(protocol::pg_error told, std::string why)
+{
+    const auto detail = fmt::format("{}{}login from host={} port={}", why, why.empty() ? "" : "; ",
+                                    client_.peer_name(), client_.peer_port);
+    client_.log(config::message_level::log,
+                {.message = told.message, .detail = detail, .sqlstate = told.sqlstate});
+    if (told.sqlstate == protocol::sqlstate::invalid_password) {
+        if (!client_.settings->auth_query.empty())
+            client_.cluster().users.doubt(std::string{client_.user()});
+        co_await pause_login(client_.settings->auth_delay);
+    }
+    client_.send_fatal(told);
+}
+
+/// The same where no secret was guessed: the client has broken the protocol, or said nothing.
+void client_login::refuse_answer(const protocol::pg_error& told)
+{
+    const auto detail =
+        fmt::format("login from host={} port={}", client_.peer_name(), client_.peer_port);
+    client_.log(config::message_level::log,
+                {.message = told.message, .detail = detail, .sqlstate = told.sqlstate});
+    client_.send_fatal(told);
+}
+
+/// Waits for something that another thread finds out. False: the login is over.
+task<bool> client_login::wait_for_login_step()
+{
+    client_.flush();
+    if (!client_.is_over() && !client_.deadline_has_passed) client_.note(co_await client_.events);
+    if (client_.deadline_has_passed && !client_.is_over())
+        client_.send_fatal(protocol::authentication_late());
+    co_return !client_.is_over() && !client_.deadline_has_passed;
+}
+
+/// The client's whole answer at the head of the input. Zero: the login is over.
+task<std::size_t> client_login::await_answer(bool wants_sasl)
+{
+    runtime::deadline patience{client_.events, event_pause};
+    if (lease_.has_turn()) home_.loop.arm(patience, relay_patience);
+    for (;;) {
+        const auto present = client_.input.bytes();
+        const auto header = protocol::peek_header(present);
+        if (header && header->type != 'p') {
+            refuse_answer(protocol::unexpected_answer(wants_sasl, header->type));
+            co_return 0;
+        }
+        if (header && protocol::check_client_header(*header)) {
+            refuse_answer({.sqlstate = "08P01", .message = "invalid message length"});
+            co_return 0;
+        }
+        if (header && present.size() >= header->total()) co_return header->total();
+        const auto wanted = header ? header->total() : present.size() + 1;
+        if (client_.socket.is_readable() && client_.read(wanted) &&
+            client_.input.size() > present.size())
+            continue;
+        if (!co_await wait_for_login_step()) co_return 0;
+        if (lease_.has_dead_link()) {
+            // It was the one that has asked.
+            client_.send_fatal(
+                {.sqlstate = "57P03",
+                 .message = fmt::format("server {} went down while it waited for the "
+                                        "client's password",
+                                        lease_.links.back()->node())});
+            co_return 0;
+        }
+        if (!std::exchange(client_.pause_has_passed, false)) continue;
+        // He keeps a turn and a server connection from others, and not all of them mean to log in.
+        if (client_.cluster().links.has_waiters() || client_.cluster().links.has_strangers()) {
+            refuse_answer(protocol::authentication_late());
+            co_return 0;
+        }
+        home_.loop.arm(patience, relay_patience);
+    }
+}
+
+/// Its body, which nothing is left of in the buffer. Nothing: the login is over.
+task<std::optional<config::secret>> client_login::read_answer(bool wants_sasl)
+{
+    was_asked_ = true;
+    const auto total = co_await await_answer(wants_sasl);
+    if (total == 0) co_return std::nullopt;
+    const auto message = client_.input.bytes().first(total);
+    config::secret body{protocol::as_text(message.subspan(protocol::frame_header::size))};
+    ::explicit_bzero(message.data(), message.size());
+    client_.input.consume(total);
+    co_return body;
+}
+
+/// Asks for the password in clear text. Null: the login is over.
+task<credential_ptr> client_login::ask_for_password()
+{
+    home_.replies.authentication_cleartext_password();
+    client_.send_replies();
+    const auto body = co_await read_answer(false);
+    if (!body) co_return nullptr;
+    const auto typed = protocol::read_password(std::as_bytes(std::span{body->view()}));
+    if (!typed) {
+        refuse_answer(protocol::malformed_answer(false));
+        co_return nullptr;
+    }
+    if (typed->empty()) {
+        co_await refuse_login(protocol::empty_password(), {});
+        co_return nullptr;
+    }
+    co_return credential::of_password(*typed);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,188 @@
+// The first packets of a client: what it asks for, and TLS.
+
+#include "core/session/startup/client_login.hpp"
+
+#include "core/links/connection_budget.hpp"
+#include "core/runtime/tls_stream.hpp"
+
+#include <array>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+constexpr std::array refusal{std::byte{'N'}};
+
+constexpr std::array consent{std::byte{'S'}};
+
+}  // namespace
+
+/// Reads until the client has said what it wants, and encrypts the connection where it asks for
+/// that. GSSENCRequest is refused with 'N'.
+task<bool> client_login::read_startup(protocol::startup_result& asked)
+{
+    protocol::startup_parser parser;
+    // Mostly its first packet has come with it.
+    client_.socket.expect_input();
+    client_.note(event_client_in);
+    for (;;) {
+        auto packet = parser.parse(client_.input.bytes());
+        using kind = protocol::startup_result::kind;
+        switch (packet.what) {
+        case kind::need_more:
+            client_.flush();
+            if (client_.deadline_has_passed || client_.is_over())
+                co_return false;  // silently, as PostgreSQL
+            client_.note(co_await client_.events);
+            continue;
+        case kind::ssl_request:
+            client_.input.consume(packet.consumed);
+            if (!co_await answer_ssl_request(parser)) co_return false;
+            continue;
+        case kind::gssenc_request:
+            client_.input.consume(packet.consumed);
+            client_.send(refusal);
+            continue;
+        case kind::cancel_request:
+            serve_cancel_request(packet.cancel_secret, packet.cancel_pid);
+            co_return false;
+        case kind::direct_tls:
+            // A client that wants TLS at once can't read a refusal.
+            if (!takes_tls() || !co_await encrypt(parser, true)) co_return false;
+            continue;
+        case kind::refused:
+            client_.log(config::message_level::log, packet.error.message,
+                        fmt::format("start-up packet from host={} port={}", client_.peer_name(),
+                                    client_.peer_port));
+            if (packet.is_silent) co_return false;
+            if (packet.is_before_v3) {
+                home_.replies.error_response_before_v3(packet.error);
+                client_.send_replies();
+            } else {
+                client_.send_fatal(packet.error);
+            }
+            co_return false;
+        case kind::startup_message:
+            client_.input.consume(packet.consumed);
+            asked = std::move(packet);
+            if (!take_place(asked)) co_return false;
+            if (asked.needs_negotiation()) {
+                home_.replies.negotiate_protocol_version(asked.minor_served(), asked.negotiated);
+                client_.send_replies();
+            }
+            co_return true;
+        }
+    }
+}
+
+/// One of max_client_connections. False: the house is full, and the client has been told. Only
+/// here, so that a full house still serves cancel requests, and a client that wants TLS can read
+/// why it is refused.
+bool client_login::take_place(const protocol::startup_result& asked)
+{
+    auto& count = home_.services.client_count;
+    const auto limits =
+        client_limits_of(*client_.settings, home_.services.descriptor_count_max, count);
+    // An administrator gets into the console of a full house.
+    constexpr std::size_t console_places = 10;
+    const bool is_for_console = !client_.settings->console_database.empty() &&
+                                asked.database == client_.settings->console_database;
+    const auto places = limits.client_count + (is_for_console ? console_places : 0);
+    // Somebody who only pretends to log in has no right to the last place.
+    constexpr std::chrono::seconds patience{1};
+    client_.has_place = count++ < places || home_.make_room(client_.id, patience);
+    if (client_.has_place) return true;
+    --count;
+    // Pgpool-II's words, and PostgreSQL's.
+    const protocol::pg_error full{.sqlstate = "53300",
+                                  .message = limits.is_reserved
+                                                 ? "Sorry, too many clients already"
+                                                 : "sorry, too many clients already"};
+    client_.log(
+        config::message_level::log, full.message,
+        fmt::format("at most {} clients may connect{}; user={} database={} host={} port={}",
+                    limits.client_count,
+                    limits.is_reserved ? " (num_init_children less reserved_connections)" : "",
+                    asked.user, asked.database, client_.peer_name(), client_.peer_port));
+    client_.send_fatal(full);
+    return false;
+}
+
+/// As at PostgreSQL, there is no TLS on Unix sockets.
+bool client_login::takes_tls() const
+{
+    return home_.tls.clients && client_.peer_host != "[local]";
+}
+
+task<bool> client_login::answer_ssl_request(protocol::startup_parser& parser)
+{
+    if (!takes_tls()) {
+        client_.send(refusal);
+        co_return true;
+    }
+    // The client has the next word only after ours: what is here already is not encrypted, and
+    // perhaps not the client's.
+    if (!client_.input.is_empty()) {
+        client_.log(config::message_level::log, "received unencrypted data after SSL request",
+                    "This could be either a client-software bug or evidence of an attempted "
+                    "man-in-the-middle attack.");
+        co_return false;
+    }
+    client_.send(consent);
+    co_return client_.output.is_empty() && co_await encrypt(parser, false);
+}
+
+/// The handshake. `is_direct`: without SSLRequest; its first bytes are in the input. False: the
+/// connection is of no use any more.
+task<bool> client_login::encrypt(protocol::startup_parser& parser, bool is_direct)
+{
+    const auto context = home_.tls.clients;
+    if (client_.socket.accept_tls(*context, client_.input.bytes())) co_return false;
+    client_.input.consume(client_.input.size());
+    for (;;) {
+        const auto reached = client_.socket.shake_hands();
+        if (reached.has_error()) {
+            client_.log(
+                config::message_level::log,
+                fmt::format("could not accept SSL connection: {}", reached.error().message()),
+                fmt::format("host={} port={}", client_.peer_name(), client_.peer_port));
+            client_.is_gone = true;
+            co_return false;
+        }
+        if (*reached == runtime::handshake::done) break;
+        // What comes is the handshake's: note() must not read it.
+        client_.note(co_await client_.events & ~std::uint32_t{event_client_in});
+        if (client_.deadline_has_passed || client_.is_over()) co_return false;
+    }
+    parser.encryption_started();
+    client_.events.raise(
+        event_client_in);  // what came with the handshake's end has no event of its own
+    // Without the name, somebody could pass on what was meant for a server of another protocol.
+    if (!is_direct || client_.socket.tls()->has_protocol_name()) co_return true;
+    client_.log(
+        config::message_level::log,
+        "received direct SSL connection request without ALPN protocol negotiation extension",
+        fmt::format("host={} port={}", client_.peer_name(), client_.peer_port));
+    co_return false;
+}
+
+/// A cancel request has no answer: the connection just ends. It reaches the session that was given
+/// this key, if any.
+void client_login::serve_cancel_request(std::span<const std::byte> secret, std::uint32_t pid)
+{
+    if (client_.settings->log_client_messages) {
+        client_.log_asked("Cancel message from frontend.", fmt::format("process id: {}", pid));
+    }
+    const auto place = home_.services.cancels.find(pid, secret);
+    if (!place) {
+        client_.log(config::message_level::log, "invalid cancel key");
+        return;
+    }
+    home_.services.run_on(place->worker, [session = place->session](session_home& there) {
+        there.wake(session, event_cancel);
+    });
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,79 @@
+#include "core/session/worker/cluster_context.hpp"
+
+#include "core/cache/query_cache.hpp"
+#include "core/catalog/catalog_service.hpp"
+#include "core/session/worker/unfinished_writes.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+cluster_context::cluster_context(session_home& home, link_pool& shared_links,
+                                 cluster_services shared, ha::cluster_view_ptr first_view)
+    : link_home(home.loop, shared_links, home.services.calculations, home.settings, home.tls,
+                std::move(first_view)),
+      cluster_services(std::move(shared)),
+      rules(std::make_shared<const routing::rules>(routing::make_rules(*settings))),
+      audited(static_cast<std::size_t>(settings->fact_cache_size) / 8),
+      home_(home),
+      catalog_(std::make_unique<catalog_service>(
+          *this, generations, [this](std::uint64_t id) { home_.wake(id, event_catalog); },
+          [this] { invalidate_results({}); })),
+      unfinished_(std::make_unique<unfinished_writes>(*this, causal, *catalog_))
+{
+    home.clusters.push_back(this);
+}
+
+cluster_context::~cluster_context() = default;
+
+void cluster_context::invalidate_results(std::string_view database)
+{
+    if (cache) cache->invalidate(database, causal.request());
+}
+
+void cluster_context::publish(settings_ptr new_settings)
+{
+    settings = std::move(new_settings);
+    catalog_->reconfigure();
+    rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
+    idle.release_all(loop.now());
+}
+
+void cluster_context::publish(ha::cluster_view_ptr new_view)
+{
+    view = std::move(new_view);
+    idle.drop_if([this](const server_link& link) {
+        const auto node = static_cast<std::size_t>(link.node());
+        return !view->is_current(link.node(), link.node_generation) || view->nodes[node].is_closed;
+    });
+    catalog_->on_view_changed();
+    home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
+    on_causal_sample();  // a session that waits for a lost standby chooses another one
+}
+
+void cluster_context::publish(paused_databases now_paused)
+{
+    paused = std::move(now_paused);
+    if (paused) idle.release_all(loop.now());
+    home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
+}
+
+void cluster_context::on_causal_sample()
+{
+    for (const auto id : std::exchange(causal_waiters, {})) home_.wake(id, event_causal);
+}
+
+void cluster_context::end_sessions_of(std::string_view database)
+{
+    home_.for_each_session_in(*this, [database](hosted_session& each) {
+        if (each.is_of(database)) each.wake(event_end);
+    });
+}
+
+void cluster_context::evict_idle_sessions(int node, node_wait awaited)
+{
+    home_.for_each_session_in(*this,
+                              [=](hosted_session& each) { each.evict_if_idle(node, awaited); });
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,97 @@
+#pragma once
+
+#include "core/catalog/catalog_generations.hpp"
+#include "core/links/link_home.hpp"
+#include "core/login/user_directory.hpp"
+#include "core/session/worker/session_home.hpp"
+#include "core/state/audited_settings.hpp"
+#include "core/state/custom_settings.hpp"
+#include "core/state/node_counters.hpp"
+#include "core/state/pin_board.hpp"
+#include "ha/causal/causal_board.hpp"
+#include "routing/repair_memory.hpp"
+#include "routing/rules.hpp"
+#include "routing/written_table_clock.hpp"
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::core {
+
+class catalog_service;
+class unfinished_writes;
+
+/// What exists once for a cluster and is used by sessions of all workers. The objects outlive the
+/// sessions. The functions may be called on any thread.
+struct cluster_services {
+    query_cache* cache = nullptr;  ///< Null if memory_cache_enabled is off.
+    node_counters& counters;
+    catalog_generations& generations;
+    /// Minimum LSNs of sessions and replay LSNs of standbys, for causal reads.
+    ha::causal_board& causal;
+    /// Recent writes, for disable_load_balance_on_write = dml_adaptive_global.
+    routing::written_table_clock& tables;
+    pin_board& pins;
+    user_directory& users;
+    /// The SCRAM iteration count of the first verifier that auth_query returned, or zero. Mock
+    /// verifiers of unknown users have the same count.
+    std::atomic<std::uint32_t>& iteration_count;
+    /// Probes a node now, because a connection to it failed or was lost.
+    std::function<void(int node)> report_trouble;
+    /// Reports that the server ended a connection with 57P01 or 57P02.
+    std::function<void(int node)> report_shutdown = [](int) {};
+    /// Reports the first connection to a node whose status is `waiting`.
+    std::function<void(int node)> report_connected;
+    /// Makes all workers release their idle pool slots, because a session waits for one.
+    std::function<void()> recall_idle;
+    /// Closes the idle connections to a database, for a statement that needs exclusive access.
+    std::function<void(const std::string& database)> leave_database;
+};
+
+/// One worker's part of a cluster. Used on that worker only; the control thread posts to it. The
+/// services are a copy, which saves sessions a load.
+class cluster_context : public link_home, public cluster_services {
+public:
+    /// Adds itself to `home`. Must be destroyed after the sessions of `home`.
+    cluster_context(session_home& home, link_pool& shared_links, cluster_services shared,
+                    ha::cluster_view_ptr first_view);
+    ~cluster_context();
+
+    rules_ptr rules;
+    paused_databases paused;
+    routing::repair_memory repaired;
+    audited_settings audited;
+    custom_settings custom;
+    /// Sessions that wait for a standby to replay their minimum LSN. A session that still waits
+    /// after a sample adds itself again. Ids of ended sessions are ignored.
+    std::vector<std::uint64_t> causal_waiters;
+
+    catalog_service& catalog() { return *catalog_; }
+    unfinished_writes& unfinished() { return *unfinished_; }
+    /// Invalidates the catalog facts of a database on all workers, after a committed schema change.
+    void forget_catalog(std::string_view database) { generations.of(database)->changed(); }
+    /// Invalidates the cached results of a database, also in memcached. Empty means all databases.
+    void invalidate_results(std::string_view database);
+
+    void publish(settings_ptr new_settings);
+    void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
+    void publish(ha::cluster_view_ptr new_view);
+    void publish(paused_databases now_paused);
+    /// Wakes the sessions in `causal_waiters` and empties it.
+    void on_causal_sample();
+    void end_sessions_of(std::string_view database);
+    /// See hosted_session::evict_if_idle.
+    void evict_idle_sessions(int node, node_wait awaited);
+
+private:
+    session_home& home_;
+    std::unique_ptr<catalog_service> catalog_;
+    std::unique_ptr<unfinished_writes> unfinished_;
+};
+
+}  // namespace pgtorii::core

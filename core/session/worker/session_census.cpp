@@ -1,0 +1,63 @@
+// A census of all sessions, for SHOW: asked of every worker, answered by each for its own.
+
+#include "core/session/worker/session_census.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "core/session/worker/cluster_context.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+std::vector<session_facts> facts_of_sessions(const session_home& home)
+{
+    std::vector<session_facts> found;
+    home.for_each_session(
+        [&found](const hosted_session& each) { found.push_back(each.facts_now()); });
+    return found;
+}
+
+}  // namespace
+
+census_taking::census_taking(int worker_count)
+    : parts_(static_cast<std::size_t>(worker_count)),
+      missing_count_(worker_count)
+{
+}
+
+bool census_taking::hand_in(int worker, std::vector<session_facts> sessions)
+{
+    parts_[static_cast<std::size_t>(worker)] = std::move(sessions);
+    return missing_count_.fetch_sub(1, std::memory_order_acq_rel) == 1;
+}
+
+std::vector<session_facts> census_taking::collect()
+{
+    always_assert(is_complete());
+    std::vector<session_facts> all;
+    for (auto& part : parts_) std::ranges::move(part, std::back_inserter(all));
+    parts_.clear();
+    std::ranges::sort(all, {},
+                      [](const session_facts& each) { return std::pair{each.began_at, each.pid}; });
+    return all;
+}
+
+std::shared_ptr<census_taking> start_census(const gate_services& services,
+                                            const std::function<void()>& on_complete)
+{
+    auto taking = std::make_shared<census_taking>(services.worker_count);
+    for (int worker = 0; worker < services.worker_count; ++worker) {
+        services.run_on(worker, [taking, on_complete](session_home& there) {
+            // Idle connections are counted in the shared pool.
+            for (auto* const cluster : there.clusters) cluster->idle.release_all(there.loop.now());
+            if (taking->hand_in(there.loop.index(), facts_of_sessions(there))) on_complete();
+        });
+    }
+    return taking;
+}
+
+}  // namespace pgtorii::core

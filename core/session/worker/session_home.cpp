@@ -1,0 +1,135 @@
+#include "core/session/worker/session_home.hpp"
+
+#include "core/links/connection_budget.hpp"
+#include "core/state/session_limits.hpp"
+
+namespace pgtorii::core {
+
+session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
+                           settings_ptr first_settings, login_rules_ptr first_login,
+                           runtime::tls_contexts first_tls)
+    : loop(worker_loop),
+      settings(std::move(first_settings)),
+      tls(std::move(first_tls)),
+      services(shared),
+      figures(shared.figures.of_worker(worker_loop.index())),
+      login(std::move(first_login)),
+      facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)}, {},
+            std::uint64_t{std::random_device{}()} << 32 | std::random_device{}()),
+      statement_ids(worker_loop.index(), static_cast<std::size_t>(settings->fact_cache_size) / 2),
+      unreadable_facts(std::make_shared<const routing::query_facts>(routing::unreadable({}))),
+      random(std::random_device{}())
+{
+    facts.set_query_patterns(settings->primary_routing_query_pattern_list);
+}
+
+std::unique_ptr<unit_at_work> session_home::take_work()
+{
+    if (spare_work_.empty()) return std::make_unique<unit_at_work>();
+    auto spare = std::move(spare_work_.back());
+    spare_work_.pop_back();
+    return spare;
+}
+
+void session_home::return_work(std::unique_ptr<unit_at_work> done)
+{
+    done->stop_resting();
+    if (spare_work_.size() == spare_work_count_max) return;
+    done->clear();
+    spare_work_.push_back(std::move(done));
+}
+
+void session_home::adopt(runtime::descriptor socket, std::string peer_host, int peer_port)
+{
+    const auto id = next_id_++;
+    auto made =
+        services.make_session(*this, id, std::move(socket), std::move(peer_host), peer_port);
+    auto& session = *made;
+    sessions_.emplace(id, std::move(made));
+    session.start();
+}
+
+void session_home::begin_login(std::uint64_t session)
+{
+    const auto limit =
+        client_limits_of(*settings, services.descriptor_count_max, services.client_count)
+            .login_count;
+    // The limit is the process's; each worker makes room with what it has.
+    if (services.login_count.fetch_add(1) >= limit && !logins_.empty()) end_oldest_login();
+    logins_.insert(session);
+}
+
+void session_home::end_login(std::uint64_t session)
+{
+    if (logins_.erase(session) > 0) --services.login_count;
+}
+
+void session_home::end_oldest_login()
+{
+    const auto oldest = *logins_.begin();
+    if (auto* const found = find(oldest)) end_for_another(*found);
+    end_login(oldest);
+}
+
+/// A flood of them shall not fill the log, too.
+void session_home::end_for_another(hosted_session& stranger)
+{
+    constexpr std::chrono::seconds log_pause{1};
+    const bool is_told = loop.now() >= told_of_room_at_ + log_pause;
+    if (is_told) told_of_room_at_ = loop.now();
+    stranger.make_room(is_told);
+}
+
+bool session_home::make_room(std::uint64_t newcomer, clock::duration age)
+{
+    for (const auto id : logins_) {
+        auto* const found = id == newcomer ? nullptr : find(id);
+        if (!found || !found->has_place_since(loop.now() - age)) continue;
+        end_for_another(*found);
+        end_login(id);
+        return true;
+    }
+    return false;
+}
+
+void session_home::retire(std::uint64_t session)
+{
+    end_login(session);  // an exception may have cut it short
+    loop.defer([this, session] {
+        sessions_.erase(session);
+        session_count.fetch_sub(1, std::memory_order_relaxed);
+    });
+}
+
+hosted_session* session_home::find(std::uint64_t session)
+{
+    const auto found = sessions_.find(session);
+    return found == sessions_.end() ? nullptr : found->second.get();
+}
+
+void session_home::wake(std::uint64_t session, std::uint32_t event)
+{
+    if (auto* const found = find(session)) found->wake(event);
+}
+
+void session_home::publish(settings_ptr new_settings, login_rules_ptr new_login)
+{
+    login = std::move(new_login);
+    const bool wakes_idle = has_other_idle_limits(*settings, *new_settings);
+    settings = std::move(new_settings);
+    facts.set_query_patterns(settings->primary_routing_query_pattern_list);
+    if (!wakes_idle) return;
+    for (auto& [id, session] : sessions_) session->wake(event_limits);
+}
+
+void session_home::end_sessions()
+{
+    for (auto& [id, session] : sessions_) session->wake(event_end | event_stop);
+}
+
+void session_home::finish_sessions()
+{
+    for (auto& [id, session] : sessions_) session->wake(event_finish);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,196 @@
+#pragma once
+
+#include "config/parameters/session_change.hpp"
+#include "config/parameters/settings.hpp"
+#include "core/links/cancel_registry.hpp"
+#include "core/login/login_rules.hpp"
+#include "core/runtime/awaited_value.hpp"
+#include "core/runtime/side_threads.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "core/runtime/worker.hpp"
+#include "core/session/worker/console_question.hpp"
+#include "core/session/worker/hosted_session.hpp"
+#include "core/state/census.hpp"
+#include "core/state/prepared_statements.hpp"
+#include "core/state/session_figures.hpp"
+#include "core/state/shared_settings.hpp"
+#include "core/state/unit_at_work.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "protocol/pg_error.hpp"
+#include "protocol/writer.hpp"
+#include "routing/catalog_facts.hpp"
+#include "routing/fact_cache.hpp"
+
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <random>
+#include <set>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::core {
+
+class cluster_context;
+class query_cache;
+class session_settings;
+
+/// Answers the statements that pgtorii serves itself (SHOW POOL_*, PGPOOL SHOW ...). The admin
+/// folder gives it: core knows nothing of admin.
+class local_commands {
+public:
+    struct question {
+        const routing::statement_facts& statement;
+        const config::settings& settings;    ///< The session's.
+        const config::settings& configured;  ///< What PGPOOL RESET goes back to.
+        config::session_changes& changes;    ///< PGPOOL SET and RESET: the answer changes them.
+        const ha::cluster_view_ptr& view;
+        int balanced_node;
+        const census* everybody = nullptr;  ///< Given when needs_census says so.
+        query_cache* cache = nullptr;       ///< Null: it is off.
+        std::string_view user{};
+        std::string_view database{};
+        std::string_view login_user{};  ///< As whom the client has authenticated.
+        bool is_superuser = false;      ///< As the session's server has reported.
+    };
+    virtual ~local_commands() = default;
+    /// Whether the answer to this statement tells of all sessions.
+    virtual bool needs_census(const routing::statement_facts& statement) const = 0;
+    /// Appends RowDescription, DataRows and CommandComplete (no ReadyForQuery), or returns why not.
+    virtual std::optional<protocol::pg_error> answer(const question& asked,
+                                                     protocol::message_buffer& out) const = 0;
+};
+
+/// Makes the session of a client that has just connected. `peer`: for the log, "127.0.0.1" and the
+/// port, or "[local]".
+using session_maker = std::unique_ptr<hosted_session> (*)(class session_home& home,
+                                                          std::uint64_t id,
+                                                          runtime::descriptor socket,
+                                                          std::string peer_host, int peer_port);
+
+/// What exists once in the process and is used by sessions of all workers. Outlives them.
+struct gate_services {
+    session_maker make_session;
+    cancel_registry& cancels;
+    figures_board& figures;
+    const local_commands& commands;
+    /// Runs a function on the home of that worker. Any thread.
+    std::function<void(int worker, std::function<void(class session_home&)>)> run_on;
+    /// For derivations of keys, which take milliseconds.
+    runtime::side_threads& calculations;
+    /// For PAM and LDAP, which may take seconds.
+    runtime::side_threads& look_ups;
+    /// For names of addresses, whose servers belong to strangers.
+    runtime::side_threads& names;
+    /// run_on takes numbers below this.
+    int worker_count = 0;
+    std::size_t descriptor_count_max = 0;  ///< Of the process.
+    /// Has the admin side answer a command of PgBouncer's console: messages without ReadyForQuery.
+    /// Any thread.
+    std::function<void(console_question, std::function<void(std::string)>)> ask_console;
+    /// Those who have asked for a session, which max_client_connections bounds.
+    std::atomic<std::size_t> client_count{0};
+    /// Those who have not logged in yet, and those who have only just connected.
+    std::atomic<std::size_t> login_count{0};
+};
+
+/// The sessions of one worker, and what they share whichever cluster they use. See cluster_context
+/// for the rest.
+class session_home {
+public:
+    session_home(runtime::worker& worker_loop, gate_services& shared, settings_ptr first_settings,
+                 login_rules_ptr first_login, runtime::tls_contexts first_tls);
+    session_home(const session_home&) = delete;
+    session_home& operator=(const session_home&) = delete;
+
+    runtime::worker& loop;
+    settings_ptr settings;
+    runtime::tls_contexts tls;  ///< For new clients.
+    gate_services& services;
+    worker_figures& figures;
+    login_rules_ptr login;
+    routing::fact_cache facts;
+    core::statement_ids statement_ids;
+    const routing::query_facts_ptr
+        unreadable_facts;  ///< Of a text that is too long to be looked at.
+    std::minstd_rand random;
+    /// Room for a unit of a session, as new.
+    std::unique_ptr<unit_at_work> take_work();
+    /// The session goes idle. Most of those that do soon have more to do, and find it where it was.
+    /// Of more than that it is taken away for others, so that there is as much of it as units are
+    /// under way.
+    void rest(std::unique_ptr<unit_at_work>& work)
+    {
+        auto& place = resting_[next_place_++ % resting_.size()];
+        if (place) return_work(std::move(*place));
+        work->rest_at(place, work);
+    }
+    /// Scratch for building replies; empty between uses.
+    protocol::message_buffer replies;
+    std::string cache_key;  ///< Scratch, too.
+
+    /// Each context adds itself. A process serves one cluster.
+    std::vector<cluster_context*> clusters;
+    /// Returns the cluster that serves the database name of a startup message.
+    cluster_context& cluster_for(std::string_view /*database*/) const { return *clusters.front(); }
+
+    /// Starts a session for an accepted socket.
+    void adopt(runtime::descriptor socket, std::string peer_host, int peer_port);
+    /// A client begins to log in. With more of them than login_count_max, the one that began first
+    /// is sent away: whoever means it is through in milliseconds.
+    void begin_login(std::uint64_t session);
+    void end_login(std::uint64_t session);
+    /// Ends the login that began first here, but for `newcomer`'s, if it has a place among the
+    /// clients and has taken `age` so far. False: there is none.
+    bool make_room(std::uint64_t newcomer, clock::duration age);
+    /// A session has ended: it is destroyed at the end of this turn of the loop.
+    void retire(std::uint64_t session);
+    hosted_session* find(std::uint64_t session);
+    /// Raises a session_event, if the session is still there.
+    void wake(std::uint64_t session, std::uint32_t event);
+    template <class Visit>
+    void for_each_session_in(const cluster_context& cluster, Visit visit)
+    {
+        for (auto& [id, session] : sessions_) {
+            if (session->is_in(cluster)) visit(*session);
+        }
+    }
+    template <class Visit>
+    void for_each_session(Visit visit) const
+    {
+        for (const auto& [id, session] : sessions_) visit(std::as_const(*session));
+    }
+
+    void publish(settings_ptr new_settings, login_rules_ptr new_login);
+    void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
+    /// Tells every session to end at once.
+    void end_sessions();
+    /// Tells every session to end as soon as it has no open transaction.
+    void finish_sessions();
+    /// The number of sessions: read by the acceptor of the control thread to choose a worker.
+    std::atomic<std::size_t> session_count{0};
+
+private:
+    /// More than that are under way only in a rush.
+    static constexpr std::size_t spare_work_count_max = 128;
+
+    void return_work(std::unique_ptr<unit_at_work> done);
+
+    std::vector<std::unique_ptr<unit_at_work>> spare_work_;  // the one used last at the end
+    std::array<std::unique_ptr<unit_at_work>*, spare_work_count_max>
+        resting_{};  // of idle sessions
+    std::size_t next_place_ = 0;
+    std::unordered_map<std::uint64_t, std::unique_ptr<hosted_session>> sessions_;
+    std::uint64_t next_id_ = 1;
+    void end_oldest_login();
+    void end_for_another(hosted_session& stranger);
+    clock::time_point told_of_room_at_{};
+    std::set<std::uint64_t> logins_;  // the oldest first
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,42 @@
+#include "core/session/worker/unfinished_writes.hpp"
+
+#include "core/catalog/catalog_service.hpp"
+
+#include <optional>
+#include <utility>
+
+namespace pgtorii::core {
+
+void unfinished_writes::keep(std::unique_ptr<pending_writes> what, const server_link& by)
+{
+    entries_.push_back({std::move(what), by.home(), by.node(), by.backend_pid});
+    count_ = entries_.size();
+}
+
+void unfinished_writes::look()
+{
+    for (auto each = entries_.begin(); each != entries_.end();) {
+        const auto which = each++;
+        if (which->is_asked_about) continue;
+        const int primary = home_.view->primary;
+        if (primary >= 0 && primary != which->node) {
+            end(which);
+            continue;
+        }
+        which->is_asked_about = true;
+        catalog_.ask_process(which->of, which->node, which->backend_pid,
+                             [this, which](std::optional<bool> runs) {
+                                 which->is_asked_about = false;
+                                 if (runs == false) end(which);
+                             });
+    }
+}
+
+void unfinished_writes::end(place which)
+{
+    which->writes->end(causal_.request());
+    entries_.erase(which);
+    count_ = entries_.size();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,130 @@
+#include "core/session/parts/transaction.hpp"
+
+#include <catch2/catch.hpp>
+
+using pgtorii::core::transaction;
+
+TEST_CASE("A lost transaction looks as its client believes it to be")
+{
+    pgtorii::routing::session_tracker tracker;
+    transaction lost{tracker};
+    tracker.ready('T');
+    lost.is_at(2);
+    REQUIRE(lost.status() == 'T');
+    REQUIRE(lost.node() == 2);
+
+    SECTION("The client has an error for it")
+    {
+        lost.lose({});
+        tracker.lost_transaction();
+        CHECK(lost.is_gone());
+        CHECK(lost.status() == 'E');
+        CHECK_FALSE(lost.has_untold_loss());
+    }
+    SECTION("The client has still to hear of it")
+    {
+        lost.lose(2);
+        tracker.lost_transaction();
+        CHECK(lost.status() == 'T');
+        CHECK(lost.take_untold_loss() == 2);
+        CHECK(lost.status() == 'E');
+        CHECK_FALSE(lost.take_untold_loss());
+    }
+    SECTION("One that had failed tells of nothing new")
+    {
+        tracker.ready('E');
+        lost.lose(2);
+        tracker.lost_transaction();
+        CHECK(lost.status() == 'E');
+        CHECK_FALSE(lost.has_untold_loss());
+    }
+    CHECK(lost.node() == -1);
+    lost.end_gone();
+    CHECK(lost.status() == 'I');
+}
+
+TEST_CASE("A lost transaction is made again on another server, or not")
+{
+    pgtorii::routing::session_tracker tracker;
+    transaction lost{tracker};
+    tracker.ready('T');
+    lost.is_at(0);
+    lost.touches_data = true;
+    lost.lose(0);
+    tracker.lost_transaction();
+    CHECK_FALSE(lost.touches_data);
+
+    const auto untold = lost.begin_remaking();
+    CHECK(untold == 0);
+    CHECK(lost.status() == 'I');
+    SECTION("It is")
+    {
+        tracker.ready('E');
+        lost.end_remaking(1, untold);
+        CHECK_FALSE(lost.is_gone());
+        CHECK(lost.node() == 1);
+        CHECK(lost.take_untold_loss() == 0);
+    }
+    SECTION("It couldn't be, and the client has been told")
+    {
+        lost.end_remaking({}, {});
+        CHECK(lost.is_gone());
+        CHECK(lost.status() == 'E');
+        CHECK_FALSE(lost.has_untold_loss());
+    }
+}
+
+TEST_CASE("What went with a lost transaction is missed until the client ends it")
+{
+    pgtorii::routing::session_tracker tracker;
+    transaction lost{tracker};
+    tracker.ready('T');
+    lost.is_at(3);
+    CHECK_FALSE(lost.tell_loss());
+    const bool had_failed = GENERATE(false, true);
+    if (had_failed) tracker.ready('E');
+    lost.lose(3);
+    tracker.lost_transaction();
+    lost.end_remaking(1, lost.begin_remaking());
+    CHECK(lost.tell_loss() == 3);
+    CHECK(lost.tell_loss() == 3);
+    CHECK_FALSE(lost.has_untold_loss());
+    CHECK_FALSE(lost.take_end());
+    CHECK_FALSE(lost.tell_loss());
+}
+
+TEST_CASE("A unit and a transaction keep the node that they began at")
+{
+    pgtorii::routing::session_tracker tracker;
+    transaction at_hand{tracker};
+    CHECK(at_hand.main_node(0) == 0);
+    at_hand.begin_unit(0);
+    CHECK(at_hand.main_node(1) == 0);
+    tracker.ready('T');
+    at_hand.is_at(0);
+    at_hand.end_unit();
+    CHECK(at_hand.main_node(1) == 0);
+    SECTION("until it ends")
+    {
+        tracker.ready('I');
+        CHECK(at_hand.main_node(1) == 1);
+        CHECK(at_hand.unit_node() == 0);
+    }
+    SECTION("or has gone with its server")
+    {
+        at_hand.lose(0);
+        tracker.lost_transaction();
+        CHECK(at_hand.main_node(1) == -1);
+    }
+}
+
+TEST_CASE("A unit of which nothing is anywhere may go to another node")
+{
+    pgtorii::routing::session_tracker tracker;
+    transaction at_hand{tracker};
+    at_hand.begin_unit(0);
+    at_hand.move_unit(-1);
+    CHECK(at_hand.main_node(1) == 1);
+    at_hand.move_unit(1);
+    CHECK(at_hand.main_node(2) == 1);
+}
