@@ -95,7 +95,7 @@ void client_session::note_unpooled()
                                      "because pgtorii does not know its password",
                                      client.user());
     client.log(config::message_level::log, {.message = message, .hint = unknown_password_hint});
-    session_.binding.note_unpooled();
+    session_.pinning.note_unpooled();
 }
 
 void client_session::break_off(const std::exception& failure)
@@ -115,8 +115,8 @@ task<> client_session::leave()
         if (!session_.work)
             session_.work = session_.home().take_work();  // an exception took it away
         if (session_.client.pool) session_.lease.forget_numbers();
-        if (!session_.client.is_ending) share_links(session_);
-        co_await give_back_links(session_);
+        if (!session_.client.is_ending) release_links(session_);
+        co_await reset_and_release_links(session_);
     } catch (const std::exception&) {
         is_clean = false;
     }
@@ -152,8 +152,8 @@ void client_session::evict_if_idle(int node, node_wait awaited)
 {
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
     const auto* const link = session_.lease.link_to(node);
-    if (limit.count() == 0 || !link || !session_.silence.is_now()) return;
-    if (session_.home().loop.now() - session_.silence.since() < limit) return;
+    if (limit.count() == 0 || !link || !session_.idle_time.is_now()) return;
+    if (session_.home().loop.now() - session_.idle_time.since() < limit) return;
     const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
                                                             : facts_now().bound_node == node;
     if (holds_up) wake(event_evicted);

@@ -35,7 +35,7 @@ bool lose_idle_link(session_state& session, server_link& link)
     auto& work = *session.work;
     // The view may have no primary now, or another one.
     const bool is_main =
-        &link == session.lease.main_link() || link.node() == session.binding.state_node();
+        &link == session.lease.main_link() || link.node() == session.pinning.state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
         link.is_spoiled = true;
         return false;  // in the middle of a message nothing else can be said
@@ -60,7 +60,7 @@ bool lose_idle_link(session_state& session, server_link& link)
     // Nothing was under way: the next statement gets a new one.
     if (!work.lost_error) session.cluster().report_trouble(node);
     session.drop(link);
-    if (is_main) session.binding.unpin();  // what code of users may have left there
+    if (is_main) session.pinning.unpin();  // what code of users may have left there
     return true;
 }
 
@@ -73,9 +73,9 @@ void note_rare_events(session_state& session, std::uint32_t events)
     // Who comes later has them released himself: see idle_leases.
     if (events & event_keeping && lease.links.empty() && session.cluster().links.has_waiters())
         lease.forget_numbers();
-    if (events & event_evicted && session.silence.is_now()) session.silence.evict();
-    if (events & event_limits && session.silence.is_now()) {
-        session.silence.end();
+    if (events & event_evicted && session.idle_time.is_now()) session.idle_time.evict();
+    if (events & event_limits && session.idle_time.is_now()) {
+        session.idle_time.end();
         session.client.take_settings();
     }
 }
@@ -92,7 +92,7 @@ task<> wait_for_rest(session_state& session)
                               (events & event_client_in) == 0);
 }
 
-bool on_idle_events(session_state& session)
+bool handle_idle_events(session_state& session)
 {
     auto& links = session.lease.links;
     session.client.wants_cancel = false;  // nothing is running that it could mean

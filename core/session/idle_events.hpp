@@ -14,7 +14,7 @@ void note_rare_events(session_state& session, std::uint32_t events);
 inline void note_idle(session_state& session, std::uint32_t events)
 {
     constexpr std::uint32_t rare = event_cancel_sent | event_keeping | event_limits | event_evicted;
-    if (events & event_client_in) session.silence.end();
+    if (events & event_client_in) session.idle_time.end();
     if (events & rare) note_rare_events(session, events);
 }
 /// Waits for more of a unit that the client has begun. It may still be on its way; or the client
@@ -22,6 +22,6 @@ inline void note_idle(session_state& session, std::uint32_t events)
 /// pauses, and what is there is served.
 runtime::task<> wait_for_rest(session_state& session);
 /// What servers have said: notifications, the end of a link. False: the session is over.
-bool on_idle_events(session_state& session);
+bool handle_idle_events(session_state& session);
 
 }  // namespace pgtorii::core

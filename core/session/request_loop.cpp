@@ -75,7 +75,7 @@ void note_answered(session_state& session, server_link* link, unit_watch& watch,
     watch.finish(session.home().loop.now());
     count_query(session, watch.began(), was_in_transaction);
     if (!link) return;
-    if (!session.lease.shares_links() || session.status() != 'I' || session.binding.is_pinned())
+    if (!session.lease.shares_links() || session.status() != 'I' || session.pinning.is_pinned())
         link->last_statement = running_statement(session);
     else
         link->last_statement.clear();
@@ -91,22 +91,22 @@ bool is_unit_waiting(const session_state& session, const server_link& link)
 
 /// The link for a unit, with all that has to be known before. Null: it can't be served, and the
 /// client has been told (or is gone).
-task<server_link*> make_ready(session_state& session, const unit& what, unit_route& way)
+task<server_link*> make_ready(session_state& session, const unit& what, unit_route& route)
 {
     auto& client = session.client;
     for (;;) {
-        auto* const link = co_await link_for(session, way);
+        auto* const link = co_await check_out_link(session, route);
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that came meanwhile has nothing on the server to cancel, and would
         // overtake what is sent now.
         if (client.wants_cancel && session.status() == 'I') {
-            client.tell_not_served({});
+            client.send_refusal({});
             co_return nullptr;
         }
-        if (!asks_of_shape(session, what, *link)) co_return link;
-        if (!co_await bring_described(session, *link) || client.is_over()) co_return nullptr;
-        if (!has_moved(session, way, *link)) co_return link;
-        way.node = -1;
+        if (!must_check_result_type(session, what, *link)) co_return link;
+        if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
+        if (!has_moved(session, route, *link)) co_return link;
+        route.node = -1;
     }
 }
 
@@ -114,8 +114,8 @@ task<server_link*> make_ready(session_state& session, const unit& what, unit_rou
 /// primary, going on without them would give wrong answers: the session ends. False: it has.
 bool has_state_at(session_state& session, int node)
 {
-    const bool is_lost = session.binding.has_state() && node >= 0 &&
-                         node == session.lease.main_node() && node != session.binding.state_node();
+    const bool is_lost = session.pinning.has_state() && node >= 0 &&
+                         node == session.lease.main_node() && node != session.pinning.state_node();
     if (!is_lost) return true;
     session.client.send_fatal(
         {.sqlstate = "57P01",
@@ -123,7 +123,7 @@ bool has_state_at(session_state& session, int node)
          .detail = fmt::format(
              "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
              "server {}.",
-             session.binding.state_node())});
+             session.pinning.state_node())});
     return false;
 }
 
@@ -213,15 +213,15 @@ bool is_cancelled(session_state& session, const unit& what)
 {
     if (!session.client.wants_cancel) return false;
     session.client.log_received(session.client.input.bytes().first(what.bytes));
-    session.client.tell_not_served({});
-    skip_unit(session, what);
+    session.client.send_refusal({});
+    skip_request(session, what);
     return true;
 }
 
 /// Answers a unit that asks nothing of a server. False: the session is over.
 task<bool> answer_here(session_state& session, const unit& what)
 {
-    if (tells_of_servers(session, what)) co_await wait_for_verdicts(session);
+    if (shows_unsettled_nodes(session, what)) co_await wait_for_node_status(session);
     if (needs_census(session, what)) {
         co_await answer_after_census(session, what);
         co_return !is_over(session);
@@ -260,8 +260,8 @@ void note_waiting(session_state& session, server_link& link)
     if (session.work->now.is_routed && link.skip_bytes > 0) ask_for_replies(session, link);
     if (!is_unit_waiting(session, link)) return;
     if (link.ledger.is_settled()) {
-        session.silence.begin(session.is_open());
-    } else if (session.silence.is_limited(session.is_open())) {
+        session.idle_time.begin(session.is_open());
+    } else if (session.idle_time.is_limited(session.is_open())) {
         ask_for_replies(session, link);  // else a statement that is done looks like one at work
     }
 }
@@ -274,15 +274,15 @@ task<bool> clear_way(session_state& session, unit& what)
         co_await session.lease.wait_for_resume();
         if (session.client.is_over() || is_cancelled(session, what)) co_return false;
     }
-    co_return !session.transaction.is_gone() || co_await remake_transaction(session, what);
+    co_return !session.transaction.is_gone() || co_await replace_lost_transaction(session, what);
 }
 
 /// The query cache is shared with others: its result, or word to them that the unit may write.
 /// True: it has been answered, or the session is over.
-task<bool> answer_with_others(session_state& session, const unit& what, const unit_route& way)
+task<bool> answer_with_others(session_state& session, const unit& what, const unit_route& route)
 {
-    if (co_await answer_from_shared(session, what, way)) co_return true;
-    co_await announce_writes(session, what, way.choice.target == routing::target::primary);
+    if (co_await answer_from_memcached(session, what, route)) co_return true;
+    co_await announce_writes(session, what, route.choice.target == routing::target::primary);
     co_return session.client.is_over();
 }
 
@@ -305,33 +305,33 @@ unit_route begin_way(session_state& session, unit& what)
     auto& way = session.work->way;
     way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
     session.causal.take_ticket();
-    return route_unit(session, what);
+    return route_request(session, what);
 }
 
 /// The link that may serve the unit at once: the way of almost every query has nothing to wait for.
 /// Null: there is none.
-server_link* link_at_once(session_state& session, const unit& what, const unit_route& way)
+server_link* link_at_once(session_state& session, const unit& what, const unit_route& route)
 {
     auto& lease = session.lease;
-    if (!lease.has_turn() && lease.shares_links()) (void)lease.take_idle(way.node);
-    auto* link = way.node >= 0 ? lease.link_to(way.node) : nullptr;
+    if (!lease.has_turn() && lease.shares_links()) (void)lease.take_idle(route.node);
+    auto* link = route.node >= 0 ? lease.link_to(route.node) : nullptr;
     if (!link) return nullptr;
     const bool is_plain =
         session.work->way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
     if (!is_plain || !is_as_left(session, *link)) {
-        link = ready_link(session, way.node);
-        if (!link || asks_of_shape(session, what, *link)) return nullptr;
+        link = ready_link(session, route.node);
+        if (!link || must_check_result_type(session, what, *link)) return nullptr;
     }
-    return has_moved(session, way, *link) ? nullptr : link;
+    return has_moved(session, route, *link) ? nullptr : link;
 }
 
 /// The same once the session has waited for its turn. Most who wait, wait for no more than that,
 /// and with the turn comes a link that is ready. Null: there is more to wait for, or to tell.
-server_link* link_with_turn(session_state& session, const unit& what, const unit_route& way)
+server_link* link_with_turn(session_state& session, const unit& what, const unit_route& route)
 {
     session.work->way.plain_read = nullptr;  // a view may have changed while it waited
     const bool goes_on = !session.client.is_over() && !session.client.wants_cancel;
-    return goes_on ? link_at_once(session, what, way) : nullptr;
+    return goes_on ? link_at_once(session, what, route) : nullptr;
 }
 
 /// The client has been told why its unit isn't served. False: the session is over.
@@ -339,7 +339,7 @@ bool leave_unserved(session_state& session, const unit& what)
 {
     if (is_over(session)) return false;
     if (session.status() == 'I') end_writes(session);  // that were announced
-    skip_unit(session, what);
+    skip_request(session, what);
     return !is_over(session);
 }
 
@@ -355,7 +355,7 @@ bool pump_unit(session_state& session, server_link& link)
 /// The unit has been answered, as far as it was served. False: the session is over.
 bool end_unit(session_state& session)
 {
-    session.silence.end();
+    session.idle_time.end();
     session.transaction.end_unit();
     if (refuses_transaction(session) || refuses_statements(session)) return false;
     if (session.work->repair.has_shown_write()) remember_refusal(session);
@@ -376,43 +376,43 @@ task<bool> serve_unit(session_state& session, unit what)
     if ((is_held_back || session.transaction.is_gone()) && !co_await clear_way(session, what))
         co_return !is_over(session);
 
-    auto way = begin_way(session, what);
-    if (must_wait(session, way)) {
-        way = co_await wait_to_route(session, what);
+    auto route = begin_way(session, what);
+    if (must_wait(session, route)) {
+        route = co_await wait_to_route(session, what);
         if (!client.is_over() && is_cancelled(session, what)) co_return true;
     }
     if (is_over(session)) co_return false;
     client.log_received(client.input.bytes().first(what.bytes));
-    if (way.choice.target == routing::target::local)
+    if (route.choice.target == routing::target::local)
         co_return count_own_answer(session, co_await answer_here(session, what));
     auto* const cache = session.cluster().cache;
-    if (cache && !cache->shared && answer_from_cache(session, what, way))
+    if (cache && !cache->shared && answer_from_cache(session, what, route))
         co_return count_own_answer(session, true);
-    if (cache && cache->shared && co_await answer_with_others(session, what, way))
+    if (cache && cache->shared && co_await answer_with_others(session, what, route))
         co_return count_own_answer(session, !is_over(session));
-    if (!has_state_at(session, way.node)) co_return false;
+    if (!has_state_at(session, route.node)) co_return false;
 
-    work.way.reason = way.choice.reason;
-    auto* link = link_at_once(session, what, way);
+    work.way.reason = route.choice.reason;
+    auto* link = link_at_once(session, what, route);
     if (!link && !session.lease.has_turn()) {
-        if (!has_taken_turn(session, co_await session.lease.take_turn(true)))
+        if (!has_taken_slot(session, co_await session.lease.take_turn(true)))
             co_return leave_unserved(session, what);
-        link = link_with_turn(session, what, way);
+        link = link_with_turn(session, what, route);
     }
-    if (!link) link = co_await make_ready(session, what, way);
+    if (!link) link = co_await make_ready(session, what, route);
     if (!link || client.is_over()) co_return leave_unserved(session, what);
 
     const bool was_in_transaction = session.status() != 'I';
-    unit_watch watch{session.home().figures, link->node(), way.choice, session.home().loop.now()};
-    send_unit(session, *link, what);
+    unit_watch watch{session.home().figures, link->node(), route.choice, session.home().loop.now()};
+    send_request(session, *link, what);
     bool is_lost = false;
     while (link) {
         is_lost = !pump_unit(session, *link);
         const bool is_answered = link->ledger.is_idle() && !work.now.is_open_ended;
         if (is_lost || client.is_over() || is_answered) {
-            if (is_lost && co_await repair_after_loss(session, *link)) is_lost = false;
+            if (is_lost && co_await may_retry_after_loss(session, *link)) is_lost = false;
             if (!work.repair.is_due() || client.is_over()) break;
-            link = co_await run_repair(session, what);
+            link = co_await retry_on_primary(session, what);
             continue;
         }
         if (work.now.is_routed && may_take_segment(session, *link)) {
@@ -433,7 +433,7 @@ task<bool> serve_unit(session_state& session, unit what)
                 client.note(events);
                 note_idle(session, events);
             }
-            if (session.silence.is_too_long(session.is_open())) co_return false;
+            if (session.idle_time.is_too_long(session.is_open())) co_return false;
         }
         if (std::exchange(client.wants_cancel, false)) session.lease.cancel(*link);
     }
@@ -452,13 +452,13 @@ task<bool> serve_unit(session_state& session, unit what)
 /// The client's next message, and the end of a link, may come meanwhile.
 task<bool> audit(session_state& session)
 {
-    co_await audit_links(session);
+    co_await check_session_state(session);
     co_return true;
 }
 
 task<bool> audit_reader(session_state& session)
 {
-    co_await audit_standbys(session);
+    co_await check_standby_state(session);
     co_return !is_over(session);
 }
 
@@ -473,7 +473,7 @@ task<bool> wait_for_message(session_state& session)
 task<bool> begin_work(session_state& session, bool& is_over)
 {
     auto& client = session.client;
-    is_over = session.lease.has_news() && !on_idle_events(session);
+    is_over = session.lease.has_news() && !handle_idle_events(session);
     if (is_over) return {};
     if (is_finished(session)) [[unlikely]] {
         client.is_ending = true;
@@ -484,8 +484,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
     if (session.lease.shares_links() &&
         (session.cluster().links.has_waiters() || session.cluster().paused)) {
         note_hidden_pin(session);
-        if (is_audit_due(session)) return audit(session);
-        share_links(session);
+        if (is_state_check_due(session)) return audit(session);
+        release_links(session);
     }
     const auto what = next_unit(session);
     switch (what.type) {
@@ -496,20 +496,20 @@ task<bool> begin_work(session_state& session, bool& is_over)
         return {};
     case unit::kind::broken: is_over = true; return {};
     default:
-        session.silence.end();
+        session.idle_time.end();
         client.note_activity(session_activity::serving);
         return serve_unit(session, what);
     }
-    is_over = core::is_over(session) || session.silence.is_too_long(session.is_open());
+    is_over = core::is_over(session) || session.idle_time.is_too_long(session.is_open());
     if (is_over) return {};
     if (session.lease.shares_links()) {
         note_hidden_pin(session);
-        if (is_audit_due(session)) return audit(session);
-        share_links(session);
+        if (is_state_check_due(session)) return audit(session);
+        release_links(session);
     }
     // At once: while the client is idle, the standby may be lost with what code has set there.
-    if (session.doubts.of_links && has_standby_to_audit(session)) return audit_reader(session);
-    session.silence.begin(session.is_open());
+    if (session.doubts.of_links && has_standby_to_check(session)) return audit_reader(session);
+    session.idle_time.begin(session.is_open());
     client.note_activity(session.status() == 'I' ? session_activity::idle
                                                  : session_activity::idle_in_transaction);
     if (session.stream.has_begun_unit(client.input.size())) return wait_for_message(session);

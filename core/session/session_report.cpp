@@ -9,7 +9,7 @@ namespace pgtorii::core {
 namespace {
 
 /// What keeps the session on a server: for those who want it to leave.
-void tell_binding(const session_state& session, session_facts& facts)
+void report_pinning(const session_state& session, session_facts& facts)
 {
     if (!session.client.is_logged_in || session.lease.links.empty()) return;
 
@@ -21,11 +21,11 @@ void tell_binding(const session_state& session, session_facts& facts)
                                session.work->now.node == session.transaction.unit_node();
         facts.bound_node = may_go_on ? session.transaction.unit_node() : session.work->now.node;
         facts.bound_by = "a statement";
-    } else if (session.binding.has_state() || session.binding.is_pinned()) {
-        facts.bound_node = session.binding.has_state() ? session.binding.state_node()
+    } else if (session.pinning.has_state() || session.pinning.is_pinned()) {
+        facts.bound_node = session.pinning.has_state() ? session.pinning.state_node()
                                                        : session.lease.links.front()->node();
         facts.bound_by =
-            session.binding.is_pinned() ? session.binding.pinned_by() : "session state";
+            session.pinning.is_pinned() ? session.pinning.pinned_by() : "session state";
     }
 }
 
@@ -64,11 +64,11 @@ session_facts facts_of(const session_state& session)
         facts.activity = session_activity::logging_in;
     } else if (!session.client.has_key) {
         facts.activity = session_activity::leaving;
-    } else if (session.silence.is_now()) {
+    } else if (session.idle_time.is_now()) {
         facts.activity = session.status() == 'I' ? session_activity::idle
                                                  : session_activity::idle_in_transaction;
         facts.idle_duration = std::chrono::duration_cast<std::chrono::seconds>(
-            session.home().loop.now() - session.silence.since());
+            session.home().loop.now() - session.idle_time.since());
     }
     for (const auto& link : session.lease.links) facts.links.push_back(link->facts());
     const bool is_held = session.lease.held_since() != clock::time_point{};
@@ -81,7 +81,7 @@ session_facts facts_of(const session_state& session)
         facts.statement = running_statement(session);
         facts.statement_node = session.work->now.node;
     }
-    tell_binding(session, facts);
+    report_pinning(session, facts);
     return facts;
 }
 

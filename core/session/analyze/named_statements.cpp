@@ -70,8 +70,8 @@ bool names_statements(const unit_item& item)
     return names_one(first.kind) || !first.executed.empty() || first.lists_statements;
 }
 
-void look_at_parts(const session_state& session, const routing::statement_facts& facts,
-                   const part_look& look, int depth)
+void for_each_part(const session_state& session, const routing::statement_facts& facts,
+                   const part_visitor& look, int depth)
 {
     constexpr int depth_max = 10;  // of statements that execute others
     look(facts);
@@ -79,7 +79,7 @@ void look_at_parts(const session_state& session, const routing::statement_facts&
     const auto look_at = [&](const routing::query_facts_ptr& made) {
         const auto content = made ? routing::content_of(made) : nullptr;
         if (!content) return;
-        for (const auto& each : content->statements) look_at_parts(session, each, look, depth + 1);
+        for (const auto& each : content->statements) for_each_part(session, each, look, depth + 1);
     };
     const auto look_at_named = [&](const std::string& name) {
         if (const auto made = statement_named(session, name)) look_at(made->facts);

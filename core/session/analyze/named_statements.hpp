@@ -25,11 +25,11 @@ routing::query_facts_ptr prepared_facts(const session_state& session,
                                         const routing::query_facts& facts);
 /// Whether a message of the extended protocol runs, or prepares, what names statements in SQL.
 bool names_statements(const unit_item& item);
-using part_look = std::function<void(const routing::statement_facts&)>;
+using part_visitor = std::function<void(const routing::statement_facts&)>;
 /// Calls `look` with what a statement runs: itself, and the prepared statements that it names. A
 /// name that isn't known here means nothing on the server either.
-void look_at_parts(const session_state& session, const routing::statement_facts& facts,
-                   const part_look& look, int depth = 0);
+void for_each_part(const session_state& session, const routing::statement_facts& facts,
+                   const part_visitor& look, int depth = 0);
 /// A statement as the server will have it when it is used now. Under another search_path PostgreSQL
 /// reads its text anew, by the settings of that moment: then it is what a Parse would make now. It
 /// replaces the old one when the server has done so (note_reading).

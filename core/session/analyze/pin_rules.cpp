@@ -54,7 +54,7 @@ void pin_for_state(session_state& session, const verdict& found)
 {
     if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
     if (found.leaves(verdict::advisory_locks))
-        pin(session, "advisory locks", pin_end::audit, binding::advisory_locks);
+        pin(session, "advisory locks", pin_end::audit, pinning::advisory_locks);
     if (found.leaves(verdict::custom_settings)) pin(session, "set_config() of a custom setting");
     if (found.leaves(verdict::settings)) pin(session, "set_config()", pin_end::audit);
     if (found.leaves(verdict::random_seed)) pin(session, "the seed of random()");
@@ -123,7 +123,7 @@ void pin(session_state& session, const char* why, pin_end until, std::uint8_t tr
 {
     if (!session.lease.shares_links()) return;
     session.work->now.pins = true;
-    session.binding.pin(why, until, traces);
+    session.pinning.pin(why, until, traces);
 }
 
 pin_end end_of_unknown(const session_state& session)
@@ -135,16 +135,16 @@ pin_end end_of_unknown(const session_state& session)
 
 void note_hidden_pin(session_state& session)
 {
-    if (!session.binding.is_pinned() && session.record.tracker.is_pinned())
+    if (!session.pinning.is_pinned() && session.record.tracker.is_pinned())
         pin(session, "a statement that may have any effect", end_of_unknown(session));
 }
 
 void note_verdict(session_state& session, server_link& link, const verdict& found)
 {
     auto& doubts = session.doubts;
-    auto& binding = session.binding;
+    auto& pinning = session.pinning;
     const bool is_main = link.node() == session.lease.main_node();
-    const bool is_main_free = !binding.is_pinned() || binding.is_pinned_by_standbys_only();
+    const bool is_main_free = !pinning.is_pinned() || pinning.is_pinned_by_standbys_only();
     if (found.state != 0) {
         link.is_for_one |= found.leaves(verdict::connections);
         doubts.has_temporary |= found.leaves(verdict::temporary_tables);
@@ -161,7 +161,7 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
     const bool pins_code =
         session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
-    if (!is_main && is_main_free) binding.attribute_to_standbys();
+    if (!is_main && is_main_free) pinning.attribute_to_standbys();
     if (!is_main || !needs_verdicts(session)) return;
     // RESET undoes what a login trigger has set, which the catalog's own link still has.
     doubts.of_namespace |= found.leaves(verdict::namespace_) ||
@@ -175,11 +175,11 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
 void note_names_told(session_state& session, server_link& link,
                      const routing::statement_facts& facts)
 {
-    look_at_parts(session, facts, [&](const routing::statement_facts& each) {
+    for_each_part(session, facts, [&](const routing::statement_facts& each) {
         note_custom_names(session, link, each);
         session.doubts.of_literals |= may_change_literals(session, each);
         link.has_written_rows |= routing::writes_rows(each);
-        if (session.binding.is_pinned() && may_end_pin(each)) session.binding.note_doubt();
+        if (session.pinning.is_pinned() && may_end_pin(each)) session.pinning.note_doubt();
     });
 }
 
@@ -214,7 +214,7 @@ bool is_in_doubt(const session_state& session)
                                [](const auto& link) { return link->doubt != doubt::none; });
 }
 
-bool may_ask_primary(const session_state& session)
+bool may_check_primary(const session_state& session)
 {
     return (!session.lease.shares_links() || session.status() == 'T') && session.status() != 'E' &&
            !session.transaction.is_in_unit() && !session.record.settings.has_uncommitted();
@@ -250,7 +250,7 @@ std::vector<std::string> foreign_statements(const session_state& session, const 
         if (names_one(each.kind)) add_if_foreign(each.name);
         for (const auto& name : each.executed) add_if_foreign(name);
     };
-    for (const auto& each : facts.statements) look_at_parts(session, each, look);
+    for (const auto& each : facts.statements) for_each_part(session, each, look);
     if (!means_all && !may_mean_any) return found;
     found.clear();
     for (const auto& [name, there] : link.statements) {

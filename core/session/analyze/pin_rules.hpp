@@ -8,12 +8,12 @@ namespace pgtorii::core {
 // What statements may leave on a link beyond what the records hold: it pins the session there, or
 // hides the link from others.
 
-using pin_end = binding::pin_end;
+using pin_end = pinning::pin_end;
 
 /// Binds the session to its links. Noted when something is sent, since even a statement that fails
 /// may leave its lock.
 void pin(session_state& session, const char* why, pin_end until = pin_end::discard,
-         std::uint8_t traces = binding::anything);
+         std::uint8_t traces = pinning::anything);
 /// What ends a pin for code that nobody knows.
 pin_end end_of_unknown(const session_state& session);
 /// What has run may have been a statement that isn't known: the tracker has found that out.
@@ -30,7 +30,7 @@ bool close_verdicts(session_state& session, server_link& link, char status);
 bool is_in_doubt(const session_state& session);
 /// Where links are shared, the primary is asked between transactions as soon as the client
 /// pauses.
-bool may_ask_primary(const session_state& session);
+bool may_check_primary(const session_state& session);
 /// The names on the link under which other sessions have statements that a text of this one means,
 /// or may mean, or it lists them all.
 std::vector<std::string> foreign_statements(const session_state& session, const server_link& link,

@@ -55,7 +55,7 @@ verdict verdict_at(session_state& session, const routing::query_facts_ptr& text,
     const bool has_names = routing::needs_catalog(*text);
     const bool asks = has_names && needs_verdicts(session);
     const routing::catalog_facts* known = nullptr;
-    if (has_names) known = asks ? ask_behind(session, text) : facts_of(session, text);
+    if (has_names) known = asks ? find_or_request_facts(session, text) : facts_of(session, text);
     const bool wants_study = asks && known && routing::runs_code(*known) && !known->code_is_clean;
     if (known && !do_facts_hold(session, *text, is_on_primary)) known = nullptr;
 
@@ -89,8 +89,8 @@ const routing::catalog_facts* facts_of(session_state& session, const routing::qu
     return session.cluster().catalog().facts_for(asker_of(session), text);
 }
 
-const routing::catalog_facts* ask_behind(session_state& session,
-                                         const routing::query_facts_ptr& text)
+const routing::catalog_facts* find_or_request_facts(session_state& session,
+                                                    const routing::query_facts_ptr& text)
 {
     const auto* const known = facts_of(session, text);
     if (!known) (void)session.cluster().catalog().ask(asker_of(session), text, session.client.id);

@@ -22,8 +22,8 @@ inline bool is_primary_in_doubt(session_state& session)
 const routing::catalog_facts* facts_of(session_state& session,
                                        const routing::query_facts_ptr& text);
 /// The same, and what is not known is asked for the next statement.
-const routing::catalog_facts* ask_behind(session_state& session,
-                                         const routing::query_facts_ptr& text);
+const routing::catalog_facts* find_or_request_facts(session_state& session,
+                                                    const routing::query_facts_ptr& text);
 /// See catalog_service::ask_sometimes() and is_confirmed().
 void ask_sometimes(session_state& session, const routing::query_facts_ptr& text);
 bool is_catalog_confirmed(session_state& session);

@@ -36,7 +36,8 @@ void for_each_written(const session_state& session, const routing::verdict& foun
 }
 
 /// What the unit at hand runs; null stands for what is not known.
-std::vector<routing::query_facts_ptr> texts_of_unit(const session_state& session, const unit& what)
+std::vector<routing::query_facts_ptr> texts_of_request(const session_state& session,
+                                                       const unit& what)
 {
     if (what.type == unit::kind::query) return {session.work->facts};
     std::vector<routing::query_facts_ptr> texts;
@@ -64,7 +65,7 @@ std::uint32_t shared_version_in(const shared_results::sight& seen)
 task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
 {
     if (!session.work->way.has_looked_at_shared) {
-        const auto seen = co_await look_at_shared(session, {}, short_name({}));
+        const auto seen = co_await look_up_in_memcached(session, {}, short_name({}));
         if (seen.what == shared_results::sight::kind::being_written) co_return false;
     }
     const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
@@ -77,12 +78,12 @@ task<bool> refresh_facts(session_state& session, const std::vector<routing::quer
 }
 
 /// The verdict of the whole unit, as far as others have to know.
-task<routing::verdict> verdict_of_unit(session_state& session, const unit& what)
+task<routing::verdict> verdict_of_request(session_state& session, const unit& what)
 {
     if (!what.is_whole) co_return routing::verdict{.writes = extent::cluster};
     // DDL in what is still to come is announced when it has run: see end_writes().
     if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
-    const auto texts = texts_of_unit(session, what);
+    const auto texts = texts_of_request(session, what);
     auto all = routing::verdict::harmless();
     const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
         return each && (each->names_statements || routing::needs_catalog(*each));
@@ -184,15 +185,15 @@ void leave_writes(session_state& session, const server_link& link)
 
 task<> announce_writes(session_state& session, const unit& what, bool is_for_primary)
 {
-    const auto found = co_await verdict_of_unit(session, what);
+    const auto found = co_await verdict_of_request(session, what);
     // A read that a standby refuses is announced when it is run again.
     const bool is_mere_doubt =
         found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
     if (is_for_primary || !is_mere_doubt) co_await announce(session, found);
 }
 
-task<shared_results::sight> look_at_shared(session_state& session, std::vector<std::string> tables,
-                                           std::string item)
+task<shared_results::sight> look_up_in_memcached(session_state& session,
+                                                 std::vector<std::string> tables, std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
     runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client.events,

@@ -27,6 +27,6 @@ runtime::task<> announce_writes(session_state& session, const unit& what, bool i
 /// What memcached says of the item, and of these tables behind the version of all databases.
 /// If that version is new, another pgtorii may have run DDL, and the catalog is in doubt.
 runtime::task<shared_results::sight>
-look_at_shared(session_state& session, std::vector<std::string> tables, std::string item);
+look_up_in_memcached(session_state& session, std::vector<std::string> tables, std::string item);
 
 }  // namespace pgtorii::core

@@ -20,7 +20,7 @@ using runtime::task;
 namespace {
 
 /// An error that is no trouble of the server or of the connection to it.
-bool speaks_of_statement(std::string_view sqlstate)
+bool is_statement_error(std::string_view sqlstate)
 {
     constexpr std::array<std::string_view, 5> troubles{"08", "53", "57", "58", "XX"};
     return std::ranges::find(troubles, sqlstate.substr(0, 2)) == troubles.end();
@@ -37,9 +37,9 @@ task<bool> wait_for_server(session_state& session, clock::time_point until, bool
 /// A server that is there doesn't let the session have what it has set up elsewhere.
 bool has_refused_state(const session_state& session, const server_link& link)
 {
-    return session.work->own.error && speaks_of_statement(session.work->own.error->sqlstate) &&
-           session.status() == 'I' && !link.is_spoiled && !session.binding.is_pinned() &&
-           !session.binding.has_state();
+    return session.work->own.error && is_statement_error(session.work->own.error->sqlstate) &&
+           session.status() == 'I' && !link.is_spoiled && !session.pinning.is_pinned() &&
+           !session.pinning.has_state();
 }
 
 /// The unit does nothing but bring these settings to their defaults; none: the role and its like.
@@ -83,32 +83,32 @@ bool is_served_without_setting(session_state& session)
                                  : "The setting could not be made again on another server "
                                    "connection. It is at its default now.";
     }
-    session.client.tell_not_served(told);
+    session.client.send_refusal(told);
     return false;
 }
 
-/// The link of `way` can't be had. Finds another way: false when there is none, and the client has
-/// been told.
-bool give_way(session_state& session, unit_route& way, const opening& outcome)
+/// The link of `route` can't be had. Finds another way: false when there is none, and the client
+/// has been told.
+bool reroute(session_state& session, unit_route& route, const opening& outcome)
 {
     auto& lease = session.lease;
     auto& client = session.client;
     if (client.is_over()) return false;
-    const bool is_reader = way.node != lease.main_node();
+    const bool is_reader = route.node != lease.main_node();
     const bool has_transaction = session.status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
-    if (has_room && (is_reader || !has_transaction)) lease.avoid(way.node);
+    if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
     if (is_reader) {
-        way = resolve(session, {routing::target::primary, routing::reason::no_standby});
+        route = resolve(session, {routing::target::primary, routing::reason::no_standby});
         return true;
     }
     auto told = outcome.error;
     if (told.message.empty()) {
         told = {.sqlstate = "08006",
-                .message = fmt::format("failed to create a backend {} connection", way.node)};
+                .message = fmt::format("failed to create a backend {} connection", route.node)};
     }
     if (has_transaction && !session.is_bound()) {
-        client.send_error(rolled_back_error(way.node));
+        client.send_error(rolled_back_error(route.node));
         lose_transaction(session);
         return false;
     }
@@ -121,7 +121,7 @@ bool give_way(session_state& session, unit_route& way, const opening& outcome)
     if (outcome.what == opening::outcome::unreachable) {
         // Until the control plane has seen it too, and perhaps found another. Nothing of a unit
         // that is being served can be on a primary that there is no link to.
-        way.node = -1;
+        route.node = -1;
         session.transaction.move_unit(-1);
         return true;
     }
@@ -134,20 +134,23 @@ bool give_way(session_state& session, unit_route& way, const opening& outcome)
 task<bool> repeat_transaction(session_state& session, server_link& link)
 {
     auto& record = session.record;
-    bool goes_on = co_await learn_defaults(session, link) && co_await bring_settings(session, link);
+    bool goes_on =
+        co_await learn_defaults(session, link) && co_await replay_settings(session, link);
     if (goes_on && lacks_name(session, link))
-        goes_on = co_await run_own(session, link, name_statement(session));
-    if (goes_on) co_await bring_names(session, link);
-    goes_on =
-        goes_on && co_await run_own(session, link, record.tracker.modes().begin_statement(false));
+        goes_on = co_await run_internal(session, link, name_statement(session));
+    if (goes_on) co_await replay_names(session, link);
+    goes_on = goes_on &&
+              co_await run_internal(session, link, record.tracker.modes().begin_statement(false));
     if (goes_on && session.status() == 'E') {
-        (void)co_await run_own(session, link,
-                               "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
-                               "another connection\"");
+        (void)co_await run_internal(
+            session, link,
+            "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
+            "another connection\"");
         co_return !link.is_spoiled && link.status == 'E';
     }
     const auto settings = record.settings.transaction_statements(0);
-    for (const auto& each : settings) goes_on = goes_on && co_await run_own(session, link, each);
+    for (const auto& each : settings)
+        goes_on = goes_on && co_await run_internal(session, link, each);
     co_return goes_on;
 }
 
@@ -194,30 +197,31 @@ struct link_search {
 };
 
 /// Waits for a server that can be the way's. False: there is none, and the client has been told.
-task<bool> find_server(session_state& session, unit_route& way, const link_search& search)
+task<bool> find_server(session_state& session, unit_route& route, const link_search& search)
 {
-    if (search.is_read && serve_elsewhere(session, way)) co_return true;
+    if (search.is_read && serve_elsewhere(session, route)) co_return true;
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client.tell_not_served(search.why_not);
+        session.client.send_refusal(search.why_not);
         co_return false;
     }
-    if (search.is_read && serve_elsewhere(session, way)) co_return true;
-    way.node = session.lease.main_node();
-    if (session.transaction.is_in_unit()) session.transaction.move_unit(way.node);
+    if (search.is_read && serve_elsewhere(session, route)) co_return true;
+    route.node = session.lease.main_node();
+    if (session.transaction.is_in_unit()) session.transaction.move_unit(route.node);
     co_return true;
 }
 
-/// The link of `way` doesn't serve the unit as it is. Finds another way: false when there is none,
-/// and the client has been told.
-bool leave_unfit(session_state& session, unit_route& way, server_link& link,
+/// The link of `route` doesn't serve the unit as it is. Finds another way: false when there is
+/// none, and the client has been told.
+bool leave_unfit(session_state& session, unit_route& route, server_link& link,
                  readiness_of_link state, link_search& search)
 {
     if (state == readiness_of_link::not_shareable) {
         session.record.tracker.keep_transaction();
-        way = resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
+        route =
+            resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
         return true;
     }
-    const bool is_main = way.node == session.lease.main_node();
+    const bool is_main = route.node == session.lease.main_node();
     if (is_main && has_refused_state(session, link)) {
         // What earlier sessions have left there may be the reason (of temp_buffers it is).
         search.must_be_unused = !search.must_be_unused && link.lease_count > 1;
@@ -228,7 +232,7 @@ bool leave_unfit(session_state& session, unit_route& way, server_link& link,
     // serves.
     opening failed;
     failed.error = {.sqlstate = "08006",
-                    .message = fmt::format("connection to server {} was lost", way.node)};
+                    .message = fmt::format("connection to server {} was lost", route.node)};
     if (is_main && session.is_bound()) {
         // Temporary tables, locks and the like went with it: on another link the client would go on
         // without them and not know it.
@@ -238,16 +242,16 @@ bool leave_unfit(session_state& session, unit_route& way, server_link& link,
         return false;
     }
     session.drop(link);
-    return give_way(session, way, failed);
+    return reroute(session, route, failed);
 }
 
 }  // namespace
 
-bool has_taken_turn(session_state& session, lease::turn_outcome outcome)
+bool has_taken_slot(session_state& session, lease::turn_outcome outcome)
 {
     if (outcome == lease::turn_outcome::taken) return true;
     const auto& settings = *session.client.settings;
-    session.client.tell_not_served(
+    session.client.send_refusal(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
          .detail = outcome == lease::turn_outcome::refused
@@ -258,28 +262,28 @@ bool has_taken_turn(session_state& session, lease::turn_outcome outcome)
     return false;
 }
 
-task<server_link*> make_link_ready(session_state& session, unit_route& way)
+task<server_link*> make_link_ready(session_state& session, unit_route& route)
 {
     auto& lease = session.lease;
     auto& client = session.client;
     session.work->way.plain_read = nullptr;  // a view may change while it waits
-    if (!has_taken_turn(session, co_await lease.take_turn(true))) co_return nullptr;
+    if (!has_taken_slot(session, co_await lease.take_turn(true))) co_return nullptr;
     // What came with the turn has most often all that is needed.
-    const bool has_node = way.node >= 0 && !client.is_over();
-    if (auto* const link = has_node ? ready_link(session, way.node) : nullptr) co_return link;
+    const bool has_node = route.node >= 0 && !client.is_over();
+    if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
     link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
-                       .is_read = is_read_of_any(way.choice.reason)};
+                       .is_read = is_read_of_any(route.choice.reason)};
     while (!client.is_over()) {
-        if (way.node < 0 && !co_await find_server(session, way, search)) co_return nullptr;
-        auto* link = lease.link_to(way.node);
+        if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
+        auto* link = lease.link_to(route.node);
         if (!link) {
-            const auto outcome =
-                co_await lease.obtain(way.node, search.must_be_unused, is_blind_to_names(session));
-            link = lease.link_to(way.node);
+            const auto outcome = co_await lease.obtain(route.node, search.must_be_unused,
+                                                       is_blind_to_names(session));
+            link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty()) search.why_not = outcome.error;
                 search.why_not.severity = "ERROR";
-                if (!give_way(session, way, outcome)) co_return nullptr;
+                if (!reroute(session, route, outcome)) co_return nullptr;
                 continue;
             }
         }
@@ -287,28 +291,29 @@ task<server_link*> make_link_ready(session_state& session, unit_route& way)
             link = co_await leave_names(session, *link);
             if (!link) continue;
         }
-        const auto state = co_await bring_state(session, *link);
+        const auto state = co_await replay_state(session, *link);
         if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
             session.drop(*link);
             continue;
         }
         if (state == readiness_of_link::ready) {
-            const bool is_served = co_await bring_statements(session, *link);
+            const bool is_served = co_await replay_statements(session, *link);
             if (client.is_over() || !is_served) co_return nullptr;
             if (!link->is_spoiled) co_return link;
         }
-        if (client.is_over() || !leave_unfit(session, way, *link, state, search)) co_return nullptr;
+        if (client.is_over() || !leave_unfit(session, route, *link, state, search))
+            co_return nullptr;
     }
     co_return nullptr;
 }
 
-task<server_link*> link_for(session_state& session, unit_route& way)
+task<server_link*> check_out_link(session_state& session, unit_route& route)
 {
     for (;;) {
-        auto* link = way.node >= 0 ? ready_link(session, way.node) : nullptr;
-        if (!link) link = co_await make_link_ready(session, way);
-        if (!link || session.client.is_over() || !has_moved(session, way, *link)) co_return link;
-        way.node = -1;
+        auto* link = route.node >= 0 ? ready_link(session, route.node) : nullptr;
+        if (!link) link = co_await make_link_ready(session, route);
+        if (!link || session.client.is_over() || !has_moved(session, route, *link)) co_return link;
+        route.node = -1;
     }
 }
 

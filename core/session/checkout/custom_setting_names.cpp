@@ -76,10 +76,10 @@ bool is_blind_to_names(const session_state& session)
 
 bool may_have_state(const session_state& session, const server_link& link)
 {
-    const auto& binding = session.binding;
-    if (binding.has_state() || session.record.tracker.is_pinned()) return true;
+    const auto& pinning = session.pinning;
+    if (pinning.has_state() || session.record.tracker.is_pinned()) return true;
     if (!session.lease.shares_links() && link.has_run_code) return true;
-    return binding.is_pinned() && !binding.is_pinned_by_standbys_only();
+    return pinning.is_pinned() && !pinning.is_pinned_by_standbys_only();
 }
 
 bool is_bare_transaction(const session_state& session, const server_link& link)
@@ -110,11 +110,11 @@ bool suits_names(const session_state& session, const server_link& link)
            link.custom_names.statement_for(session.record.custom_names).empty();
 }
 
-task<> bring_names(session_state& session, server_link& link)
+task<> replay_names(session_state& session, server_link& link)
 {
     const auto sql = link.custom_names.statement_for(session.record.custom_names);
     if (sql.empty() || link.status != 'I') co_return;
-    (void)co_await run_own(session, link, sql);
+    (void)co_await run_internal(session, link, sql);
     link.custom_names.add_known(session.record.custom_names);
 }
 
@@ -125,7 +125,7 @@ task<const custom_settings::known*> ask_custom_settings(session_state& session, 
     const std::uint64_t generation = session.catalog().generation;
     const auto* const known = session.cluster().custom.find(name, generation, home.loop.now());
     if (known) co_return known;
-    if (!co_await run_own(session, link, custom_settings::question())) co_return nullptr;
+    if (!co_await run_internal(session, link, custom_settings::question())) co_return nullptr;
     co_return &session.cluster().custom.learn(name, generation, home.loop.now(),
                                               session.work->own.value);
 }
@@ -141,7 +141,7 @@ task<> learn_names(session_state& session, server_link& link)
         link.custom_names.add(name, session.client.identity());
     };
     if (!known || known->may_be_any) add({});
-    if (question.empty() || !co_await run_own(session, link, question)) co_return;
+    if (question.empty() || !co_await run_internal(session, link, question)) co_return;
     for (std::string_view rest = session.work->own.value; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
         add(name);

@@ -21,7 +21,7 @@ bool is_bare_transaction(const session_state& session, const server_link& link);
 bool suits_names(const session_state& session, const server_link& link);
 /// A server that is in no transaction hears of the session's names. One that refuses (an extension
 /// has taken the prefix since) would refuse again.
-runtime::task<> bring_names(session_state& session, server_link& link);
+runtime::task<> replay_names(session_state& session, server_link& link);
 /// What the functions of this database name. Null: it couldn't be asked. Valid until the next wait.
 runtime::task<const custom_settings::known*> ask_custom_settings(session_state& session,
                                                                  server_link& link);

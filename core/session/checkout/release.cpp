@@ -42,7 +42,7 @@ bool may_share(const session_state& session)
     auto& record = session.record;
     return lease.shares_links() && lease.has_turn() && !lease.links.empty() &&
            session.status() == 'I' && !session.transaction.is_in_unit() &&
-           !session.binding.has_state() && !session.binding.is_pinned() &&
+           !session.pinning.has_state() && !session.pinning.is_pinned() &&
            !record.tracker.is_pinned() && !session.stream.drops_until_sync() &&
            record.settings.is_certain() && !record.settings.has_uncommitted() &&
            session.client.settings->connection_cache &&
@@ -74,7 +74,7 @@ task<> drain(session_state& session, server_link& link)
             link.ledger.copy_ended();
             send_built(session, link);
         }
-        goes_on = pump_own(session, link) && !link.ledger.awaits_sync();
+        goes_on = pump_internal(session, link) && !link.ledger.awaits_sync();
         // Rows for a client that has gone: without us the server would notice now, at its next
         // write.
         if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
@@ -112,7 +112,7 @@ task<bool> reset(session_state& session, server_link& link)
         if (is_abort && link.status == 'I') continue;
         log_node_statement(session, link, {}, statement);
         session.cluster().counters.count(link.node(), routing::statement_class::other);
-        is_clean = co_await run_own(session, link, statement) && !client.deadline_has_passed;
+        is_clean = co_await run_internal(session, link, statement) && !client.deadline_has_passed;
         if (is_clean) continue;
         if (!client.is_ending) {
             client.log(config::message_level::warning,
@@ -136,8 +136,8 @@ bool is_exchangeable(const session_state& session, const server_link& link)
     // Where links are not shared no pin tells of what code of users may have set there.
     if (!session.lease.shares_links() && (link.has_run_code || session.record.tracker.is_pinned()))
         return false;
-    return session.status() == 'I' && link.ledger.is_idle() && !session.binding.has_state() &&
-           !session.binding.is_pinned() && !session.lease.is_exclusive;
+    return session.status() == 'I' && link.ledger.is_idle() && !session.pinning.has_state() &&
+           !session.pinning.is_pinned() && !session.lease.is_exclusive;
 }
 
 bool must_leave(const session_state& session, const server_link& link)
@@ -149,7 +149,7 @@ bool must_leave(const session_state& session, const server_link& link)
         return is_closed && is_exchangeable(session, link);
     // A standby at an old address is not watched any more: it is left as if it had been lost.
     const bool is_idle_standby = view.primary >= 0 && link.node() != view.primary &&
-                                 link.node() != session.binding.state_node() &&
+                                 link.node() != session.pinning.state_node() &&
                                  !session.lease.is_exclusive && session.status() == 'I' &&
                                  link.ledger.is_idle();
     return is_idle_standby || is_exchangeable(session, link);
@@ -161,13 +161,13 @@ bool has_link_to_leave(const session_state& session)
                                [&session](const auto& link) { return must_leave(session, *link); });
 }
 
-void share_links(session_state& session)
+void release_links(session_state& session)
 {
     auto& lease = session.lease;
     if (lease.links.empty() && lease.has_turn() && lease.shares_links() &&
         session.status() == 'I' && !session.transaction.is_in_unit()) {
         // It got no link, or has lost it, and what it was pinned for with it.
-        session.binding.unpin();
+        session.pinning.unpin();
         lease.return_turn();
         return;
     }
@@ -180,10 +180,10 @@ void share_links(session_state& session)
         if (link->may_be_struck || is_worn(session, *link) || link->doubt != routing::doubt::none) {
             if (link->has_login_trigger) return;  // the session keeps it to its end
             session.drop(*link);
-            return share_links(session);
+            return release_links(session);
         }
         if (link->statements.size() > statement_count_max) {
-            send_own_query(session, *link, "DEALLOCATE ALL");
+            send_internal_query(session, *link, "DEALLOCATE ALL");
             link->statements.clear();
             return;  // its answer comes, and this is tried again
         }
@@ -201,7 +201,7 @@ void share_links(session_state& session)
     lease.hand_on(session.work->now.node);
 }
 
-task<> give_back_links(session_state& session)
+task<> reset_and_release_links(session_state& session)
 {
     auto& lease = session.lease;
     auto& client = session.client;

@@ -15,8 +15,8 @@ bool must_leave(const session_state& session, const server_link& link);
 /// One of the session's links is such.
 bool has_link_to_leave(const session_state& session);
 /// The session has nothing to do: its links go to whoever has.
-void share_links(session_state& session);
+void release_links(session_state& session);
 /// The end of the session: each link is reset and parked, or closed when that can't be.
-runtime::task<> give_back_links(session_state& session);
+runtime::task<> reset_and_release_links(session_state& session);
 
 }  // namespace pgtorii::core

@@ -26,7 +26,7 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
     sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything)};
     bool is_read = true;
     for (const auto& statement : sent->statements) {
-        look_at_parts(session, statement, [&](const routing::statement_facts& each) {
+        for_each_part(session, statement, [&](const routing::statement_facts& each) {
             use.tells |= each.tells_numbers;
             is_read = is_read && each.is_read;
         });
@@ -66,13 +66,13 @@ void discard_sequences_before(session_state& session, server_link& link)
                must_discard_sequences(session, link, item.statement->facts);
     });
     if (!is_needed) return;
-    run_within(session, link, "DISCARD SEQUENCES", own_tag);
-    send_own_sync(session, link);
+    run_within(session, link, "DISCARD SEQUENCES", internal_tag);
+    send_internal_sync(session, link);
 }
 
 void discard_sequences_within(session_state& session, server_link& link)
 {
-    run_within(session, link, "DISCARD SEQUENCES", brought_tag);
+    run_within(session, link, "DISCARD SEQUENCES", replay_tag);
     send_built(session, link);
     link.note_sequences_discarded();
 }

@@ -27,21 +27,21 @@ namespace {
 // transaction, whose own characteristics are left out.
 
 struct look {
-    binding::trace what;
+    pinning::trace what;
     std::string_view sql;
 };
 constexpr std::array<look, 4> looks{{
-    {binding::temporary_tables,
+    {pinning::temporary_tables,
      ", (SELECT 'temporary tables' WHERE EXISTS (SELECT FROM pg_catalog.pg_depend WHERE"
      " refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_namespace'::pg_catalog.regclass AND"
      " refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema()))"},
-    {binding::listening,
+    {pinning::listening,
      ", (SELECT 'LISTEN' WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels()))"},
-    {binding::advisory_locks,
+    {pinning::advisory_locks,
      ", (SELECT 'advisory locks' WHERE EXISTS (SELECT FROM pg_catalog.pg_locks WHERE"
      " locktype OPERATOR(pg_catalog.=) 'advisory' AND"
      " pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()))"},
-    {binding::held_cursors,
+    {pinning::held_cursors,
      ", (SELECT 'a cursor WITH HOLD' WHERE EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE"
      " is_holdable))"},
 }};
@@ -60,9 +60,9 @@ constexpr std::string_view settings_and_names =
     " pg_catalog.pg_prepared_statements WHERE from_sql))";
 
 /// Asks for everything, or only for what may be there by `traces`; the other parts are empty then.
-std::string audit_question(std::uint8_t traces, std::string_view custom_sql)
+std::string state_query(std::uint8_t traces, std::string_view custom_sql)
 {
-    const bool asks_all = (traces & binding::anything) != 0;
+    const bool asks_all = (traces & pinning::anything) != 0;
     std::string sql = "SELECT pg_catalog.concat_ws(', '";
     for (const auto& each : looks) {
         if (asks_all || (traces & each.what) != 0) sql += each.sql;
@@ -73,13 +73,13 @@ std::string audit_question(std::uint8_t traces, std::string_view custom_sql)
 }
 
 /// The answer in its three parts.
-struct audit_answer {
+struct state_report {
     std::string found;
     std::string settings;
     std::string statements;
 };
 
-audit_answer parts_of(const std::string& value)
+state_report parts_of(const std::string& value)
 {
     const auto first = value.find('\n');
     const auto last = value.rfind('\n');
@@ -109,38 +109,40 @@ std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
 
 /// How the record's settings look when nothing else is set. The link is brought to them from the
 /// defaults, in a transaction that is rolled back. Nullopt: the server refuses.
-task<std::optional<std::string>> learn_look(session_state& session, server_link& link,
-                                            const session_settings::link_settings_ptr& settings,
-                                            const std::string& question)
+task<std::optional<std::string>>
+learn_expected_settings(session_state& session, server_link& link,
+                        const session_settings::link_settings_ptr& settings,
+                        const std::string& question)
 {
     const bool is_nested = link.status != 'I';
-    if (!co_await run_own(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
+    if (!co_await run_internal(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
         co_return std::nullopt;
     bool goes_on =
-        co_await run_own(session, link, "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL");
+        co_await run_internal(session, link, "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL");
     for (const auto& each : *settings) {
         // No rollback undoes a seed, and no list shows it.
-        if (goes_on && each.name != "seed") goes_on = co_await run_own(session, link, each.sql);
+        if (goes_on && each.name != "seed")
+            goes_on = co_await run_internal(session, link, each.sql);
     }
     std::optional<std::string> look;
-    if (goes_on && co_await run_own(session, link, question))
+    if (goes_on && co_await run_internal(session, link, question))
         look = parts_of(session.work->own.value).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
-    if (link.is_spoiled || !co_await run_own(session, link, end)) co_return std::nullopt;
+    if (link.is_spoiled || !co_await run_internal(session, link, end)) co_return std::nullopt;
     if (look) session.cluster().audited.learn(audited_identity(session), *settings, *look);
     co_return look;
 }
 
-task<std::optional<std::string>> expected_look(session_state& session, server_link& link,
-                                               const std::string& question)
+task<std::optional<std::string>> expected_settings(session_state& session, server_link& link,
+                                                   const std::string& question)
 {
     const auto settings = session.record.settings.link_settings();
     if (!settings) co_return fmt::format("{0}\x01{0}", session.client.user());
     if (const auto* const known =
             session.cluster().audited.find(audited_identity(session), *settings))
         co_return *known;
-    co_return co_await learn_look(session, link, settings, question);
+    co_return co_await learn_expected_settings(session, link, settings, question);
 }
 
 bool has_foreign_statements(const server_link& link, std::string_view statements)
@@ -161,7 +163,7 @@ enum class finding : std::uint8_t {
 };
 
 /// Asks a link that has been brought to the record for everything, and ends its doubt if it can.
-task<finding> audit_wholly(session_state& session, server_link& link)
+task<finding> check_all_state(session_state& session, server_link& link)
 {
     const auto* const custom = co_await ask_custom_settings(session, link);
     if (!custom) co_return finding::no_answer;
@@ -171,13 +173,13 @@ task<finding> audit_wholly(session_state& session, server_link& link)
     // Code that is seen to call set_config() goes to the primary.
     const bool may_hide_more =
         custom->may_be_any && !routing::is_unlikely(link.doubt) && !is_standby;
-    const auto question = audit_question(
-        binding::anything, custom->sql + own_custom_sql(session.record.settings.link_settings()));
-    if (!co_await run_own(session, link, question)) co_return finding::no_answer;
+    const auto question = state_query(
+        pinning::anything, custom->sql + own_custom_sql(session.record.settings.link_settings()));
+    if (!co_await run_internal(session, link, question)) co_return finding::no_answer;
     const auto answer = parts_of(session.work->own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.doubts.has_temporary = has_tables;
-    const auto expected = co_await expected_look(session, link, question);
+    const auto expected = co_await expected_settings(session, link, question);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
         co_return finding::state;
@@ -185,7 +187,7 @@ task<finding> audit_wholly(session_state& session, server_link& link)
         if (!is_standby || link.doubt == routing::doubt::none) co_return finding::state;
         for (const auto& each : settings_between(*expected, answer.settings))
             session.record.settings.adopt(each);
-        if (!session.record.settings.is_certain() || !co_await bring_settings(session, link))
+        if (!session.record.settings.is_certain() || !co_await replay_settings(session, link))
             co_return finding::no_answer;
     }
     link.doubt = routing::doubt::none;
@@ -193,9 +195,9 @@ task<finding> audit_wholly(session_state& session, server_link& link)
 }
 
 /// Asks only for the traces that pins have named.
-task<finding> audit_traces(session_state& session, server_link& link)
+task<finding> check_pin_causes(session_state& session, server_link& link)
 {
-    if (!co_await run_own(session, link, audit_question(session.binding.traces(), {})))
+    if (!co_await run_internal(session, link, state_query(session.pinning.traces(), {})))
         co_return finding::no_answer;
     co_return parts_of(session.work->own.value).found.empty() ? finding::nothing : finding::state;
 }
@@ -208,17 +210,17 @@ void end_doubts(session_state& session)
     if (session.status() == 'I') session.record.settings.observe_namespace({});
 }
 
-task<> audit_standby(session_state& session, server_link& link)
+task<> check_standby(session_state& session, server_link& link)
 {
     auto found = finding::no_answer;
     // Recovery may cancel any statement, and so may a late request of the client's.
     for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_spoiled; ++tries) {
-        if (co_await bring_state(session, link) == readiness_of_link::lost) break;
-        found = co_await audit_wholly(session, link);
+        if (co_await replay_state(session, link) == readiness_of_link::lost) break;
+        found = co_await check_all_state(session, link);
     }
     if (found < finding::state) {
         co_await learn_names(session, link);
-        co_return session.binding.note_doubt();
+        co_return session.pinning.note_doubt();
     }
     if (!routing::is_unlikely(link.doubt) && !session.client.is_over()) {
         session.client.send_fatal(
@@ -231,76 +233,76 @@ task<> audit_standby(session_state& session, server_link& link)
     session.drop(link);
 }
 
-task<> audit_primary(session_state& session, server_link& link)
+task<> check_primary(session_state& session, server_link& link)
 {
     auto found = finding::no_answer;
-    if (co_await bring_state(session, link) == readiness_of_link::ready)
-        found = co_await audit_wholly(session, link);
+    if (co_await replay_state(session, link) == readiness_of_link::ready)
+        found = co_await check_all_state(session, link);
     if (found >= finding::state) co_return session.record.tracker.pin();
     co_await learn_names(session, link);
     if (session.lease.shares_links()) co_return;
     session.record.tracker.unpin();
-    if (found == finding::nothing && session.status() == 'I') session.binding.forget_state();
+    if (found == finding::nothing && session.status() == 'I') session.pinning.forget_state();
 }
 
 }  // namespace
 
-bool is_audit_due(session_state& session)
+bool is_state_check_due(session_state& session)
 {
     auto& lease = session.lease;
-    return session.binding.must_be_asked_about() && lease.shares_links() && !lease.links.empty() &&
+    return session.pinning.must_be_asked_about() && lease.shares_links() && !lease.links.empty() &&
            !session.is_open() && !session.stream.drops_until_sync() &&
            std::ranges::all_of(lease.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
            });
 }
 
-task<> audit_links(session_state& session)
+task<> check_session_state(session_state& session)
 {
     auto& lease = session.lease;
     auto& record = session.record;
-    session.binding.note_asked();
+    session.pinning.note_asked();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    const bool asks_all = (session.binding.traces() & binding::anything) != 0;
+    const bool asks_all = (session.pinning.traces() & pinning::anything) != 0;
     auto worst = finding::nothing;
     for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
         auto& link = *lease.links[i];
         if (link.settings_version != record.settings.version()) {
             // Settings make the server know their names, which has to be noted of the link.
-            co_await bring_names(session, link);
-            if (!co_await bring_settings(session, link)) co_return;
+            co_await replay_names(session, link);
+            if (!co_await replay_settings(session, link)) co_return;
         }
-        worst = std::max(worst, asks_all ? co_await audit_wholly(session, link)
-                                         : co_await audit_traces(session, link));
+        worst = std::max(worst, asks_all ? co_await check_all_state(session, link)
+                                         : co_await check_pin_causes(session, link));
     }
     end_doubts(session);
     if (worst != finding::nothing) co_return;
     for (std::size_t i = 0; i < lease.links.size(); ++i)
         co_await learn_names(session, *lease.links[i]);
-    session.binding.unpin();
-    session.binding.forget_state();
+    session.pinning.unpin();
+    session.pinning.forget_state();
     session.doubts.has_temporary = false;
     record.tracker.unpin();
 }
 
-task<> audit_standbys(session_state& session)
+task<> check_standby_state(session_state& session)
 {
     auto& lease = session.lease;
     for (auto i = lease.links.size(); i > 0 && !session.is_open(); --i) {
         auto& link = *lease.links[i - 1];
         if (link.doubt != routing::doubt::none && link.is_doubt_of_standby)
-            co_await audit_standby(session, link);
+            co_await check_standby(session, link);
     }
     end_doubts(session);
 }
 
-task<> audit_for_unit(session_state& session, const unit_route& way)
+task<> check_state_for_request(session_state& session, const unit_route& route)
 {
     auto& lease = session.lease;
     session.work->way.has_audited = true;
-    co_await audit_standbys(session);
+    co_await check_standby_state(session);
     if (session.client.is_over()) co_return;
-    if (wants_primary_audited(session, way)) co_await audit_primary(session, *lease.main_link());
+    if (wants_primary_checked(session, route)) co_await check_primary(session, *lease.main_link());
     end_doubts(session);
 }
 

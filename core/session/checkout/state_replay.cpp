@@ -53,12 +53,12 @@ bool must_fix_transaction(const session_state& session)
 
 /// Brings a reader the SETs of the transaction that it has joined. One that fails there keeps the
 /// rest of the transaction on the primary.
-task<> bring_transaction_settings(session_state& session, server_link& link)
+task<> replay_transaction_settings(session_state& session, server_link& link)
 {
     auto& record = session.record;
     const auto wanted = record.settings.transaction_change_count();
     for (const auto& each : record.settings.transaction_statements(link.transaction_settings)) {
-        if (!co_await run_own(session, link, each)) co_return;
+        if (!co_await run_internal(session, link, each)) co_return;
     }
     link.transaction_settings = wanted;
     link.custom_names.add_known(record.custom_names);
@@ -70,7 +70,8 @@ task<bool> learn_isolation(session_state& session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
     if (link.in_shared_transaction) co_return true;
-    if (!co_await run_own(session, link, "SHOW default_transaction_isolation")) co_return false;
+    if (!co_await run_internal(session, link, "SHOW default_transaction_isolation"))
+        co_return false;
     link.isolation = session.work->own.value == "serializable" ? link_isolation::serializable
                      : session.work->own.value == "repeatable read"
                          ? link_isolation::repeatable_read
@@ -91,8 +92,8 @@ task<bool> close_foreign(session_state& session, server_link& link)
     const auto names = foreign_statements(session, link, *session.work->facts);
     if (names.empty()) co_return true;
     for (const auto& name : names) close_on_link(session, link, name);
-    send_own_sync(session, link);
-    co_return co_await finish_own(session, link);
+    send_internal_sync(session, link);
+    co_return co_await finish_internal(session, link);
 }
 
 /// A reader joins the session's transaction: a BEGIN with the same characteristics. Its isolation
@@ -100,7 +101,7 @@ task<bool> close_foreign(session_state& session, server_link& link)
 task<bool> join_transaction(session_state& session, server_link& link)
 {
     link.transaction_settings = 0;
-    if (!co_await run_own(session, link, session.record.tracker.modes().begin_statement(true)))
+    if (!co_await run_internal(session, link, session.record.tracker.modes().begin_statement(true)))
         co_return false;
     link.in_shared_transaction = link.status == 'T';
     co_return link.in_shared_transaction;
@@ -116,7 +117,7 @@ task<bool> learn_defaults(session_state& session, server_link& link)
         "SELECT pg_catalog.substr(pg_catalog.md5(pg_catalog.string_agg("
         "pg_catalog.concat(name, '=', setting), ',')), 1, 15) FROM pg_catalog.pg_settings WHERE "
         "source OPERATOR(pg_catalog.=) ANY ('{global,database,user,database user}')";
-    const bool is_told = co_await run_own(session, link, question);
+    const bool is_told = co_await run_internal(session, link, question);
     if (link.is_spoiled) co_return false;
     const auto& value = session.work->own.value;
     std::uint64_t number = 0;
@@ -159,7 +160,7 @@ server_link* ready_link(session_state& session, int node)
     return link;
 }
 
-task<bool> bring_settings(session_state& session, server_link& link)
+task<bool> replay_settings(session_state& session, server_link& link)
 {
     auto& record = session.record;
     const auto wanted = record.settings.version();
@@ -176,7 +177,7 @@ task<bool> bring_settings(session_state& session, server_link& link)
         co_return true;
     }
     for (const auto& statement : statements) {
-        if (!co_await run_own(session, link, statement)) {
+        if (!co_await run_internal(session, link, statement)) {
             session.work->own.refused_setting = statement;
             co_return false;
         }
@@ -186,11 +187,11 @@ task<bool> bring_settings(session_state& session, server_link& link)
     link.settings_version = wanted;
     link.settings = settings;
     link.isolation = link_isolation::unknown;
-    co_await bring_names(session, link);
+    co_await replay_names(session, link);
     co_return true;
 }
 
-task<readiness_of_link> bring_state(session_state& session, server_link& link)
+task<readiness_of_link> replay_state(session_state& session, server_link& link)
 {
     auto& work = *session.work;
     auto& lease = session.lease;
@@ -204,7 +205,8 @@ task<readiness_of_link> bring_state(session_state& session, server_link& link)
         return has_answered && link.cancels_under_way == 0;
     };
     while (!is_free()) {
-        const bool goes_on = is_of_unit ? pump_replies(session, link) : pump_own(session, link);
+        const bool goes_on =
+            is_of_unit ? pump_replies(session, link) : pump_internal(session, link);
         if (!goes_on || client.is_over()) co_return readiness_of_link::lost;
         if (is_free()) break;
         client.note(co_await client.events);
@@ -212,21 +214,21 @@ task<readiness_of_link> bring_state(session_state& session, server_link& link)
     // In the middle of the unit it has all that it had when it began.
     if (is_of_unit) co_return readiness_of_link::ready;
     if (is_left_in_transaction(session, link)) {
-        (void)co_await run_own(session, link, "ROLLBACK");
+        (void)co_await run_internal(session, link, "ROLLBACK");
         if (link.is_spoiled || link.status != 'I') co_return readiness_of_link::lost;
     }
     if (!co_await learn_defaults(session, link)) co_return readiness_of_link::lost;
     if (!lease.is_exclusive && link.settings_version != session.record.settings.version() &&
-        !co_await bring_settings(session, link)) {
+        !co_await replay_settings(session, link)) {
         co_return readiness_of_link::lost;
     }
-    if (lacks_name(session, link) && !co_await run_own(session, link, name_statement(session)))
+    if (lacks_name(session, link) && !co_await run_internal(session, link, name_statement(session)))
         co_return readiness_of_link::lost;
-    if (!lease.is_exclusive) co_await bring_names(session, link);
+    if (!lease.is_exclusive) co_await replay_names(session, link);
     if (!co_await close_foreign(session, link)) co_return readiness_of_link::lost;
     if (link.node() == lease.main_node()) {
         if (must_fix_transaction(session)) {
-            session.transaction.is_fixed = co_await run_own(session, link, "SELECT 1");
+            session.transaction.is_fixed = co_await run_internal(session, link, "SELECT 1");
             if (link.is_spoiled) co_return readiness_of_link::lost;
         }
         co_return readiness_of_link::ready;
@@ -238,7 +240,7 @@ task<readiness_of_link> bring_state(session_state& session, server_link& link)
     const bool may_join = link.isolation == link_isolation::read_committed;
     if (session.status() != 'I' && !link.in_shared_transaction && may_join)
         (void)co_await join_transaction(session, link);
-    if (link.in_shared_transaction) co_await bring_transaction_settings(session, link);
+    if (link.in_shared_transaction) co_await replay_transaction_settings(session, link);
     if (is_standby_ready(session, link)) co_return readiness_of_link::ready;
     co_return link.is_spoiled || !link.ledger.is_idle() ? readiness_of_link::lost
                                                         : readiness_of_link::not_shareable;

@@ -24,11 +24,11 @@ server_link* ready_link(session_state& session, int node);
 runtime::task<bool> learn_defaults(session_state& session, server_link& link);
 /// Brings the session's settings to a link, awaited to the end before anything of the client may
 /// follow.
-runtime::task<bool> bring_settings(session_state& session, server_link& link);
+runtime::task<bool> replay_settings(session_state& session, server_link& link);
 /// `not_shareable`: the server is sound, only the session's transaction can't be shared with it.
 enum class readiness_of_link : std::uint8_t { ready, not_shareable, lost };
 /// Makes a link fit for the session's next unit: what is under way there ends, settings and
 /// transaction are brought.
-runtime::task<readiness_of_link> bring_state(session_state& session, server_link& link);
+runtime::task<readiness_of_link> replay_state(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

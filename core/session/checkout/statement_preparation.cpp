@@ -19,7 +19,7 @@ namespace {
 using statement_numbers = std::vector<std::uint64_t>;
 
 /// Whether the client asks, in the unit that holds this Bind, for what it will get.
-bool is_described_in_unit(const session_state& session, const unit_item& bind)
+bool is_described_in_request(const session_state& session, const unit_item& bind)
 {
     return std::ranges::any_of(session.work->items, [&bind](const unit_item& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
@@ -37,7 +37,7 @@ const prepared_statement* other_shape(const session_state& session, const server
         const auto there = link.statements.find(item.statement->link_name());
         if (there == link.statements.end() || there->second.shape == item.statement->shape)
             continue;
-        const bool is_told_now = is_described_in_unit(session, item);
+        const bool is_told_now = is_described_in_request(session, item);
         const bool is_own = item.statement->is_sql || item.statement->is_cut;
         if (there->second.shape == 0 && (is_told_now || is_own)) continue;
         const bool is_new = std::ranges::find(renewed, item.statement->id) != renewed.end();
@@ -57,7 +57,7 @@ const prepared_statement* unsure_shape(session_state& session, server_link& link
             session.work->names.made(item.statement->name))
             continue;
         if (lacks_statement(session, link, *item.statement, item.statement->link_name()) &&
-            !is_described_in_unit(session, item)) {
+            !is_described_in_request(session, item)) {
             return item.statement.get();
         }
     }
@@ -70,22 +70,22 @@ void prepare_by_name(session_state& session, server_link& link, const prepared_s
                      bool is_guarded)
 {
     const auto detour = detour_for(session, link, wanted);
-    if (is_guarded) run_within(session, link, "SAVEPOINT pgtorii", own_tag);
-    for (const auto& way : detour.there) run_within(session, link, way, own_tag);
+    if (is_guarded) run_within(session, link, "SAVEPOINT pgtorii", internal_tag);
+    for (const auto& sql : detour.there) run_within(session, link, sql, internal_tag);
     if (wanted.is_sql) {
-        run_within(session, link, wanted.text, own_tag);
+        run_within(session, link, wanted.text, internal_tag);
     } else {
         session.home().replies.parse(wanted.name, wanted.text, wanted.parameter_types);
-        link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
+        link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     }
-    for (const auto& way : detour.back) run_within(session, link, way, own_tag);
-    if (is_guarded) run_within(session, link, "RELEASE pgtorii", own_tag);
-    send_own_sync(session, link);
+    for (const auto& sql : detour.back) run_within(session, link, sql, internal_tag);
+    if (is_guarded) run_within(session, link, "RELEASE pgtorii", internal_tag);
+    send_internal_sync(session, link);
 }
 
 /// Tells the client why a statement of its own can't be prepared again, which fails its transaction
 /// as one of a server would.
-task<> tell_own_failure(session_state& session)
+task<> report_replay_failure(session_state& session)
 {
     if (auto& failure = session.work->own.error) {
         failure->severity = "ERROR";
@@ -95,24 +95,25 @@ task<> tell_own_failure(session_state& session)
 }
 
 /// Prepares a statement and asks what it gives.
-void ask_of_shape(session_state& session, server_link& link, const prepared_statement& wanted)
+void prepare_and_describe(session_state& session, server_link& link,
+                          const prepared_statement& wanted)
 {
     const auto& name = wanted.link_name();
     if (!name.empty() && link.statements.contains(name)) close_on_link(session, link, name);
     const auto detour = detour_for(session, link, wanted);
-    for (const auto& way : detour.there) run_within(session, link, way, own_tag);
+    for (const auto& sql : detour.there) run_within(session, link, sql, internal_tag);
     session.home()
         .replies.parse(name, wanted.text, wanted.parameter_types)
         .describe_statement(name);
-    link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
-    link.ledger.expect(protocol::expected_kind::describe_statement, own_tag, true);
-    for (const auto& way : detour.back) run_within(session, link, way, own_tag);
-    send_own_sync(session, link);
+    link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
+    link.ledger.expect(protocol::expected_kind::describe_statement, internal_tag, true);
+    for (const auto& sql : detour.back) run_within(session, link, sql, internal_tag);
+    send_internal_sync(session, link);
     session.work->own.shape = 0;
 }
 
 /// The link is lost while nothing of the unit has been sent: tells the client what that means.
-void tell_of_lost_link(session_state& session, server_link& link)
+void report_lost_link(session_state& session, server_link& link)
 {
     auto& client = session.client;
     const int node = link.node();
@@ -131,7 +132,7 @@ void tell_of_lost_link(session_state& session, server_link& link)
 
 }  // namespace
 
-task<bool> bring_statements(session_state& session, server_link& link)
+task<bool> replay_statements(session_state& session, server_link& link)
 {
     auto& client = session.client;
     const auto facts = session.work->facts;
@@ -140,16 +141,16 @@ task<bool> bring_statements(session_state& session, server_link& link)
     const bool only_names = is_single && only_names_one(*facts);
     const auto needed = session.work->needed_statements;
     const bool are_listed = is_single && facts->first().lists_statements;
-    const bool brings_all = must_bring_all(session, link, needed, are_listed);
+    const bool replays_all = must_replay_all(session, link, needed, are_listed);
     for (const auto& each : needed) {
-        if (!brings_all && !lacks_statement(session, link, *each, each->name)) continue;
+        if (!replays_all && !lacks_statement(session, link, *each, each->name)) continue;
         close_on_link(session, link, each->name);
         if (only_names) {
             // Anything may take the name, whether its own statement is still possible or not.
             session.home().replies.parse(each->name, "ROLLBACK");
-            link.ledger.expect(protocol::expected_kind::parse, own_tag, true);
-            send_own_sync(session, link);
-            if (co_await finish_own(session, link)) link.statements[each->name] = {};
+            link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
+            send_internal_sync(session, link);
+            if (co_await finish_internal(session, link)) link.statements[each->name] = {};
             if (client.is_over() || link.is_spoiled) co_return true;
             continue;
         }
@@ -158,28 +159,28 @@ task<bool> bring_statements(session_state& session, server_link& link)
         const bool is_run = runs_it && each->name == facts->first().name;
         const bool is_guarded = link.status == 'T' && !is_run;
         prepare_by_name(session, link, *each, is_guarded);
-        const bool is_there = co_await finish_own(session, link);
+        const bool is_there = co_await finish_internal(session, link);
         if (client.is_over() || link.is_spoiled) co_return true;
         if (is_there) {
             link.statements[each->name] = {each->id, each->content};
         } else if (is_guarded) {
-            (void)co_await run_own(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
+            (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
             if (client.is_over() || link.is_spoiled) co_return true;
         } else if (is_run && session.status() != 'E' && session.work->own.error) {
-            co_await tell_own_failure(session);
+            co_await report_replay_failure(session);
             co_return false;
         }
     }
     co_return true;
 }
 
-bool asks_of_shape(session_state& session, const unit& what, server_link& link)
+bool must_check_result_type(session_state& session, const unit& what, server_link& link)
 {
     return session.lease.shares_links() && what.type == unit::kind::extended &&
            session.status() != 'E' && unsure_shape(session, link) != nullptr;
 }
 
-task<bool> bring_described(session_state& session, server_link& link)
+task<bool> replay_and_describe(session_state& session, server_link& link)
 {
     auto& client = session.client;
     statement_numbers renewed;
@@ -197,16 +198,16 @@ task<bool> bring_described(session_state& session, server_link& link)
             co_await fail_own_transaction(session);
             co_return false;
         }
-        ask_of_shape(session, link, *wanted);
+        prepare_and_describe(session, link, *wanted);
         const auto statement = *wanted;  // the client may go meanwhile, but not its unit
-        const bool is_there = co_await finish_own(session, link);
+        const bool is_there = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
         if (link.is_spoiled) {
-            tell_of_lost_link(session, link);
+            report_lost_link(session, link);
             co_return false;
         }
         if (!is_there) {
-            co_await tell_own_failure(session);
+            co_await report_replay_failure(session);
             co_return false;
         }
         link.statements[statement.link_name()] = {statement.id, statement.content,

@@ -46,17 +46,17 @@ prepared_statement taken_name(session_state& session, const prepared_statement& 
 
 /// Prepares what an item names in SQL on a link that lacks it, just before the item: its own
 /// message in the same unit, so that nothing has to be waited for. An error of it is the client's.
-void bring_named(session_state& session, server_link& link, const unit_item& item)
+void replay_named(session_state& session, server_link& link, const unit_item& item)
 {
     if (!names_statements(item)) return;
     const bool are_listed =
         item.statement->facts && item.statement->facts->first().lists_statements;
     const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.more().named;
-    const bool brings_all = must_bring_all(session, link, needed, are_listed);
+    const bool replays_all = must_replay_all(session, link, needed, are_listed);
     const bool runs_them = item.statement->is_sql || !only_names_one(*item.statement->facts);
     for (const auto& each : needed) {
-        if (!brings_all && !lacks_statement(session, link, *each, each->name)) continue;
-        bring_within(session, link, runs_them ? *each : taken_name(session, *each));
+        if (!replays_all && !lacks_statement(session, link, *each, each->name)) continue;
+        replay_within(session, link, runs_them ? *each : taken_name(session, *each));
     }
 }
 
@@ -64,7 +64,7 @@ bool needs_statement(session_state& session, server_link& link, const unit_item&
 {
     const auto* const wanted = item_statement(item);
     if (!wanted || wanted->is_cut) return false;
-    if (wanted->is_sql && item.type != 'P') return false;  // bring_named has brought it
+    if (wanted->is_sql && item.type != 'P') return false;  // replay_named has brought it
     return lacks_statement(session, link, *wanted, item_name(item));
 }
 
@@ -86,21 +86,22 @@ const std::string* stale_name(const server_link& link, const unit_item& item)
 /// Prepares a statement of the session on a link that lacks it, just before the message that needs
 /// it. The replies are ours; an error of it (the table is gone) is the client's, as if its own
 /// Parse had found out.
-void bring_statement(session_state& session, server_link& link, const prepared_statement& statement)
+void replay_statement(session_state& session, server_link& link,
+                      const prepared_statement& statement)
 {
     auto& out = session.home().replies;
     const auto& name = statement.link_name();
     if (!name.empty() && link.statements.contains(name)) {
         out.close_statement(name);
-        link.ledger.expect(protocol::expected_kind::close, own_tag, true);
+        link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     }
     const auto detour = detour_for(session, link, statement);
-    for (const auto& each : detour.there) run_within(session, link, each, brought_tag);
+    for (const auto& each : detour.there) run_within(session, link, each, replay_tag);
     out.parse(name, statement.text, statement.parameter_types);
     link.ledger.expect(protocol::expected_kind::parse,
                        session.work->parses.add(std::make_shared<prepared_statement>(statement)),
                        true);
-    for (const auto& each : detour.back) run_within(session, link, each, brought_tag);
+    for (const auto& each : detour.back) run_within(session, link, each, replay_tag);
     send_built(session, link);
     link.statements[name] = {statement.id, statement.content};
 }
@@ -114,13 +115,13 @@ void prepare_place(session_state& session, server_link& link, const unit_item& i
         // Extended Query.
         home.replies.close_portal({});
         send_built(session, link);
-        link.ledger.expect(protocol::expected_kind::close, own_tag, true);
+        link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     } else if (const auto* const name = stale_name(link, item)) {
         close_on_link(session, link, *name);
     } else if (item.more().conflict) {
-        bring_statement(session, link, taken_name(session, *item.more().conflict));
+        replay_statement(session, link, taken_name(session, *item.more().conflict));
     } else {
-        bring_statement(session, link, *item.statement);
+        replay_statement(session, link, *item.statement);
     }
 }
 
@@ -175,8 +176,8 @@ bool lacks_statements(session_state& session, server_link& link)
     });
 }
 
-bool must_bring_all(session_state& session, server_link& link,
-                    const std::vector<prepared_ptr>& wanted, bool are_listed)
+bool must_replay_all(session_state& session, server_link& link,
+                     const std::vector<prepared_ptr>& wanted, bool are_listed)
 {
     return are_listed && std::ranges::any_of(wanted, [&](const prepared_ptr& each) {
                return lacks_statement(session, link, *each, each->name);
@@ -200,19 +201,19 @@ settings_detour detour_for(session_state& session, const server_link& link,
             .back = session_settings::statements_between(wanted.text_settings, now, until)};
 }
 
-void bring_within(session_state& session, server_link& link, const prepared_statement& wanted)
+void replay_within(session_state& session, server_link& link, const prepared_statement& wanted)
 {
     auto& home = session.home();
     close_on_link(session, link, wanted.name);
     const auto detour = detour_for(session, link, wanted);
-    for (const auto& each : detour.there) run_within(session, link, each, brought_tag);
+    for (const auto& each : detour.there) run_within(session, link, each, replay_tag);
     if (wanted.is_sql) {
-        run_within(session, link, wanted.text, brought_tag);
+        run_within(session, link, wanted.text, replay_tag);
     } else {
         home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
-        link.ledger.expect(protocol::expected_kind::parse, brought_tag, true);
+        link.ledger.expect(protocol::expected_kind::parse, replay_tag, true);
     }
-    for (const auto& each : detour.back) run_within(session, link, each, brought_tag);
+    for (const auto& each : detour.back) run_within(session, link, each, replay_tag);
     send_built(session, link);
     link.statements[wanted.name] = {wanted.id, wanted.content};
     link.note_brought(wanted.name);
@@ -229,7 +230,7 @@ void close_stale_names(session_state& session, server_link& link)
         is_closed = true;
     }
     if (!is_closed) return;
-    send_own_sync(session, link);
+    send_internal_sync(session, link);
 }
 
 void close_forgotten(session_state& session, server_link& link, bool needs_sync)
@@ -244,7 +245,7 @@ void close_forgotten(session_state& session, server_link& link, bool needs_sync)
         is_closed = true;
     }
     if (!is_closed || !needs_sync) return;
-    send_own_sync(session, link);
+    send_internal_sync(session, link);
 }
 
 bool prepare_item(session_state& session, server_link& link, const unit_item& item,
@@ -268,7 +269,7 @@ bool prepare_item(session_state& session, server_link& link, const unit_item& it
         }
         if (names_statements(item)) {
             write_before();
-            bring_named(session, link, item);
+            replay_named(session, link, item);
         }
     }
     if (needs_statement(session, link, item) || stale_name(link, item) || item.is_lost_portal) {

@@ -25,15 +25,15 @@ bool lacks_statement(session_state& session, server_link& link, const prepared_s
 bool lacks_statements(session_state& session, server_link& link);
 /// Those that a statement lists stand in the order in which they were made: when one is missing,
 /// all are prepared again.
-bool must_bring_all(session_state& session, server_link& link,
-                    const std::vector<prepared_ptr>& wanted, bool are_listed);
+bool must_replay_all(session_state& session, server_link& link,
+                     const std::vector<prepared_ptr>& wanted, bool are_listed);
 /// A statement is brought to another server under the settings by which its own Parse was read, and
 /// those of now are brought back behind it. What a transaction has set and not committed can't be
 /// brought back in the same words; SET LOCAL leaves it as it is.
 settings_detour detour_for(session_state& session, const server_link& link,
                            const prepared_statement& wanted);
 /// Prepares a statement on a link in the middle of a unit.
-void bring_within(session_state& session, server_link& link, const prepared_statement& wanted);
+void replay_within(session_state& session, server_link& link, const prepared_statement& wanted);
 /// Names that the texts of a Query prepare or execute, and that mean nothing in this session (any
 /// more): the link must not know them either.
 void close_stale_names(session_state& session, server_link& link);

@@ -26,7 +26,7 @@ void forget_transaction(session_state& session)
     }
     session.transaction.forget();
     end_writes(session);
-    if (!session.binding.is_lasting()) session.binding.unpin();
+    if (!session.pinning.is_lasting()) session.pinning.unpin();
 }
 
 /// Fails the primary's part of the transaction, after a reader's part has failed: then the primary
@@ -38,13 +38,13 @@ task<bool> fail_transaction(session_state& session)
     if (!primary) co_return true;
     if (std::exchange(session.work->now.has_failed_on_main, false) && session.status() == 'I') {
         // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
-        (void)co_await finish_own(session, *primary);
+        (void)co_await finish_internal(session, *primary);
         co_return !primary->is_spoiled;
     }
     // An ordinary mistake with an ordinary error: no side effect, and it tells the reader of the
     // server's log why.
-    co_await run_own(session, *primary,
-                     "ROLLBACK TO SAVEPOINT \"pgtorii: a read on a standby has failed\"");
+    co_await run_internal(session, *primary,
+                          "ROLLBACK TO SAVEPOINT \"pgtorii: a read on a standby has failed\"");
     co_return primary->transport.is_open() && !primary->is_spoiled && primary->status == 'E';
 }
 
@@ -58,8 +58,8 @@ bool is_answered_already(session_state& session, const server_link& link)
 }
 
 /// The client is told of the end of its unit, or at least of its failure.
-void end_lost_unit(session_state& session, const loss_situation& now,
-                   const protocol::pg_error& told)
+void end_lost_request(session_state& session, const loss_situation& now,
+                      const protocol::pg_error& told)
 {
     auto& work = *session.work;
     const bool may_be_done = work.now.is_query && loss_of(now) == loss::rolled_back;
@@ -97,7 +97,7 @@ task<bool> is_gone(session_state& session, int node)
         return !session.cluster().view->is_valid(node) || lease.lets_nobody_in(node);
     };
     runtime::deadline pause{client.events, event_pause};
-    home.loop.arm(pause, verdict_patience);
+    home.loop.arm(pause, node_status_wait);
     lease.waits_for_view = true;
     while (!is_away() && !client.is_over() && !client.pause_has_passed)
         client.note(co_await client.events);
@@ -113,7 +113,7 @@ protocol::pg_error state_lost_error(const session_state& session, int node)
             .detail = session.lease.is_exclusive
                           ? "The client had proven himself to that server."
                           : fmt::format("What the session had there is gone: {}.",
-                                        session.binding.words())};
+                                        session.pinning.words())};
 }
 
 void lose_transaction(session_state& session, std::optional<int> untold)
@@ -207,7 +207,7 @@ task<bool> lose_link(session_state& session, server_link& link)
         client.send_fatal(is_doubtful ? told : said ? *said : state_lost);
         co_return false;
     }
-    end_lost_unit(session, now, told);
+    end_lost_request(session, now, told);
     if (was_joined) {
         work.now.ready_is_held = true;
         if (std::exchange(work.now.is_open_ended, false)) session.stream.drop_until_sync();

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 // transaction.
 
 /// So long a server that has ended a connection may take to show that it ends itself.
-inline constexpr std::chrono::milliseconds verdict_patience{500};
+inline constexpr std::chrono::milliseconds node_status_wait{500};
 inline bool ends_transaction(const routing::statement_facts& facts)
 {
     return facts.kind == routing::statement_kind::commit ||

@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-void skip_unit(session_state& session, const unit& what)
+void skip_request(session_state& session, const unit& what)
 {
     auto& work = *session.work;
     auto& client = session.client;
@@ -26,7 +26,7 @@ void skip_unit(session_state& session, const unit& what)
     client.send_replies();
 }
 
-void end_unit_elsewhere(session_state& session, const server_link* at)
+void end_request_elsewhere(session_state& session, const server_link* at)
 {
     auto& home = session.home();
     for (const auto& each : session.lease.links) {
@@ -35,11 +35,11 @@ void end_unit_elsewhere(session_state& session, const server_link* at)
             if (at && each.get() == session.lease.main_link() && session.status() == 'I')
                 session.work->now.has_failed_on_main = true;
             home.replies.parse({}, "pgtorii: another part of this unit has failed");
-            each->ledger.expect(protocol::expected_kind::parse, own_tag, true);
+            each->ledger.expect(protocol::expected_kind::parse, internal_tag, true);
             each->statements.erase(std::string{});
         }
         home.replies.sync();
-        each->ledger.expect(protocol::expected_kind::sync, own_tag, true);
+        each->ledger.expect(protocol::expected_kind::sync, internal_tag, true);
         send_built(session, *each);
     }
 }
@@ -47,7 +47,7 @@ void end_unit_elsewhere(session_state& session, const server_link* at)
 void drop_unended_parts(session_state& session)
 {
     if (session.status() != 'I') {
-        end_unit_elsewhere(session, nullptr);
+        end_request_elsewhere(session, nullptr);
         return;
     }
     std::erase_if(session.lease.links, [](const auto& each) { return each->ledger.awaits_sync(); });
@@ -56,7 +56,7 @@ void drop_unended_parts(session_state& session)
     session.work->portals.close_all();
 }
 
-void abandon_unit(session_state& session)
+void abandon_request(session_state& session)
 {
     auto& work = *session.work;
     work.now.has_failed = true;

@@ -22,10 +22,10 @@ task<bool> ask_beside_client(session_state& session, server_link& link, std::str
     for (bool has_limit = !refuses_limit;; has_limit = false) {
         if (has_limit)
             run_within(session, link, "SELECT pg_catalog.set_config('lock_timeout', '1s', true)",
-                       own_tag);
-        run_within(session, link, sql, own_tag);
-        send_own_sync(session, link);
-        if (co_await finish_own(session, link)) {
+                       internal_tag);
+        run_within(session, link, sql, internal_tag);
+        send_internal_sync(session, link);
+        if (co_await finish_internal(session, link)) {
             if (!has_limit) refuses_limit = true;
             co_return true;
         }

@@ -21,9 +21,9 @@ using routing::statement_kind;
 namespace {
 
 /// The only read of an extended unit. Nothing: there is more in it, or less, or a row limit.
-std::optional<asked_read> read_of_items(const session_state& session)
+std::optional<cacheable_read> read_of_items(const session_state& session)
 {
-    asked_read found;
+    cacheable_read found;
     found.wants_description = false;
     int execute_count = 0;
     const prepared_statement* parsed = nullptr;
@@ -69,14 +69,14 @@ std::optional<asked_read> read_of_items(const session_state& session)
 }
 
 /// The one read that the unit is.
-std::optional<asked_read> read_of(const session_state& session, const unit& what)
+std::optional<cacheable_read> read_of(const session_state& session, const unit& what)
 {
     if (!what.is_whole || !what.has_end) return std::nullopt;
     if (what.type == unit::kind::extended) return read_of_items(session);
     if (what.type != unit::kind::query) return std::nullopt;
     const auto bytes = session.client.unread().first(what.bytes);
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
-    return asked_read{.facts = &session.work->facts, .sql = body.substr(0, body.find('\0'))};
+    return cacheable_read{.facts = &session.work->facts, .sql = body.substr(0, body.find('\0'))};
 }
 
 /// Another statement of a transaction sees what was committed before it.
@@ -96,7 +96,7 @@ bool is_read_committed(const session_state& session)
 }
 
 /// Appends the replies that a server would have sent.
-void add_answer(session_state& session, const asked_read& read, const cached_result& known)
+void add_answer(session_state& session, const cacheable_read& read, const cached_result& known)
 {
     auto& out = session.home().replies;
     const auto add = [&out](std::string_view messages) {
@@ -126,7 +126,7 @@ void add_answer(session_state& session, const asked_read& read, const cached_res
 
 }  // namespace
 
-std::optional<asked_read> asked_read_of(const session_state& session, const unit& what)
+std::optional<cacheable_read> cacheable_read_of(const session_state& session, const unit& what)
 {
     auto read = read_of(session, what);
     const bool is_read = read && *read->facts && !(*read->facts)->is_multi() &&
@@ -134,7 +134,7 @@ std::optional<asked_read> asked_read_of(const session_state& session, const unit
     return is_read ? read : std::nullopt;
 }
 
-cache_refusal judge_session(session_state& session, const asked_read& read)
+cache_refusal judge_session(session_state& session, const cacheable_read& read)
 {
     auto& record = session.record;
     if (session.status() != 'I') {
@@ -142,7 +142,7 @@ cache_refusal judge_session(session_state& session, const asked_read& read)
                              !record.tracker.traits().transaction_written && !read.statement;
         if (!is_free || !is_read_committed(session)) return cache_refusal::in_transaction;
     }
-    if (record.tracker.is_pinned() || session.binding.has_state() ||
+    if (record.tracker.is_pinned() || session.pinning.has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
         session.doubts.void_facts() || is_in_doubt(session))
         return cache_refusal::session_state;
@@ -168,7 +168,7 @@ std::uint64_t defaults_at(const session_state& session, int node)
     return found;
 }
 
-std::string_view key_of(session_state& session, const asked_read& read, std::uint64_t defaults)
+std::string_view key_of(session_state& session, const cacheable_read& read, std::uint64_t defaults)
 {
     const auto& pool = *session.client.pool;
     cache_key key{session.home().cache_key, pool.database, pool.user, read.sql};
@@ -190,7 +190,8 @@ std::string_view key_of(session_state& session, const asked_read& read, std::uin
     return key.text();
 }
 
-bool tell_result(session_state& session, const asked_read& read, const cached_result& known)
+bool build_cached_reply(session_state& session, const cacheable_read& read,
+                        const cached_result& known)
 {
     if (read.wants_description && known.description.empty()) return false;
     auto& home = session.home();
@@ -205,7 +206,7 @@ bool tell_result(session_state& session, const asked_read& read, const cached_re
     return true;
 }
 
-void end_told_unit(session_state& session, const unit& what, const asked_read& read)
+void send_cached_reply(session_state& session, const unit& what, const cacheable_read& read)
 {
     auto& client = session.client;
     client.send_replies();

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 /// A read as a client asks for it. All that it points to belongs to the unit at hand, and its texts
 /// are in the client's input.
-struct asked_read {
+struct cacheable_read {
     const routing::query_facts_ptr* facts = nullptr;
     std::string_view sql{};
     const prepared_statement* statement =
@@ -21,17 +21,18 @@ struct asked_read {
 };
 
 /// The single SELECT that the unit at hand is. Nothing: it is something else, or asks for a part.
-std::optional<asked_read> asked_read_of(const session_state& session, const unit& what);
+std::optional<cacheable_read> cacheable_read_of(const session_state& session, const unit& what);
 /// Whether its result depends, as far as the session goes, on nothing but what key_of() tells.
-routing::cache_refusal judge_session(session_state& session, const asked_read& read);
+routing::cache_refusal judge_session(session_state& session, const cacheable_read& read);
 /// What stands behind the session's settings at that node; server_link tells the values. Where it
 /// has no link, those of the one that it would get.
 std::uint64_t defaults_at(const session_state& session, int node);
 /// Whose the result is. Valid until the next call on this worker.
-std::string_view key_of(session_state& session, const asked_read& read, std::uint64_t defaults);
+std::string_view key_of(session_state& session, const cacheable_read& read, std::uint64_t defaults);
 /// Answers it as a server would have. False: the client wants a description, and there is none.
-bool tell_result(session_state& session, const asked_read& read, const cached_result& known);
+bool build_cached_reply(session_state& session, const cacheable_read& read,
+                        const cached_result& known);
 /// What has been answered so is no server's any more.
-void end_told_unit(session_state& session, const unit& what, const asked_read& read);
+void send_cached_reply(session_state& session, const unit& what, const cacheable_read& read);
 
 }  // namespace pgtorii::core

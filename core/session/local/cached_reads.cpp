@@ -20,8 +20,8 @@ namespace {
 constexpr std::size_t other_reply_bytes = 64;
 
 /// The tables as they are now. Nothing: one of them is being written.
-std::optional<std::vector<seen_table>> look_at_tables(session_state& session,
-                                                      const routing::catalog_facts& catalog)
+std::optional<std::vector<seen_table>> read_table_versions(session_state& session,
+                                                           const routing::catalog_facts& catalog)
 {
     std::vector<seen_table> seen;
     auto& tables = session.cluster().cache->tables;
@@ -57,11 +57,11 @@ bool shows_last_writes(session_state& session, int node, const std::vector<seen_
 
 }  // namespace
 
-judged_read judge_read(session_state& session, const asked_read& read)
+judged_read judge_read(session_state& session, const cacheable_read& read)
 {
     const auto& settings = *session.client.settings;
     const auto content = routing::content_of(*read.facts);
-    const auto* const catalog = content ? ask_behind(session, content) : nullptr;
+    const auto* const catalog = content ? find_or_request_facts(session, content) : nullptr;
     const routing::cache_lists lists{settings.cache_safe_memqcache_table_list.get(),
                                      settings.cache_unsafe_memqcache_table_list.get()};
     auto why = routing::judge_caching(**read.facts, read.sql, catalog, lists);
@@ -79,7 +79,7 @@ cache_refusal begin_recording(session_state& session, wanted_read what,
     begun.ticket = session.cluster().causal.last_ticket();
     begun.made_at = session.home().loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
-        auto seen = look_at_tables(session, catalog);
+        auto seen = read_table_versions(session, catalog);
         if (!seen) return cache_refusal::being_written;
         if (!shows_last_writes(session, what.node, *seen)) return cache_refusal::not_replayed;
         begun.made_from = std::move(*seen);
@@ -90,14 +90,14 @@ cache_refusal begin_recording(session_state& session, wanted_read what,
     return cache_refusal::none;
 }
 
-bool answer_from_cache(session_state& session, const unit& what, const unit_route& way)
+bool answer_from_cache(session_state& session, const unit& what, const unit_route& route)
 {
     session.recorded = nullptr;
-    const auto read = asked_read_of(session, what);
+    const auto read = cacheable_read_of(session, what);
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
-    const auto defaults = defaults_at(session, way.node);
+    const auto defaults = defaults_at(session, route.node);
     const auto key = key_of(session, *read, defaults);
     const auto hash = cache.results.hash_of(key);
     // Most texts come once: to keep them would cost more than it saves.
@@ -116,17 +116,17 @@ bool answer_from_cache(session_state& session, const unit& what, const unit_rout
             cache.results.find(static_cast<std::size_t>(home.loop.index()), key, hash,
                                home.loop.now(), [&](const cached_result& known) {
                                    return (!known.made_from.empty() || known.ticket >= oldest) &&
-                                          tell_result(session, *read, known);
+                                          build_cached_reply(session, *read, known);
                                });
         if (is_told) {
-            end_told_unit(session, what, *read);
+            send_cached_reply(session, what, *read);
             return true;
         }
         if (has_met) {
             const auto judged = judge_read(session, *read);
             why = judged.why;
             if (why == cache_refusal::none) {
-                why = begin_recording(session, {std::string{key}, defaults, way.node},
+                why = begin_recording(session, {std::string{key}, defaults, route.node},
                                       *judged.catalog);
             }
         }
@@ -140,7 +140,7 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
 {
     auto* const cache = session.cluster().cache;
     if (!cache) return "memory_cache_enabled is off";
-    const asked_read read{.facts = &facts, .sql = sql};
+    const cacheable_read read{.facts = &facts, .sql = sql};
     auto why = judge_session(session, read);
     if (why == cache_refusal::none) {
         const bool is_known = cache->results.find(

@@ -8,8 +8,8 @@
 namespace pgtorii::core {
 
 /// Answers the unit at hand from the cache, without a link or a turn. False: a server has to, and
-/// its answer is recorded if it may be kept. `way`: where it would go.
-bool answer_from_cache(session_state& session, const unit& what, const unit_route& way);
+/// its answer is recorded if it may be kept. `route`: where it would go.
+bool answer_from_cache(session_state& session, const unit& what, const unit_route& route);
 /// The unit at hand has been answered to its end: keeps what was recorded, if this link is one that
 /// was judged.
 void keep_recorded(session_state& session, const server_link& link);
@@ -24,7 +24,7 @@ struct judged_read {
     routing::cache_refusal why = routing::cache_refusal::none;
     const routing::catalog_facts* catalog = nullptr;
 };
-judged_read judge_read(session_state& session, const asked_read& read);
+judged_read judge_read(session_state& session, const cacheable_read& read);
 /// Who would get the answer of that node.
 struct wanted_read {
     std::string key;

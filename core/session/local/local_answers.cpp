@@ -121,9 +121,8 @@ task<> answer_after_census(session_state& session, const unit& what)
     client.deadline_has_passed = false;
     if (client.is_over()) co_return;
     if (!taking->is_complete()) {
-        client.tell_not_served(
-            {.sqlstate = "58000", .message = "the sessions could not be counted"});
-        skip_unit(session, what);
+        client.send_refusal({.sqlstate = "58000", .message = "the sessions could not be counted"});
+        skip_request(session, what);
         co_return;
     }
     const census seen{.sessions = taking->collect(),
@@ -132,14 +131,14 @@ task<> answer_after_census(session_state& session, const unit& what)
     answer_locally(session, what, &seen);
 }
 
-bool tells_of_servers(const session_state& session, const unit& what)
+bool shows_unsettled_nodes(const session_state& session, const unit& what)
 {
     return what.type == unit::kind::query &&
            session.work->facts->first().kind == statement_kind::pool_show &&
            !session.cluster().view->is_settled();
 }
 
-task<> wait_for_verdicts(session_state& session)
+task<> wait_for_node_status(session_state& session)
 {
     auto& client = session.client;
     auto& home = session.home();
@@ -147,7 +146,7 @@ task<> wait_for_verdicts(session_state& session)
         if (node.is_doubtful) session.cluster().report_trouble(node.id);
     }
     runtime::deadline pause{client.events, event_pause};
-    home.loop.arm(pause, verdict_patience);
+    home.loop.arm(pause, node_status_wait);
     session.lease.waits_for_view = true;
     while (!session.cluster().view->is_settled() && !client.is_over() && !client.pause_has_passed)
         client.note(co_await client.events);

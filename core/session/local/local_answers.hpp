@@ -14,9 +14,9 @@ bool needs_census(const session_state& session, const unit& what);
 /// Answers a command after all workers have told of their sessions, or tells why not.
 runtime::task<> answer_after_census(session_state& session, const unit& what);
 /// It shows how servers stand, and the control plane isn't sure of one.
-bool tells_of_servers(const session_state& session, const unit& what);
+bool shows_unsettled_nodes(const session_state& session, const unit& what);
 /// Scripts stop a server and ask at once what has become of it. At Pgpool-II a session that asks
 /// has found it gone itself.
-runtime::task<> wait_for_verdicts(session_state& session);
+runtime::task<> wait_for_node_status(session_state& session);
 
 }  // namespace pgtorii::core

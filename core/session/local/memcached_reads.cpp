@@ -31,7 +31,7 @@ task<shared_results::sight> look(session_state& session, const routing::catalog_
     };
     add(database, {});
     for (const auto& each : catalog.tables) add(database, each);
-    auto found = co_await look_at_shared(session, std::move(tables), std::move(item));
+    auto found = co_await look_up_in_memcached(session, std::move(tables), std::move(item));
     // What another pgtorii has written a standby of ours may not have yet.
     for (std::size_t i = 0; i < found.versions.size(); ++i) {
         if (known[i]->is_new_elsewhere(std::hash<std::string>{}(found.versions[i])))
@@ -41,17 +41,17 @@ task<shared_results::sight> look(session_state& session, const routing::catalog_
 }
 
 /// `none`: it has been answered, or its answer is recorded.
-task<cache_refusal> answer(session_state& session, const unit& what, const unit_route& way,
+task<cache_refusal> answer(session_state& session, const unit& what, const unit_route& route,
                            bool& is_told)
 {
     auto& cache = *session.cluster().cache;
-    auto read = *asked_read_of(session, what);
+    auto read = *cacheable_read_of(session, what);
     const auto judged = judge_read(session, read);
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
     const auto catalog = *judged.catalog;  // it may be forgotten meanwhile
     const std::uint64_t generation = session.catalog().generation;
-    const auto defaults = defaults_at(session, way.node);
+    const auto defaults = defaults_at(session, route.node);
     std::string key{key_of(session, read, defaults)};
     const auto item = short_name(key);
     auto seen = co_await look(session, catalog, item);
@@ -61,38 +61,38 @@ task<cache_refusal> answer(session_state& session, const unit& what, const unit_
         co_return cache_refusal::being_written;
     const bool are_facts_old =
         generation != session.catalog().generation || !is_catalog_confirmed(session);
-    if (are_facts_old && !routing::is_nameless(**asked_read_of(session, what)->facts))
+    if (are_facts_old && !routing::is_nameless(**cacheable_read_of(session, what)->facts))
         co_return cache_refusal::catalog_unknown;
-    read = *asked_read_of(session, what);  // the client's input may be elsewhere
+    read = *cacheable_read_of(session, what);  // the client's input may be elsewhere
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
-    is_told = known && tell_result(session, read, *known);
+    is_told = known && build_cached_reply(session, read, *known);
     if (is_told) {
-        end_told_unit(session, what, read);
+        send_cached_reply(session, what, read);
         co_return cache_refusal::none;
     }
-    const auto why = begin_recording(session, {std::move(key), defaults, way.node}, catalog);
+    const auto why = begin_recording(session, {std::move(key), defaults, route.node}, catalog);
     if (session.recorded) session.recorded->versions = std::move(seen.versions);
     co_return why;
 }
 
 }  // namespace
 
-task<bool> answer_from_shared(session_state& session, const unit& what, const unit_route& way)
+task<bool> answer_from_memcached(session_state& session, const unit& what, const unit_route& route)
 {
     session.recorded = nullptr;
-    const auto read = asked_read_of(session, what);
+    const auto read = cacheable_read_of(session, what);
     if (!read) co_return false;
     auto why = judge_session(session, *read);
     bool is_told = false;
-    if (why == cache_refusal::none) why = co_await answer(session, what, way, is_told);
+    if (why == cache_refusal::none) why = co_await answer(session, what, route, is_told);
     if (why == cache_refusal::catalog_unknown && session.work->way.has_looked_at_shared) {
         // memcached has told of DDL through another pgtorii.
-        const auto text = *asked_read_of(session, what)->facts;
+        const auto text = *cacheable_read_of(session, what)->facts;
         const auto until =
             session.home().loop.now() + session.client.settings->catalog_wait_timeout;
         while (lacks_facts(session, text) && co_await wait_for_facts(session, text, until)) {
         }
-        if (!session.client.is_over()) why = co_await answer(session, what, way, is_told);
+        if (!session.client.is_over()) why = co_await answer(session, what, route, is_told);
     }
     if (!is_told) session.cluster().cache->count_miss(session.home().loop.index(), why);
     co_return is_told;

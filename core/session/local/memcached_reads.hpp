@@ -6,7 +6,7 @@
 namespace pgtorii::core {
 
 /// answer_from_cache() where results are in memcached.
-runtime::task<bool> answer_from_shared(session_state& session, const unit& what,
-                                       const unit_route& way);
+runtime::task<bool> answer_from_memcached(session_state& session, const unit& what,
+                                          const unit_route& route);
 
 }  // namespace pgtorii::core

@@ -189,7 +189,7 @@ void client::send_error(const protocol::pg_error& error)
     send_replies();
 }
 
-void client::tell_not_served(const protocol::pg_error& otherwise)
+void client::send_refusal(const protocol::pg_error& otherwise)
 {
     if (is_over()) return;
     const protocol::pg_error cancelled{.sqlstate = "57014",

@@ -150,7 +150,7 @@ public:
         return check_message_size(header, settings->message_size_max);
     }
     /// Why a unit that waited is not served: the client has cancelled it, or `otherwise`.
-    void tell_not_served(const protocol::pg_error& otherwise);
+    void send_refusal(const protocol::pg_error& otherwise);
     /// A message that may not come, or not now, or is longer than it may be: where the next one
     /// begins can't be known.
     void refuse_message(protocol::frame_header header);

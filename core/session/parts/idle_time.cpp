@@ -4,33 +4,33 @@
 
 namespace pgtorii::core {
 
-void silence::start(bool is_open)
+void idle_time::start(bool is_open)
 {
     since_ = client_.home.loop.now();
     const auto limit = idle_limit_of(*client_.settings, is_open);
     if (limit.what != idle_limit::kind::none) client_.home.loop.arm(client_.deadline, limit.length);
 }
 
-void silence::stop()
+void idle_time::stop()
 {
     since_ = {};
     client_.deadline.disarm();
     client_.deadline_has_passed = false;
 }
 
-bool silence::tell_of_limit(bool is_open)
+bool idle_time::report_limit(bool is_open)
 {
     tell(idle_limit_of(*client_.settings, is_open));
     return true;
 }
 
-void silence::evict()
+void idle_time::evict()
 {
     tell({idle_limit::kind::recovery, client_.settings->client_idle_limit_in_recovery});
     client_.is_ending = true;
 }
 
-void silence::tell(const idle_limit& passed)
+void idle_time::tell(const idle_limit& passed)
 {
     const auto told = idle_limit_error(passed);
     client_.log(config::message_level::log,

@@ -7,9 +7,9 @@ namespace pgtorii::core {
 
 /// The time in which a client says nothing and is waited for, and what it may take. `is_open`: the
 /// client keeps a transaction open, a failed one or that of an unfinished unit included.
-class silence {
+class idle_time {
 public:
-    explicit silence(client& whose) : client_(whose) {}
+    explicit idle_time(client& whose) : client_(whose) {}
 
     /// Before a wait for the client's next message. One that has not taken its replies yet is slow,
     /// not idle.
@@ -31,7 +31,7 @@ public:
     /// Then the client has been told, and the session is to end.
     bool is_too_long(bool is_open)
     {
-        return is_now() && client_.deadline_has_passed && tell_of_limit(is_open);
+        return is_now() && client_.deadline_has_passed && report_limit(is_open);
     }
     /// Ends the session for client_idle_limit_in_recovery.
     void evict();
@@ -40,7 +40,7 @@ private:
     void tell(const idle_limit& passed);
     void start(bool is_open);
     void stop();
-    bool tell_of_limit(bool is_open);
+    bool report_limit(bool is_open);
 
     client& client_;
     clock::time_point since_{};  // epoch: the client waits for us, or is being served

@@ -8,7 +8,7 @@ namespace pgtorii::core {
 
 namespace {
 
-constexpr std::string_view own_name = "pgtorii: brings a statement";
+constexpr std::string_view internal_name = "pgtorii: brings a statement";
 
 }  // namespace
 
@@ -19,20 +19,20 @@ void send_built(session_state& session, server_link& link)
     built.clear();
 }
 
-void send_own_query(session_state& session, server_link& link, std::string_view sql)
+void send_internal_query(session_state& session, server_link& link, std::string_view sql)
 {
     always_assert(session.home().replies.is_empty());
     session.home().replies.query(sql);
     send_built(session, link);
     link.statements.erase(std::string{});
-    link.ledger.expect(protocol::expected_kind::query, own_tag, true);
+    link.ledger.expect(protocol::expected_kind::query, internal_tag, true);
 }
 
-void send_own_sync(session_state& session, server_link& link)
+void send_internal_sync(session_state& session, server_link& link)
 {
     session.home().replies.sync();
     send_built(session, link);
-    link.ledger.expect(protocol::expected_kind::sync, own_tag, true);
+    link.ledger.expect(protocol::expected_kind::sync, internal_tag, true);
 }
 
 void run_within(session_state& session, server_link& link, std::string_view sql, std::uint32_t tag)
@@ -40,9 +40,9 @@ void run_within(session_state& session, server_link& link, std::string_view sql,
     using protocol::expected_kind;
     auto& out = session.home().replies;
     // One that has failed has left it there.
-    out.close_statement(own_name);
-    out.parse(own_name, sql).bind(own_name, own_name).execute(own_name);
-    out.close_portal(own_name).close_statement(own_name);
+    out.close_statement(internal_name);
+    out.parse(internal_name, sql).bind(internal_name, internal_name).execute(internal_name);
+    out.close_portal(internal_name).close_statement(internal_name);
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,
                             expected_kind::execute, expected_kind::close, expected_kind::close})
         link.ledger.expect(kind, tag, true);
@@ -51,9 +51,12 @@ void run_within(session_state& session, server_link& link, std::string_view sql,
 void parse_within(session_state& session, server_link& link, std::string_view sql)
 {
     using protocol::expected_kind;
-    session.home().replies.close_statement(own_name).parse(own_name, sql).close_statement(own_name);
+    session.home()
+        .replies.close_statement(internal_name)
+        .parse(internal_name, sql)
+        .close_statement(internal_name);
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::close})
-        link.ledger.expect(kind, own_tag, true);
+        link.ledger.expect(kind, internal_tag, true);
 }
 
 void close_on_link(session_state& session, server_link& link, const std::string& name)
@@ -61,7 +64,7 @@ void close_on_link(session_state& session, server_link& link, const std::string&
     session.home().replies.close_statement(name);
     send_built(session, link);
     link.note_close_sent(name);
-    link.ledger.expect(protocol::expected_kind::close, own_tag, true);
+    link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
 }
 
 void ask_for_replies(session_state& session, server_link& link)
@@ -75,7 +78,7 @@ void leave_shared_transaction(session_state& session, server_link& link)
 {
     link.in_shared_transaction = false;
     link.transaction_settings = 0;
-    send_own_query(session, link, "ROLLBACK");
+    send_internal_query(session, link, "ROLLBACK");
 }
 
 }  // namespace pgtorii::core

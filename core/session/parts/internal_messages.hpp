@@ -12,16 +12,16 @@ namespace pgtorii::core {
 // and after, and the link's ledger knows them as ours: their answers are swallowed.
 
 /// The ledger tag of what the session sends for itself and keeps no row for.
-inline constexpr std::uint32_t own_tag = 0xffff'ffff;
+inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
 /// That of what is brought just before a message that needs it: an error of it is the client's.
-inline constexpr std::uint32_t brought_tag = 0xffff'fffe;
+inline constexpr std::uint32_t replay_tag = 0xffff'fffe;
 
 /// Sends what was built in the reply buffer.
 void send_built(session_state& session, server_link& link);
 /// Ends the unnamed statement there, as any Query does; the session may still mean its own.
-void send_own_query(session_state& session, server_link& link, std::string_view sql);
+void send_internal_query(session_state& session, server_link& link, std::string_view sql);
 /// Ends messages of ours on an idle link.
-void send_own_sync(session_state& session, server_link& link);
+void send_internal_sync(session_state& session, server_link& link);
 /// Adds a statement of ours to the reply buffer, as part of an extended unit.
 void run_within(session_state& session, server_link& link, std::string_view sql, std::uint32_t tag);
 /// As run_within(), but the statement is only parsed.

@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-void binding::pin(const char* why, pin_end until, std::uint8_t traces)
+void pinning::pin(const char* why, pin_end until, std::uint8_t traces)
 {
     traces_ |= traces;
     is_by_standbys_ = false;
@@ -18,13 +18,13 @@ void binding::pin(const char* why, pin_end until, std::uint8_t traces)
     list(why);
 }
 
-void binding::note_unpooled()
+void pinning::note_unpooled()
 {
     list("pgtorii does not know the password");
     is_unpooled_ = true;
 }
 
-void binding::list(const char* why)
+void pinning::list(const char* why)
 {
     if (is_unpooled_) return;
     is_listed_ = true;
@@ -37,7 +37,7 @@ void binding::list(const char* why)
                              .since = std::chrono::system_clock::now()});
 }
 
-void binding::unpin()
+void pinning::unpin()
 {
     is_lasting_ = false;
     traces_ = 0;
@@ -45,7 +45,7 @@ void binding::unpin()
     unlist();
 }
 
-void binding::unlist()
+void pinning::unlist()
 {
     if (!is_unpooled_ && std::exchange(is_listed_, false))
         client_.cluster().pins.remove(client_.identity());

@@ -13,7 +13,7 @@ namespace pgtorii::core {
 /// Invariants:
 /// - The pin board lists a session exactly while it is pinned or unpooled.
 /// - Who is pinned until DISCARD ALL stays so, whatever a server says.
-class binding {
+class pinning {
 public:
     /// What ends a pin: the session's end or DISCARD ALL, or also what the server says.
     enum class pin_end : std::uint8_t { discard, audit };
@@ -27,14 +27,14 @@ public:
         anything = 16,  ///< Settings and prepared statements, too: code of users has run.
     };
 
-    explicit binding(client& whose) : client_(whose) {}
-    ~binding()
+    explicit pinning(client& whose) : client_(whose) {}
+    ~pinning()
     {
         is_unpooled_ = false;
         unlist();
     }
-    binding(const binding&) = delete;
-    binding& operator=(const binding&) = delete;
+    pinning(const pinning&) = delete;
+    pinning& operator=(const pinning&) = delete;
 
     void pin(const char* why, pin_end until, std::uint8_t traces);
     void unpin();

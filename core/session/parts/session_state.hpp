@@ -41,9 +41,9 @@ struct session_state {
     session_record record;
     core::transaction transaction{record.tracker};
     core::lease lease{client, record, transaction};
-    core::binding binding{client};
+    core::pinning pinning{client};
     causal_reads causal{client, lease};
-    core::silence silence{client};
+    core::idle_time idle_time{client};
     client_stream stream;
     int balanced_node = -1;  ///< Its load balance node.
     core::doubts doubts;
@@ -70,7 +70,7 @@ struct session_state {
     bool is_open() const { return status() != 'I' || transaction.is_in_unit(); }
     /// What it has on the primary can't be made again elsewhere. What code of users may have left
     /// there, and an audit would look for, does not count.
-    bool is_bound() const { return lease.is_exclusive || binding.is_certain(); }
+    bool is_bound() const { return lease.is_exclusive || pinning.is_certain(); }
     /// A link is of no use any more.
     void drop(server_link& link)
     {

@@ -43,11 +43,11 @@ bool commits_and_goes_on(const session_state& session)
 
 }  // namespace
 
-task<bool> remake_transaction(session_state& session, unit& what)
+task<bool> replace_lost_transaction(session_state& session, unit& what)
 {
     auto& client = session.client;
     auto& transaction = session.transaction;
-    (void)route_unit(session, what);
+    (void)route_request(session, what);
     const bool is_query = what.type == unit::kind::query && what.is_whole;
     const auto* const end = is_query ? plain_end(session) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
@@ -64,17 +64,17 @@ task<bool> remake_transaction(session_state& session, unit& what)
         if (end) transaction.end_gone();
         client.send_replies();
         if (is_query) end_unnamed(session);
-        skip_unit(session, what);
+        skip_request(session, what);
         co_return false;
     }
     const auto untold = transaction.begin_remaking();
-    auto way = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
-    auto* const link = co_await link_for(session, way);
+    auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
+    auto* const link = co_await check_out_link(session, route);
     bool is_made = false;
     if (link && !client.is_over()) {
-        (void)co_await run_own(session, *link,
-                               session.record.tracker.modes().begin_statement(false));
-        if (!link->is_spoiled) (void)co_await run_own(session, *link, failing_statement);
+        (void)co_await run_internal(session, *link,
+                                    session.record.tracker.modes().begin_statement(false));
+        if (!link->is_spoiled) (void)co_await run_internal(session, *link, failing_statement);
         is_made = !link->is_spoiled && link->status == 'E';
     }
     if (client.is_over()) co_return false;
@@ -86,9 +86,9 @@ task<bool> remake_transaction(session_state& session, unit& what)
     transaction.end_remaking({}, {});
     if (link) {
         session.drop(*link);
-        client.send_error(rolled_back_error(way.node));
+        client.send_error(rolled_back_error(route.node));
     }
-    skip_unit(session, what);
+    skip_request(session, what);
     co_return false;
 }
 

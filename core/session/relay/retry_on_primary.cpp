@@ -17,7 +17,7 @@ using runtime::task;
 
 namespace {
 
-std::string_view text_of_repaired(const session_state& session)
+std::string_view text_of_retried(const session_state& session)
 {
     auto& work = *session.work;
     if (work.now.is_query) {
@@ -31,7 +31,7 @@ std::string_view text_of_repaired(const session_state& session)
 
 }  // namespace
 
-task<bool> repair_after_loss(session_state& session, server_link& link)
+task<bool> may_retry_after_loss(session_state& session, server_link& link)
 {
     auto& work = *session.work;
     const bool is_down = work.repair.may_run_again() && co_await is_gone(session, link.node());
@@ -41,7 +41,7 @@ task<bool> repair_after_loss(session_state& session, server_link& link)
     co_return true;
 }
 
-task<server_link*> run_repair(session_state& session, const unit& what)
+task<server_link*> retry_on_primary(session_state& session, const unit& what)
 {
     auto& work = *session.work;
     auto& client = session.client;
@@ -52,11 +52,11 @@ task<server_link*> run_repair(session_state& session, const unit& what)
                "a read that a standby could not serve is run again on the primary");
     // Nothing of it is on the primary that there was when it began, and another one may be there.
     session.transaction.move_unit(-1);
-    unit_route way =
+    unit_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, what, true);
-    auto* const link = co_await link_for(session, way);
+    auto* const link = co_await check_out_link(session, route);
     if (client.is_over()) co_return nullptr;
     if (!link) {
         end_writes(session);  // that were announced
@@ -78,7 +78,7 @@ task<server_link*> run_repair(session_state& session, const unit& what)
 void remember_refusal(session_state& session)
 {
     if (!session.work->now.has_failed && !session.client.is_over())
-        remember_write(session, text_of_repaired(session));
+        remember_write(session, text_of_retried(session));
 }
 
 }  // namespace pgtorii::core

@@ -13,24 +13,24 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
 {
     auto& work = *session.work;
     auto& client = session.client;
-    auto way = route_unit(session, what);
+    auto route = route_request(session, what);
     const auto start = session.home().loop.now();
     const auto catalog_until = start + client.settings->catalog_wait_timeout;
     const auto replay_until = start + client.settings->causal_reads_timeout;
-    while (!client.is_over() && !client.wants_cancel && must_wait(session, way)) {
-        if (must_audit(session, way)) {
-            co_await audit_for_unit(session, way);
+    while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
+        if (must_check_state(session, route)) {
+            co_await check_state_for_request(session, route);
         } else if (work.question) {
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
         } else {
             co_await session.causal.wait_for_sample(work.way.reader_node, replay_until);
             work.way.has_waited = session.home().loop.now() >= replay_until;
         }
-        way = route_unit(session, what);
+        route = route_request(session, what);
     }
     work.way.has_waited = true;
-    if (must_answer_locally(session, way)) way = route_unit(session, what);
-    co_return way;
+    if (must_answer_locally(session, route)) route = route_request(session, what);
+    co_return route;
 }
 
 }  // namespace pgtorii::core

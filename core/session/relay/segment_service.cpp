@@ -42,12 +42,12 @@ task<bool> settle(session_state& session, server_link& link)
 
 /// The link for a segment that `link` can't serve. Null: there is none, and the client has been
 /// told (or is gone).
-task<server_link*> link_elsewhere(session_state& session, unit_route& way)
+task<server_link*> link_elsewhere(session_state& session, unit_route& route)
 {
-    auto* there = session.lease.link_to(way.node);
+    auto* there = session.lease.link_to(route.node);
     const bool is_of_unit = there && there->ledger.awaits_sync() && there->ledger.is_settled();
-    if (!is_of_unit) there = ready_link(session, way.node);
-    if (!there) there = co_await make_link_ready(session, way);
+    if (!is_of_unit) there = ready_link(session, route.node);
+    if (!there) there = co_await make_link_ready(session, route);
     co_return there;
 }
 
@@ -76,15 +76,15 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
         co_return nothing;
     default: break;
     }
-    auto way = route_extended(session, more);
-    if (must_wait(session, way)) {
+    auto route = route_extended(session, more);
+    if (must_wait(session, route)) {
         // Nothing may be told to the client, whatever comes of the wait, before what it has asked.
         if (!co_await settle(session, link)) co_return stopped;
-        way = co_await wait_to_route(session, more);
+        route = co_await wait_to_route(session, more);
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
-            client.tell_not_served({});
-            abandon_unit(session);
+            client.send_refusal({});
+            abandon_request(session);
             co_return served_segment{};
         }
     }
@@ -92,20 +92,20 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     auto* there = &link;
     // After an error only its Sync is left of the unit, and that is this server's. So is whatever
     // comes while it takes COPY data.
-    if (link.ledger.is_skipping() || link.ledger.is_copying_in()) way.node = link.node();
-    if (way.node != link.node()) {
+    if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
+    if (route.node != link.node()) {
         // After an error the segment is dropped with the rest.
         if (!co_await settle(session, link)) co_return stopped;
         if (more.bytes == 0) need_statements_of_query(session);
-        there = co_await link_elsewhere(session, way);
+        there = co_await link_elsewhere(session, route);
         if (client.is_over()) co_return nothing;
         if (!there) {
-            abandon_unit(session);
+            abandon_request(session);
             co_return served_segment{};
         }
     }
-    session.work->way.reason = way.choice.reason;
-    send_unit(session, *there, more);
+    session.work->way.reason = route.choice.reason;
+    send_request(session, *there, more);
     co_return served_segment{there, true};
 }
 

@@ -146,7 +146,7 @@ unit_route route_extended(session_state& session, unit& what)
     if (is_first) {
         work.names.clear();
         work.portals.forget_journal();
-        if (const auto way = route_single_read(session, what)) return *way;
+        if (const auto route = route_single_read(session, what)) return *route;
     }
     work.way.is_pipeline = !is_first || !what.has_end || execute_count(session, what) > 1;
     work.names.begin_segment();
@@ -164,23 +164,23 @@ unit_route route_extended(session_state& session, unit& what)
     // What is too long, or no message of the extended protocol, is the next segment's business.
     if (what.bytes > 0) what.is_whole = true;
     work.way.has_end = is_first && what.has_end;
-    unit_route way;
+    unit_route route;
     if (!what.is_whole || has_begun_on_main(session))
         where.what = std::max(where.what, place::kind::main);
     if (where.what == place::kind::at_node) {
-        way = {.node = where.node, .choice = where.why};
+        route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {
-        way = {.node = work.now.node, .choice = where.why};
+        route = {.node = work.now.node, .choice = where.why};
     } else {
         if (where.what != place::kind::balanced) where.why.target = target::primary;
-        way = resolve(session, where.why);
+        route = resolve(session, where.why);
     }
-    if (must_wait(session, way)) {
+    if (must_wait(session, route)) {
         // It will be read again, when more is known: what it has changed is as before.
         work.portals.go_back();
         work.names.go_back();
     }
-    return way;
+    return route;
 }
 
 void need_statements_of_query(session_state& session)

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 /// all.
 unit_route route_extended(session_state& session, unit& what);
 /// The way of any unit.
-inline unit_route route_unit(session_state& session, unit& what)
+inline unit_route route_request(session_state& session, unit& what)
 {
     return what.type == unit::kind::query ? route_query(session, what)
                                           : route_extended(session, what);

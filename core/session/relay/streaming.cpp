@@ -38,7 +38,7 @@ void prepare_query_within(session_state& session, server_link& link,
     work.needed_statements.clear();
     for (const auto& each : work.facts->statements) need_statement(session, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
-        if (lacks_statement(session, link, *each, each->name)) bring_within(session, link, *each);
+        if (lacks_statement(session, link, *each, each->name)) replay_within(session, link, *each);
     }
 }
 
@@ -113,7 +113,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     case 'Q':
         client.log_received(present.first(there));
         // A Query inside an extended unit ends it.
-        if (session.lease.links.size() > 1) end_unit_elsewhere(session, &link);
+        if (session.lease.links.size() > 1) end_request_elsewhere(session, &link);
         prepare_query_within(session, link, present.first(there), is_whole);
         link.ledger.expect(protocol::expected_kind::query);
         note_query_within(session, link, present.first(there), is_whole);

@@ -7,28 +7,28 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<bool> finish_own(session_state& session, server_link& link)
+task<bool> finish_internal(session_state& session, server_link& link)
 {
     auto& client = session.client;
     auto& own = session.work->own;
     own.has_failed = false;
     own.value.clear();
     own.error.reset();
-    bool goes_on = pump_own(session, link);
+    bool goes_on = pump_internal(session, link);
     while (goes_on && !link.ledger.is_idle()) {
         client.note(co_await client.events);
         // A client that has gone is no reason to stop while its links are being given back.
         const bool is_late = client.is_served ? client.is_gone : client.deadline_has_passed;
-        goes_on = !client.is_ending && !is_late && pump_own(session, link);
+        goes_on = !client.is_ending && !is_late && pump_internal(session, link);
     }
     if (!goes_on) link.is_spoiled = true;
     co_return goes_on && !own.has_failed;
 }
 
-task<bool> run_own(session_state& session, server_link& link, std::string_view sql)
+task<bool> run_internal(session_state& session, server_link& link, std::string_view sql)
 {
-    send_own_query(session, link, sql);
-    co_return co_await finish_own(session, link);
+    send_internal_query(session, link, sql);
+    co_return co_await finish_internal(session, link);
 }
 
 }  // namespace pgtorii::core

@@ -12,8 +12,8 @@ namespace pgtorii::core {
 
 /// Waits until all that was sent for ourselves has been answered. False: it failed, or the link is
 /// lost.
-runtime::task<bool> finish_own(session_state& session, server_link& link);
+runtime::task<bool> finish_internal(session_state& session, server_link& link);
 /// Runs a query and waits for its end.
-runtime::task<bool> run_own(session_state& session, server_link& link, std::string_view sql);
+runtime::task<bool> run_internal(session_state& session, server_link& link, std::string_view sql);
 
 }  // namespace pgtorii::core

@@ -50,13 +50,13 @@ constexpr bool ends_hold(char type)
 }
 
 /// A server that restarts after a crash tells its clients that they lose their connection.
-bool speaks_of_end(std::span<const std::byte> notice)
+bool is_crash_notice(std::span<const std::byte> notice)
 {
     return protocol::read_error(notice).sqlstate == "57P02";
 }
 
 /// Replies whose body tells the session something. Rows and COPY data pass by.
-constexpr bool is_looked_into(char type)
+constexpr bool is_inspected(char type)
 {
     switch (type) {
     case 'D':
@@ -69,7 +69,7 @@ constexpr bool is_looked_into(char type)
 }
 
 /// The first column of a row of our own query.
-void note_own_value(session_state& session, std::span<const std::byte> body)
+void note_internal_value(session_state& session, std::span<const std::byte> body)
 {
     if (body.size() < 6) return;
     const auto length = protocol::read_uint32(body.data() + 2);
@@ -90,7 +90,7 @@ void note_described(session_state& session, server_link& link, char type,
     const auto shape = [type, body] {
         return type == 'T' ? protocol::shape_of_row(body) : no_result_shape;
     };
-    if (what.tag == own_tag) {
+    if (what.tag == internal_tag) {
         work.own.shape = shape();
         return;
     }
@@ -304,7 +304,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     const bool is_ours = reply.what == protocol::verdict::swallow || work.repair.is_due();
     switch (type) {
     case 'D':
-        if (is_ours) note_own_value(session, body);
+        if (is_ours) note_internal_value(session, body);
         return !is_ours;
     case 'Z': {
         const auto status = protocol::read_ready_for_query(body);
@@ -345,7 +345,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case 's': work.executes.answered(reply.tag); return !is_ours;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return !work.own.is_at_work && !is_ours && !speaks_of_end(body);
+    case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(body);
     case 'A': return on_notification(session, link, body);
     case 'G':
         // COPY ... FROM STDIN: the client's data belongs to this unit; an extended one still needs
@@ -406,7 +406,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         if (!protocol::is_possible(protocol::server_lengths, *header)) return std::nullopt;
         const auto there = std::min(bytes.size() - at, header->total());
         const bool is_whole = there == header->total();
-        if (!is_whole && is_looked_into(header->type)) {
+        if (!is_whole && is_inspected(header->type)) {
             if (header->total() <= seen_bytes_max || there < error_bytes_min) break;
         }
         if (!is_whole && header->total() <= held_row_bytes_max) break;
@@ -478,7 +478,7 @@ bool pump_replies(session_state& session, server_link& link)
     return pump_link(session, link, [] { return false; });
 }
 
-bool pump_own(session_state& session, server_link& link)
+bool pump_internal(session_state& session, server_link& link)
 {
     session.work->own.is_at_work = true;
     const bool goes_on = pump_replies(session, link);

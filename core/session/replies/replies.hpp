@@ -41,6 +41,6 @@ bool pump_link(session_state& session, server_link& link, Feed feed)
 /// What a link owes; nothing more is sent there.
 bool pump_replies(session_state& session, server_link& link);
 /// What it owes is ours.
-bool pump_own(session_state& session, server_link& link);
+bool pump_internal(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

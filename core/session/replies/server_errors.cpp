@@ -30,8 +30,8 @@ std::string with_own_name(std::span<const std::byte> error, const prepared_state
 /// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
 /// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
 /// Its query goes to the primary from now on, and the client is told that it may try again.
-void tell_cursor_is_away(session_state& session, const server_link& link,
-                         const protocol::error_fields& said)
+void report_cursor_on_standby(session_state& session, const server_link& link,
+                              const protocol::error_fields& said)
 {
     const auto away = session.work->portals.statements_away(link.node());
     if (away.empty() || session.client.settings->repair_memory_size == 0) return;
@@ -73,7 +73,7 @@ void on_refusal_of_primary(session_state& session, const server_link& link,
     // It is in recovery, and so not what the view says; or the statement writes in a way that the
     // text does not show.
     if (said.sqlstate == "25006") session.cluster().report_trouble(link.node());
-    if (said.sqlstate == "34000") tell_cursor_is_away(session, link, said);
+    if (said.sqlstate == "34000") report_cursor_on_standby(session, link, said);
 }
 
 }  // namespace
@@ -86,8 +86,9 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
-    const bool is_brought = reply.tag == brought_tag ||
-                            (reply.kind == protocol::expected_kind::parse && reply.tag != own_tag);
+    const bool is_brought =
+        reply.tag == replay_tag ||
+        (reply.kind == protocol::expected_kind::parse && reply.tag != internal_tag);
     if (is_ours && !is_brought) {
         work.own.has_failed = true;
         work.own.value = fields.message.value_or(std::string_view{});

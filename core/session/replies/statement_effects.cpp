@@ -22,7 +22,7 @@ void note_cursor(session_state& session, std::string_view name, std::string_view
     // What is on a standby must not keep its name from another one.
     for (const auto& link : session.lease.links) {
         if (link->in_shared_transaction && link->ledger.is_idle())
-            send_own_query(session, *link, "CLOSE ALL");
+            send_internal_query(session, *link, "CLOSE ALL");
     }
     session.work->portals.close_all();
 }
@@ -38,14 +38,14 @@ void note_state(session_state& session, const server_link& link,
     };
     const bool listens = facts.kind == statement_kind::listen;
     const std::array causes{
-        cause{is_made && listens, "LISTEN", binding::listening},
-        cause{is_made && !listens, "LOAD", binding::anything},
+        cause{is_made && listens, "LISTEN", pinning::listening},
+        cause{is_made && !listens, "LOAD", pinning::anything},
         cause{facts.creates_temp && !facts.drops_at_commit, "temporary tables",
-              binding::temporary_tables},
-        cause{facts.calls_set_config, "set_config()", binding::anything},
-        cause{facts.takes_advisory_lock, "advisory locks", binding::advisory_locks},
-        cause{facts.holds_cursor, "a cursor WITH HOLD", binding::held_cursors},
-        cause{facts.effects_unknown, "a statement that may have any effect", binding::anything}};
+              pinning::temporary_tables},
+        cause{facts.calls_set_config, "set_config()", pinning::anything},
+        cause{facts.takes_advisory_lock, "advisory locks", pinning::advisory_locks},
+        cause{facts.holds_cursor, "a cursor WITH HOLD", pinning::held_cursors},
+        cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
     const bool is_lasting = facts.kind == statement_kind::load;
     const auto until = is_lasting              ? pin_end::discard
                        : facts.effects_unknown ? end_of_unknown(session)
@@ -53,7 +53,7 @@ void note_state(session_state& session, const server_link& link,
     bool is_first = true;
     for (const auto& each : causes) {
         if (!each.is_so) continue;
-        if (std::exchange(is_first, false)) session.binding.note_state(each.why, link.node());
+        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, link.node());
         pin(session, each.why, until, each.traces);
     }
 }
@@ -135,9 +135,9 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     if (facts.change == routing::setting_change::discard_all) {
         forget_statements(session, link, {});
         session.lease.forget_numbers();
-        session.binding.forget_state();
+        session.pinning.forget_state();
         // What was sent behind it in the same unit may have pinned anew.
-        if (!work.now.pins) session.binding.unpin();
+        if (!work.now.pins) session.pinning.unpin();
         if (record.tracker.unit_is_single()) {
             link.doubt = routing::doubt::none;
             session.doubts.of_namespace = session.doubts.has_temporary = false;
@@ -147,7 +147,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
                                 facts.calls_set_config || facts.effects_unknown ||
                                 facts.kind == statement_kind::execute;
     if (may_tell_names) {
-        look_at_parts(session, facts, [&](const auto& each) {
+        for_each_part(session, facts, [&](const auto& each) {
             record.custom_names.add(each, session.client.identity());
         });
     }

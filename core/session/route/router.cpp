@@ -94,7 +94,7 @@ routing::session_traits traits_for(session_state& session, const routing::query_
     known.session_pinned =
         known.session_pinned || !session.record.settings.is_certain() ||
         session.lease.is_exclusive ||
-        (is_primary_in_doubt(session) && (work.way.has_audited || !may_ask_primary(session)));
+        (is_primary_in_doubt(session) && (work.way.has_audited || !may_check_primary(session)));
     known.password_unknown = session.lease.is_exclusive;
     known.is_extended = is_extended;
     known.in_pipeline =
@@ -171,32 +171,33 @@ unit_route resolve(session_state& session, routing::decision why)
 {
     auto& work = *session.work;
     auto& lease = session.lease;
-    unit_route way{.node = lease.main_node(), .choice = why};
-    if (lease.is_exclusive && way.choice.target == target::balanced)
-        way.choice.target = target::primary;
-    if (way.choice.target != target::balanced) return way;
+    unit_route route{.node = lease.main_node(), .choice = why};
+    if (lease.is_exclusive && route.choice.target == target::balanced)
+        route.choice.target = target::primary;
+    if (route.choice.target != target::balanced) return route;
     if (!is_fit(session, work.way.reader_node)) choose_reader(session);
-    if (is_fit(session, work.way.reader_node)) way.node = work.way.reader_node;
-    if (way.node == lease.main_node()) way.choice.target = target::primary;
-    return way;
+    if (is_fit(session, work.way.reader_node)) route.node = work.way.reader_node;
+    if (route.node == lease.main_node()) route.choice.target = target::primary;
+    return route;
 }
 
-bool wants_primary_audited(session_state& session, const unit_route& way)
+bool wants_primary_checked(session_state& session, const unit_route& route)
 {
-    if (!is_primary_in_doubt(session) || !may_ask_primary(session) ||
+    if (!is_primary_in_doubt(session) || !may_check_primary(session) ||
         session.record.tracker.is_pinned_for_certain()) {
         return false;
     }
-    if (way.choice.target == target::balanced) return way.node != session.lease.main_node();
+    if (route.choice.target == target::balanced) return route.node != session.lease.main_node();
     const auto& facts = session.work->facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
     return is_read && session.status() == 'I' &&
-           (session.cluster().cache || (has_others && way.choice.reason == reason::session_pinned));
+           (session.cluster().cache ||
+            (has_others && route.choice.reason == reason::session_pinned));
 }
 
-bool has_standby_to_audit(const session_state& session)
+bool has_standby_to_check(const session_state& session)
 {
     const auto& lease = session.lease;
     // After a failover the link to the old primary is in no doubt of this kind.
@@ -206,26 +207,26 @@ bool has_standby_to_audit(const session_state& session)
            });
 }
 
-bool must_audit(session_state& session, const unit_route& way)
+bool must_check_state(session_state& session, const unit_route& route)
 {
     if (!session.doubts.of_links || session.work->way.has_audited || session.lease.is_exclusive)
         return false;
-    return has_standby_to_audit(session) || wants_primary_audited(session, way);
+    return has_standby_to_check(session) || wants_primary_checked(session, route);
 }
 
-bool must_wait(session_state& session, const unit_route& way)
+bool must_wait(session_state& session, const unit_route& route)
 {
-    if (must_audit(session, way)) return true;
+    if (must_check_state(session, route)) return true;
     return !session.work->way.has_waited &&
            (session.work->question ||
-            (way.choice.reason == reason::not_replayed && session.causal.can_wait()));
+            (route.choice.reason == reason::not_replayed && session.causal.can_wait()));
 }
 
-bool must_answer_locally(const session_state& session, const unit_route& way)
+bool must_answer_locally(const session_state& session, const unit_route& route)
 {
     return session.work->facts &&
            session.work->facts->first().kind == routing::statement_kind::explain_route &&
-           way.choice.target != routing::target::local;
+           route.choice.target != routing::target::local;
 }
 
 int node_of_cursor(const session_state& session, const routing::query_facts& facts)
@@ -281,15 +282,15 @@ std::vector<std::string> explain_route(session_state& session)
     if (!asked.inner) return {};
     const auto prepared = prepared_facts(session, *asked.inner);
     const auto known = traits_for(session, asked.inner, asked.value, prepared, false);
-    const auto way = resolve(session, judge(session, asked.inner, asked.value, false));
+    const auto route = resolve(session, judge(session, asked.inner, asked.value, false));
     const auto verdicts =
         routing::explain(*asked.inner, known, *session.cluster().view, *session.client.rules());
-    const bool has_node = way.choice.target != target::local;
-    auto lines = routing::lines_of(way.choice, has_node ? way.node : -1, verdicts);
-    const bool is_on_primary = way.choice.target != target::balanced;
+    const bool has_node = route.choice.target != target::local;
+    auto lines = routing::lines_of(route.choice, has_node ? route.node : -1, verdicts);
+    const bool is_on_primary = route.choice.target != target::balanced;
     for (auto& each : routing::lines_of(verdict_now(session, asked.inner, is_on_primary)))
         lines.push_back(std::move(each));
-    if (known.password_unknown && way.choice.reason != reason::password_unknown)
+    if (known.password_unknown && route.choice.reason != reason::password_unknown)
         lines.push_back(fmt::format("Pooling: {}", routing::text_of(reason::password_unknown)));
     return lines;
 }
@@ -307,27 +308,27 @@ int spare_reader(session_state& session)
     return -1;
 }
 
-bool serve_elsewhere(session_state& session, unit_route& way)
+bool serve_elsewhere(session_state& session, unit_route& route)
 {
     const int spare = spare_reader(session);
     if (spare < 0) return false;
-    way = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
-    if (way.node < 0 || way.node == session.lease.main_node())
-        way.node = session.work->way.reader_node = spare;
-    way.choice.target = routing::target::balanced;
+    route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
+    if (route.node < 0 || route.node == session.lease.main_node())
+        route.node = session.work->way.reader_node = spare;
+    route.choice.target = routing::target::balanced;
     return true;
 }
 
-bool has_moved(const session_state& session, const unit_route& way, const server_link& link)
+bool has_moved(const session_state& session, const unit_route& route, const server_link& link)
 {
     const auto& view = *session.cluster().view;
     const int node = link.node();
     const bool is_free = session.status() == 'I' && !session.lease.is_exclusive &&
                          !session.client.is_replication &&
-                         way.choice.reason != routing::reason::portal_place;
+                         route.choice.reason != routing::reason::portal_place;
     if (!is_free || node == view.primary) return false;
     if (!view.is_valid(node) || node == view.leaving) return true;
-    return way.choice.target == routing::target::primary && !is_read_of_any(way.choice.reason);
+    return route.choice.target == routing::target::primary && !is_read_of_any(route.choice.reason);
 }
 
 }  // namespace pgtorii::core

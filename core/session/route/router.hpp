@@ -26,15 +26,15 @@ routing::decision judge(session_state& session, const routing::query_facts_ptr& 
 unit_route resolve(session_state& session, routing::decision why);
 /// A read that could come from a standby or the cache, unless code has set something on the
 /// primary.
-bool wants_primary_audited(session_state& session, const unit_route& way);
+bool wants_primary_checked(session_state& session, const unit_route& route);
 /// Code may have set something on a standby, which any statement would have to see.
-bool has_standby_to_audit(const session_state& session);
+bool has_standby_to_check(const session_state& session);
 /// Either of these.
-bool must_audit(session_state& session, const unit_route& way);
+bool must_check_state(session_state& session, const unit_route& route);
 /// A decision that may become another one when something else is known.
-bool must_wait(session_state& session, const unit_route& way);
+bool must_wait(session_state& session, const unit_route& route);
 /// An EXPLAIN (ROUTE) whose statement can't be told more about is still ours to answer.
-bool must_answer_locally(const session_state& session, const unit_route& way);
+bool must_answer_locally(const session_state& session, const unit_route& route);
 /// The standby on which the portals are that FETCH, MOVE or CLOSE name in SQL, or DECLARE, which is
 /// refused there. Returns -1 if one is no portal of the protocol, or not sent yet: then all go to
 /// the primary.
@@ -47,9 +47,9 @@ std::vector<std::string> explain_route(session_state& session);
 int spare_reader(session_state& session);
 /// A read while the primary can't be had: another standby serves it. It may be one that is the
 /// primary's only because nobody could be asked about its names: a standby lets nothing be written.
-bool serve_elsewhere(session_state& session, unit_route& way);
+bool serve_elsewhere(session_state& session, unit_route& route);
 /// While the session waited, another server has become the primary, or a switchover has begun.
 /// Nothing may begin on the old one any more: what looks like a read may write.
-bool has_moved(const session_state& session, const unit_route& way, const server_link& link);
+bool has_moved(const session_state& session, const unit_route& route, const server_link& link);
 
 }  // namespace pgtorii::core

@@ -99,7 +99,7 @@ void show_earlier_reads(session_state& session, server_link& link)
 {
     const auto* const sql = session.transaction.reader_has_queried ? "SELECT 1" : "SHOW port";
     if (session.work->now.has_executed)
-        run_within(session, link, sql, own_tag);
+        run_within(session, link, sql, internal_tag);
     else
         parse_within(session, link, sql);
     send_built(session, link);
@@ -118,7 +118,7 @@ void act_on(session_state& session, server_link& link, const routing::verdict& f
 void expect_call(session_state& session, server_link& link, std::uint32_t function)
 {
     if (session.lease.links.size() > 1 && !link.ledger.is_skipping())
-        end_unit_elsewhere(session, &link);
+        end_request_elsewhere(session, &link);
     session.record.tracker.sent_unknown();
     // Of most functions the number tells nothing.
     if (is_of_large_objects(function)) {
@@ -160,7 +160,7 @@ routing::verdict verdict_of_unknown_portal(const session_state& session, const s
     const bool has_run_code = link.has_run_code || link.doubt != routing::doubt::none ||
                               session.record.tracker.is_pinned();
     const bool can_only_fail = session.status() == 'I' && !has_run_code &&
-                               !session.binding.is_pinned() && !session.binding.has_state() &&
+                               !session.pinning.is_pinned() && !session.pinning.has_state() &&
                                is_blind_to_names(session);
     if (can_only_fail) found.state = 0;
     return found;
@@ -273,7 +273,7 @@ void send_query(session_state& session, server_link& link, const unit& what,
         count_statements(session, link, *work.facts);
         if (work.facts.get() != work.way.plain_read &&
             must_discard_sequences(session, link, work.facts))
-            send_own_query(session, link, "DISCARD SEQUENCES");
+            send_internal_query(session, link, "DISCARD SEQUENCES");
         note_sent(session, link, work.facts);
         work.now.has_effects = routing::has_session_effects(*work.facts);
         if (work.now.has_effects) work.effects_text = sql;
@@ -359,7 +359,7 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
         break;
     case 'D':
         log_node_statement(session, link, {}, "D message");
-        // Whoever may read a result by what he was told of it before: see asks_of_shape().
+        // Whoever may read a result by what he was told of it before: see must_check_result_type().
         if (lease.shares_links() && item.statement && !item.statement->name.empty())
             number = work.described.add(item.statement);
         link.ledger.expect(item.names_portal ? expected_kind::describe_portal
@@ -384,7 +384,7 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
         link.ledger.expect(expected_kind::close, number);
         break;
     case 'S':
-        if (lease.links.size() > 1) end_unit_elsewhere(session, &link);
+        if (lease.links.size() > 1) end_request_elsewhere(session, &link);
         // While a server takes COPY data it ignores a Sync: the unit goes on.
         work.now.is_open_ended = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
         link.ledger.expect(expected_kind::sync);

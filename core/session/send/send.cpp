@@ -32,8 +32,8 @@ bool is_repeatable(const session_state& session)
 
 /// Keeps the messages of a read that goes to a standby by itself: one autocommit Query, or a unit
 /// of one Execute. Inside a transaction it can't be run again elsewhere.
-void keep_for_repair(session_state& session, const server_link& link, const unit& what,
-                     std::span<const std::byte> bytes)
+void keep_for_retry(session_state& session, const server_link& link, const unit& what,
+                    std::span<const std::byte> bytes)
 {
     auto& work = *session.work;
     work.repair.forget();
@@ -52,7 +52,7 @@ void keep_for_repair(session_state& session, const server_link& link, const unit
 
 }  // namespace
 
-void send_unit(session_state& session, server_link& link, const unit& what)
+void send_request(session_state& session, server_link& link, const unit& what)
 {
     auto& work = *session.work;
     auto& lease = session.lease;
@@ -63,10 +63,10 @@ void send_unit(session_state& session, server_link& link, const unit& what)
     if (is_new) {
         transaction.reader_has_queried = transaction.reader_has_queried && session.status() != 'I';
         begin_unit(session);
-        keep_for_repair(session, link, what, bytes);
+        keep_for_retry(session, link, what, bytes);
     }
     if (lacks_name(session, link) && link.ledger.is_idle())
-        send_own_query(session, link, name_statement(session));
+        send_internal_query(session, link, name_statement(session));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
         close_forgotten(session, link, what.type != unit::kind::extended);
     if (what.type != unit::kind::query && link.ledger.is_idle())

@@ -5,6 +5,6 @@
 namespace pgtorii::core {
 
 /// Sends a unit, or a segment of one, to the link that was made ready for it.
-void send_unit(session_state& session, server_link& link, const unit& what);
+void send_request(session_state& session, server_link& link, const unit& what);
 
 }  // namespace pgtorii::core
