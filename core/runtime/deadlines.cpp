@@ -36,6 +36,7 @@ void deadlines::expire(clock::time_point now)
         while (!each.waiting.empty() && each.waiting.front().due_ <= now) {
             auto& due = each.waiting.front();
             due.disarm();
+            due.has_passed_ = true;
             due.target_.raise(due.bit_);
         }
     }

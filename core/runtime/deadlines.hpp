@@ -18,15 +18,19 @@ public:
     deadline(event_set& target, std::uint32_t bit) : target_(target), bit_(bit) {}
 
     bool is_armed() const { return is_linked(); }
+    /// True from its expiry until it is armed or disarmed again.
+    bool has_passed() const { return has_passed_; }
     void disarm()
     {
         if (is_linked()) unlink();
+        has_passed_ = false;
     }
 
 private:
     friend class deadlines;
     event_set& target_;
     std::uint32_t bit_;
+    bool has_passed_ = false;
     clock::time_point due_{};
 };
 

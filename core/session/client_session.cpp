@@ -45,7 +45,7 @@ task<> client_session::run()
             if (auto work = begin_work(session_, is_over))
                 is_over = !co_await work;
             else if (!is_over)
-                take_events(session_, co_await session_.client.events);
+                take_events(session_, co_await session_.client.wait());
             if (!is_over) session_.client.flush();
         }
     } catch (const std::exception& failure) {
@@ -65,16 +65,7 @@ task<bool> client_session::enter()
     home.begin_login(client.id);
     const bool is_in = !client.is_over() && co_await client_login::log_in(client, session_.lease);
     home.end_login(client.id);
-    if (!is_in) {
-        if (client.deadline_has_passed && client.has_key) {
-            // The client is told by whoever waited for it. PostgreSQL logs this as an error of the
-            // client's.
-            client.log(
-                config::message_level::log, "canceling authentication due to timeout",
-                fmt::format("login from host={} port={}", client.peer_name(), client.peer_port));
-        }
-        co_return false;
-    }
+    if (!is_in) co_return false;
     client.figures = &home.services.figures.of_database(client.database(), home.loop.index());
     client.note_activity(client.is_replication ? session_activity::serving
                                                : session_activity::idle);
@@ -120,7 +111,10 @@ task<> client_session::leave()
     } catch (const std::exception&) {
         is_clean = false;
     }
-    if (!is_clean) session_.lease.links.clear();
+    if (!is_clean) {
+        session_.lease.links.clear();
+        session_.home().replies.clear();
+    }
     session_.lease.return_turn();
 }
 
@@ -129,7 +123,7 @@ void client_session::end_service()
 {
     auto& client = session_.client;
     auto& services = session_.home().services;
-    client.deadline.disarm();
+    session_.idle_time.end();
     client.note_activity(session_activity::leaving);
     if (!client.is_gone) client.flush();
     client.is_served = false;

@@ -33,7 +33,7 @@ task<> answer_console(client& asker, std::string text)
          .is_wanted = answer.is_wanted()},
         answer.deliver());
     while (!answer.is_there() && !asker.is_over() && !asker.wants_cancel) {
-        asker.note(co_await asker.events);
+        asker.note(co_await asker.wait());
         asker.flush();
     }
     if (answer.is_there()) {
@@ -63,7 +63,7 @@ task<> serve_console(client& asker)
             if (asker.socket.is_readable() && asker.read(wanted) &&
                 asker.input.size() > present.size())
                 continue;
-            asker.note(co_await asker.events);
+            asker.note(co_await asker.wait());
             asker.flush();
             continue;
         }

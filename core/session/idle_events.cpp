@@ -85,11 +85,10 @@ task<> wait_for_rest(session_state& session)
     auto& client = session.client;
     runtime::deadline pause{client.events, event_pause};
     session.home().loop.arm(pause, rest_wait);
-    const auto events = co_await client.events;
+    const auto events = co_await client.wait();
     client.note(events);
     note_idle(session, events);
-    session.stream.note_pause(std::exchange(client.pause_has_passed, false) &&
-                              (events & event_client_in) == 0);
+    session.stream.note_pause(pause.has_passed() && (events & event_client_in) == 0);
 }
 
 bool handle_idle_events(session_state& session)

@@ -55,7 +55,7 @@ task<> serve_replication(client& who, lease& links)
         const bool is_open = pass_to_client(who, link);
         if (!is_open) break;
         if (has_sent) who.events.yield(event_client_in);  // others of this worker have their turn
-        who.note(co_await who.events);
+        who.note(co_await who.wait());
     }
     // What the client has said last is still for the server: it ends a COPY, or says goodbye.
     if (who.is_gone) (void)pass_to_server(who, link);

@@ -85,7 +85,7 @@ void note_answered(session_state& session, server_link* link, unit_watch& watch,
 /// COPY data is not waited for with a limit, as Pgpool-II does not.
 bool is_unit_waiting(const session_state& session, const server_link& link)
 {
-    return session.work->now.is_open_ended && session.stream.passing_bytes() == 0 &&
+    return session.work->now.is_open_ended() && session.stream.passing_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.output.is_empty();
 }
 
@@ -235,7 +235,7 @@ task<bool> answer_here(session_state& session, const unit& what)
 task<bool> end_failed_unit(session_state& session)
 {
     auto& transaction = session.transaction;
-    session.work->now.ready_is_held = false;
+    session.work->now.begin_abort();
     // When it can't be told how the primary's part stands: when in doubt, close.
     if (!co_await fail_for_certain(session) || session.client.is_over()) co_return false;
     const auto* const primary = session.lease.main_link();
@@ -257,7 +257,7 @@ void note_waiting(session_state& session, server_link& link)
 {
     // A segment that ends without a Flush, since its client has paused: the server keeps the end of
     // a long row, and the next segment waits for that.
-    if (session.work->now.is_routed && link.skip_bytes > 0) ask_for_replies(session, link);
+    if (session.work->now.is_segmented() && link.skip_bytes > 0) ask_for_replies(session, link);
     if (!is_unit_waiting(session, link)) return;
     if (link.ledger.is_settled()) {
         session.idle_time.begin(session.is_open());
@@ -348,8 +348,8 @@ bool pump_unit(session_state& session, server_link& link)
 {
     const auto& now = session.work->now;
     // What the server says may open the unit again: it takes COPY data, or skips what is to come.
-    if (!now.is_open_ended && !pump_replies(session, link)) return false;
-    return !now.is_open_ended || pump(session, link);
+    if (!now.is_open_ended() && !pump_replies(session, link)) return false;
+    return !now.is_open_ended() || pump(session, link);
 }
 
 /// The unit has been answered, as far as it was served. False: the session is over.
@@ -408,14 +408,14 @@ task<bool> serve_unit(session_state& session, unit what)
     bool is_lost = false;
     while (link) {
         is_lost = !pump_unit(session, *link);
-        const bool is_answered = link->ledger.is_idle() && !work.now.is_open_ended;
+        const bool is_answered = link->ledger.is_idle() && !work.now.is_open_ended();
         if (is_lost || client.is_over() || is_answered) {
             if (is_lost && co_await may_retry_after_loss(session, *link)) is_lost = false;
             if (!work.repair.is_due() || client.is_over()) break;
             link = co_await retry_on_primary(session, what);
             continue;
         }
-        if (work.now.is_routed && may_take_segment(session, *link)) {
+        if (work.now.is_segmented() && may_take_segment(session, *link)) {
             const auto segment = co_await serve_segment(session, *link);
             if (segment.link != link || segment.was_there) {
                 link = segment.link;
@@ -425,11 +425,11 @@ task<bool> serve_unit(session_state& session, unit what)
         }
         note_waiting(session, *link);
         if (!client.wants_cancel) {
-            if (work.now.is_routed && session.stream.has_begun_unit(client.input.size()) &&
+            if (work.now.is_segmented() && session.stream.has_begun_unit(client.input.size()) &&
                 may_take_segment(session, *link)) {
                 co_await wait_for_rest(session);
             } else {
-                const auto events = co_await client.events;
+                const auto events = co_await client.wait();
                 client.note(events);
                 note_idle(session, events);
             }
@@ -438,7 +438,7 @@ task<bool> serve_unit(session_state& session, unit what)
         if (std::exchange(client.wants_cancel, false)) session.lease.cancel(*link);
     }
 
-    if (work.now.check_is_due) {
+    if (work.now.awaits_catalog_check()) {
         co_await check_catalog(session, is_lost ? nullptr : link);
         // The unit has been answered. The link's end is found as that of an idle one.
         if (std::exchange(is_lost, false)) link->is_lost = true;
@@ -446,7 +446,7 @@ task<bool> serve_unit(session_state& session, unit what)
     if (!end_unit(session)) co_return false;
     if (is_lost && !co_await lose_link(session, *link)) co_return false;
     if (!is_lost) note_answered(session, link, watch, was_in_transaction);
-    co_return !work.now.ready_is_held || co_await end_failed_unit(session);
+    co_return !work.now.awaits_abort() || co_await end_failed_unit(session);
 }
 
 /// The client's next message, and the end of a link, may come meanwhile.

@@ -17,9 +17,9 @@ void report_pinning(const session_state& session, session_facts& facts)
         facts.bound_node = session.transaction.node();
         facts.bound_by = "a transaction";
     } else if (session.transaction.is_in_unit()) {
-        const bool may_go_on = session.work->now.is_routed ||
-                               session.work->now.node == session.transaction.unit_node();
-        facts.bound_node = may_go_on ? session.transaction.unit_node() : session.work->now.node;
+        const bool may_go_on = session.work->now.is_segmented() ||
+                               session.work->now.node() == session.transaction.unit_node();
+        facts.bound_node = may_go_on ? session.transaction.unit_node() : session.work->now.node();
         facts.bound_by = "a statement";
     } else if (session.pinning.has_state() || session.pinning.is_pinned()) {
         facts.bound_node = session.pinning.has_state() ? session.pinning.state_node()
@@ -34,7 +34,7 @@ void report_pinning(const session_state& session, session_facts& facts)
 std::string_view running_statement(const session_state& session)
 {
     std::string_view text;
-    if (session.work->now.is_query) {
+    if (session.work->now.is_query()) {
         text = std::string_view{session.work->query_text}.substr(
             0, session.work->query_text.find('\0'));
     } else if (session.work->judged) {
@@ -79,7 +79,7 @@ session_facts facts_of(const session_state& session)
     }
     if (facts.activity == session_activity::serving && session.transaction.is_in_unit()) {
         facts.statement = running_statement(session);
-        facts.statement_node = session.work->now.node;
+        facts.statement_node = session.work->now.node();
     }
     report_pinning(session, facts);
     return facts;

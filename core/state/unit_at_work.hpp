@@ -3,6 +3,7 @@
 #include "core/state/portals.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/repair.hpp"
+#include "core/state/request_progress.hpp"
 #include "core/state/sent_notes.hpp"
 #include "core/state/unit_names.hpp"
 #include "protocol/pg_error.hpp"
@@ -100,31 +101,6 @@ struct unit_way {
     const routing::query_facts* plain_read = nullptr;
 };
 
-/// What has become of a unit so far. Each begins with a new one.
-struct unit_progress {
-    int node = -1;                    ///< That serves the present segment.
-    std::size_t statement_index = 0;  ///< Of a Query's statements: so many are completed.
-    bool is_query = false;            ///< Else it is an extended one.
-    bool is_open_ended = false;       ///< More of the client's stream belongs to it.
-    bool is_routed = false;           ///< It is read and routed segment by segment.
-    bool has_effects = false;         ///< Its statements change the session.
-    bool pins = false;                ///< Something in it pins the session.
-    bool may_end_refusal = false;     ///< What has been sent of it, as far as is known.
-    bool has_ended_transaction = false;
-    bool has_executed = false;      ///< An Execute has been sent to a server.
-    bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
-    bool has_failed = false;
-    bool has_failed_on_main = false;  ///< By an error of ours: another part of it has failed.
-    /// What was sent changes what later messages mean, and is not answered.
-    bool record_is_behind = false;
-    bool replies_are_asked_for = false;  ///< Since something was sent of it.
-    /// A reader has failed: its ReadyForQuery waits for the primary's part to be failed.
-    bool ready_is_held = false;
-    bool check_is_due = false;  ///< Its ReadyForQuery waits for check_catalog().
-    bool settings_changed = false;
-    bool name_is_reset = false;  ///< application_name.
-};
-
 /// What servers answer to messages of our own.
 struct own_work {
     bool is_at_work = false;  ///< What the link at work says is ours. Never while somebody waits.
@@ -159,7 +135,7 @@ struct unit_at_work {
 
     std::vector<unit_item> items;
     unit_way way;
-    unit_progress now;
+    request_progress now;
     core::repair repair;
     own_work own;
     // By ledger tag.

@@ -193,9 +193,9 @@ bool changes_record(const session_state& session, const unit_item& item)
 bool is_record_behind(session_state& session, const server_link& link)
 {
     auto& work = *session.work;
-    if (work.now.record_is_behind && (link.ledger.is_settled() || link.ledger.is_skipping()))
-        work.now.record_is_behind = false;
-    return work.now.record_is_behind;
+    if (work.now.is_record_behind() && (link.ledger.is_settled() || link.ledger.is_skipping()))
+        work.now.record_is_current();
+    return work.now.is_record_behind();
 }
 
 bool is_renamed(const unit_item& item)

@@ -201,10 +201,13 @@ bool close_verdicts(session_state& session, server_link& link, char status)
     doubts.of_end = doubts.of_end && status != 'I';
     if (has_ddl && status == 'I') doubts.of_catalog = false;  // that is known, and costs a stamp
     if (!doubts.void_facts()) return false;
-    now.check_is_due = status == 'I' && link.ledger.is_idle() && !now.is_open_ended &&
-                       !session.client.is_over() && !session.work->own.is_at_work;
-    if (!now.check_is_due && doubts.of_catalog) session.catalog().doubt();
-    return now.check_is_due;
+    const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
+                           !session.client.is_over() && !session.work->own.is_at_work;
+    if (can_check)
+        now.hold_ready_for_catalog_check();
+    else if (doubts.of_catalog)
+        session.catalog().doubt();
+    return can_check;
 }
 
 bool is_in_doubt(const session_state& session)

@@ -121,7 +121,7 @@ task<> announce(session_state& session, const routing::verdict& found)
     runtime::awaited_value<std::string> begun{session.home().loop, session.client.events,
                                               event_shared};
     shared.begin_writes(tables, begun.deliver());
-    while (!begun.is_there()) session.client.note(co_await session.client.events);
+    while (!begun.is_there()) session.client.note(co_await session.client.wait());
     writes_of(session).note_announced(shared, std::move(tables), begun.take());
 }
 
@@ -199,7 +199,7 @@ task<shared_results::sight> look_up_in_memcached(session_state& session,
     runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client.events,
                                                        event_shared};
     session.cluster().cache->shared->look(std::move(tables), std::move(item), seen.deliver());
-    while (!seen.is_there()) session.client.note(co_await session.client.events);
+    while (!seen.is_there()) session.client.note(co_await session.client.wait());
     auto found = seen.take();
     if (found.what != shared_results::sight::kind::known) co_return found;
     session.catalog().note_shared_version(found.versions.front());

@@ -3,6 +3,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/replies.hpp"
@@ -65,7 +66,7 @@ task<> drain(session_state& session, server_link& link)
     // the connection closes.
     bool goes_on = link.transport.is_open() && session.stream.passing_bytes() == 0 &&
                    !link.ledger.awaits_sync();
-    work.now.is_open_ended = false;
+    work.now.stop_sending();
     bool has_ended_copy = false;
     while (goes_on && (!link.ledger.is_idle() || link.cancels_under_way > 0) && !client.is_ending) {
         // The server may ask for COPY data only now.
@@ -83,8 +84,8 @@ task<> drain(session_state& session, server_link& link)
         }
         if (!goes_on || (link.ledger.is_idle() && link.cancels_under_way == 0)) break;
         if (link.ledger.is_copying_in() && !has_ended_copy) continue;
-        client.note(co_await client.events);
-        if (client.deadline_has_passed) goes_on = false;
+        client.note(co_await client.wait());
+        if (client.is_timed_out()) goes_on = false;
     }
     if (!goes_on || !link.ledger.is_idle()) link.is_spoiled = true;
 }
@@ -94,15 +95,14 @@ task<> drain(session_state& session, server_link& link)
 task<> cancel_and_wait(session_state& session, server_link& link)
 {
     if (link.cancels_under_way == 0) session.lease.cancel(link);
-    while (link.cancels_under_way > 0) session.client.note(co_await session.client.events);
+    while (link.cancels_under_way > 0) session.client.note(co_await session.client.wait());
 }
 
 /// Runs the reset queries. False: one has failed, or it took too long.
 task<bool> reset(session_state& session, server_link& link)
 {
     auto& client = session.client;
-    session.home().loop.arm(client.deadline, reset_limit);
-    client.deadline_has_passed = false;
+    const scoped_timeout timeout{client, reset_limit};
     auto statements = client.settings->reset_query_list.items;
     // What it has shared its links for is told by their records: they must be true.
     if (session.lease.shares_links()) statements.emplace_back("DISCARD ALL");
@@ -112,7 +112,7 @@ task<bool> reset(session_state& session, server_link& link)
         if (is_abort && link.status == 'I') continue;
         log_node_statement(session, link, {}, statement);
         session.cluster().counters.count(link.node(), routing::statement_class::other);
-        is_clean = co_await run_internal(session, link, statement) && !client.deadline_has_passed;
+        is_clean = co_await run_internal(session, link, statement) && !client.is_timed_out();
         if (is_clean) continue;
         if (!client.is_ending) {
             client.log(config::message_level::warning,
@@ -125,7 +125,6 @@ task<bool> reset(session_state& session, server_link& link)
     }
     // Names of custom settings outlive all of these.
     if (is_clean) co_await learn_names(session, link);
-    client.deadline.disarm();
     co_return is_clean;
 }
 
@@ -198,7 +197,7 @@ void release_links(session_state& session)
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;
     }
-    lease.hand_on(session.work->now.node);
+    lease.hand_on(session.work->now.node());
 }
 
 task<> reset_and_release_links(session_state& session)
@@ -210,16 +209,16 @@ task<> reset_and_release_links(session_state& session)
         auto& link = *lease.links[i];
         const bool is_reader_at_work =
             !link.ledger.is_idle() && session.record.tracker.unit_is_read();
-        client.deadline_has_passed = false;
+        scoped_timeout timeout{client};
         if (is_reader_at_work) {
             // Nobody wants its rows. A write runs to its end, as without us.
             lease.cancel(link);
-            loop.arm(client.deadline, reset_limit);
+            timeout.start(reset_limit);
         }
         co_await drain(session, link);
         if (client.is_stopped && !lease.is_dead(link)) co_await cancel_and_wait(session, link);
         if (!link.ledger.is_idle()) leave_writes(session, link);
-        client.deadline.disarm();
+        timeout.stop();
         const bool is_wanted = client.settings->connection_cache && !link.was_challenged &&
                                !is_template_database(client.database());
         bool is_clean = is_wanted && !link.is_spoiled && !link.may_be_struck &&

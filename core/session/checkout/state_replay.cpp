@@ -209,7 +209,7 @@ task<readiness_of_link> replay_state(session_state& session, server_link& link)
             is_of_unit ? pump_replies(session, link) : pump_internal(session, link);
         if (!goes_on || client.is_over()) co_return readiness_of_link::lost;
         if (is_free()) break;
-        client.note(co_await client.events);
+        client.note(co_await client.wait());
     }
     // In the middle of the unit it has all that it had when it began.
     if (is_of_unit) co_return readiness_of_link::ready;

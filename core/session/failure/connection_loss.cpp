@@ -36,7 +36,7 @@ task<bool> fail_transaction(session_state& session)
 {
     auto* const primary = session.lease.main_link();
     if (!primary) co_return true;
-    if (std::exchange(session.work->now.has_failed_on_main, false) && session.status() == 'I') {
+    if (session.work->now.take_failure_on_main() && session.status() == 'I') {
         // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
         (void)co_await finish_internal(session, *primary);
         co_return !primary->is_spoiled;
@@ -52,7 +52,7 @@ task<bool> fail_transaction(session_state& session)
 /// unasked.
 bool is_answered_already(session_state& session, const server_link& link)
 {
-    return session.work->now.is_open_ended && session.stream.passing_bytes() == 0 &&
+    return session.work->now.is_open_ended() && session.stream.passing_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
            session.client.input.bytes().empty() && !session.client.socket.is_readable();
 }
@@ -62,16 +62,15 @@ void end_lost_request(session_state& session, const loss_situation& now,
                       const protocol::pg_error& told)
 {
     auto& work = *session.work;
-    const bool may_be_done = work.now.is_query && loss_of(now) == loss::rolled_back;
+    const bool may_be_done = work.now.is_query() && loss_of(now) == loss::rolled_back;
     const auto* const end = may_be_done ? plain_end(session) : nullptr;
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
-    else if (!work.now.has_failed)
+    else if (!work.now.has_failed())
         session.home().replies.error_response(told);
     session.client.send_replies();
-    work.now.has_failed = true;
+    work.now.fail();
     drop_unended_parts(session);
-    work.now.is_routed = false;
 }
 
 /// What the client has still to send of its unit is dropped, and the unit ends.
@@ -79,8 +78,8 @@ void drop_lost_rest(session_state& session)
 {
     auto& work = *session.work;
     session.stream.drop_rest();
-    const bool has_rest = std::exchange(work.now.is_open_ended, false);
-    if (has_rest && !work.now.is_query) return session.stream.drop_until_sync();
+    const bool has_rest = work.now.stop_sending();
+    if (has_rest && !work.now.is_query()) return session.stream.drop_until_sync();
     session.home().replies.ready_for_query(session.status());
     session.client.send_replies();
 }
@@ -99,10 +98,10 @@ task<bool> is_gone(session_state& session, int node)
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
     lease.waits_for_view = true;
-    while (!is_away() && !client.is_over() && !client.pause_has_passed)
-        client.note(co_await client.events);
+    while (!is_away() && !client.is_over() && !pause.has_passed())
+        client.note(co_await client.wait());
     lease.waits_for_view = false;
-    client.pause_has_passed = false;
+
     co_return is_away();
 }
 
@@ -188,7 +187,7 @@ task<bool> lose_link(session_state& session, server_link& link)
         // undone, and that must be told before anything more is done.
         if (is_open || !tracker.unit_is_at_work()) {
             session.drop(link);
-            work.now.is_open_ended = work.now.is_routed = false;
+            work.now.stop_sending();
             if (is_open)
                 lose_transaction(session, node);
             else
@@ -196,7 +195,7 @@ task<bool> lose_link(session_state& session, server_link& link)
             co_return true;
         }
         while (is_answered_already(session, link) && !client.is_over())
-            client.note(co_await client.events);
+            client.note(co_await client.wait());
         if (client.is_over()) co_return false;
     }
     session.drop(link);
@@ -209,8 +208,8 @@ task<bool> lose_link(session_state& session, server_link& link)
     }
     end_lost_request(session, now, told);
     if (was_joined) {
-        work.now.ready_is_held = true;
-        if (std::exchange(work.now.is_open_ended, false)) session.stream.drop_until_sync();
+        work.now.hold_ready_for_abort();
+        if (work.now.stop_sending()) session.stream.drop_until_sync();
         co_return true;
     }
     if (is_open)

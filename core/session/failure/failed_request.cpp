@@ -31,9 +31,9 @@ void end_request_elsewhere(session_state& session, const server_link* at)
     auto& home = session.home();
     for (const auto& each : session.lease.links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
-        if (session.work->now.has_failed && !each->ledger.is_skipping()) {
+        if (session.work->now.has_failed() && !each->ledger.is_skipping()) {
             if (at && each.get() == session.lease.main_link() && session.status() == 'I')
-                session.work->now.has_failed_on_main = true;
+                session.work->now.fail_on_main();
             home.replies.parse({}, "pgtorii: another part of this unit has failed");
             each->ledger.expect(protocol::expected_kind::parse, internal_tag, true);
             each->statements.erase(std::string{});
@@ -59,10 +59,9 @@ void drop_unended_parts(session_state& session)
 void abandon_request(session_state& session)
 {
     auto& work = *session.work;
-    work.now.has_failed = true;
+    work.now.fail();
     drop_unended_parts(session);
-    work.now.is_open_ended = false;
-    work.now.is_routed = false;
+    work.now.stop_sending();
     session.stream.drop_until_sync();
 }
 

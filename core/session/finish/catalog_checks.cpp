@@ -57,7 +57,7 @@ task<bool> compare_stamp(session_state& session, server_link& link, std::string 
 task<> check_catalog(session_state& session, server_link* link)
 {
     auto& doubts = session.doubts;
-    session.work->now.check_is_due = false;
+    session.work->now.begin_catalog_check();
     std::optional<routing::aftermath> said;
     if (link && co_await ask_beside_client(session, *link, routing::aftermath::sql()))
         said = routing::aftermath::read(session.work->own.value);

@@ -158,7 +158,7 @@ void keep_recorded(session_state& session, const server_link& link)
     const auto recorded = std::exchange(session.recorded, nullptr);
     const bool is_judged = recorded && recorded->is_by(link.node(), link.defaults) &&
                            link.defaults > server_link::defaults_untold;
-    if (!is_judged || session.work->now.has_failed) return;
+    if (!is_judged || session.work->now.has_failed()) return;
     auto& cache = *session.cluster().cache;
     if (recorded->is_too_large())
         return cache.count_miss(session.home().loop.index(), cache_refusal::too_large);

@@ -4,6 +4,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/local/cached_reads.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/worker/session_census.hpp"
 
@@ -111,14 +112,13 @@ task<> answer_after_census(session_state& session, const unit& what)
         start_census(services, [&services, asker = home.loop.index(), id = client.id] {
             services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
         });
-    home.loop.arm(client.deadline, census_wait_limit);
+    const scoped_timeout timeout{client, census_wait_limit};
     while (!taking->is_complete() && !client.is_over() && !client.wants_cancel &&
-           !client.deadline_has_passed) {
-        client.note(co_await client.events);
+           !client.is_timed_out()) {
+        client.note(co_await client.wait());
         client.flush();
     }
-    client.deadline.disarm();
-    client.deadline_has_passed = false;
+
     if (client.is_over()) co_return;
     if (!taking->is_complete()) {
         client.send_refusal({.sqlstate = "58000", .message = "the sessions could not be counted"});
@@ -148,10 +148,9 @@ task<> wait_for_node_status(session_state& session)
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
     session.lease.waits_for_view = true;
-    while (!session.cluster().view->is_settled() && !client.is_over() && !client.pause_has_passed)
-        client.note(co_await client.events);
+    while (!session.cluster().view->is_settled() && !client.is_over() && !pause.has_passed())
+        client.note(co_await client.wait());
     session.lease.waits_for_view = false;
-    client.pause_has_passed = false;
 }
 
 }  // namespace pgtorii::core

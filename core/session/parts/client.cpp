@@ -1,5 +1,6 @@
 #include "core/session/parts/client.hpp"
 
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/worker/cluster_context.hpp"
 
 #include <algorithm>
@@ -12,12 +13,13 @@ client::client(session_home& where, std::uint64_t number, runtime::descriptor ac
                std::string host, int port)
     : home(where),
       events(where.loop.ready()),
-      deadline(events, event_deadline),
+
       input(where.loop),
       id(number),
       peer_host(std::move(host)),
       peer_port(port),
-      settings(where.settings)
+      settings(where.settings),
+      timeout_(events, event_deadline)
 {
     const auto failure = socket.open(home.loop.source(), std::move(accepted), events,
                                      event_client_in, event_client_out);
@@ -94,16 +96,15 @@ void client::note_activity(session_activity what)
 
 runtime::task<bool> client::wait_for(std::uint32_t event, clock::duration limit)
 {
-    home.loop.arm(deadline, std::chrono::ceil<std::chrono::milliseconds>(limit));
+    const scoped_timeout timeout{*this, std::chrono::ceil<std::chrono::milliseconds>(limit)};
     bool has_come = false;
-    while (!has_come && !is_over() && !wants_cancel && !deadline_has_passed) {
-        const auto happened = co_await events;
+    while (!has_come && !is_over() && !wants_cancel && !is_timed_out()) {
+        const auto happened = co_await wait();
         note(happened);
         flush();
         has_come = (happened & event) != 0;
     }
-    deadline.disarm();
-    deadline_has_passed = false;
+
     co_return has_come;
 }
 
@@ -113,8 +114,7 @@ void client::note(std::uint32_t happened)
     if (happened & event_stop) is_stopped = true;
     if (happened & event_finish) is_finishing = true;
     if (happened & event_cancel) wants_cancel = true;
-    if (happened & event_deadline) deadline_has_passed = true;
-    if (happened & event_pause) pause_has_passed = true;
+
     if (happened & event_client_in && !is_gone) {
         // Once more after a read that came short only if the peer has closed: its end has no edge
         // of its own.

@@ -11,6 +11,7 @@
 #include "core/runtime/transport.hpp"
 #include "core/session/parts/input_buffer.hpp"
 #include "core/session/worker/hosted_session.hpp"
+#include "core/session/worker/session_home.hpp"
 #include "core/state/own_settings.hpp"
 #include "core/state/session_figures.hpp"
 #include "core/state/session_key.hpp"
@@ -29,7 +30,6 @@
 namespace pgtorii::core {
 
 class cluster_context;
-class session_home;
 
 /// A client as its session knows it: the connection to it, who it is, what it wants, and what is
 /// written of it to the log. Home worker only. Small things stand together: an idle client costs
@@ -54,7 +54,7 @@ public:
     bool is_in(const cluster_context& which) const { return cluster_ == &which; }
     runtime::event_set events;
     runtime::transport socket;
-    runtime::deadline deadline;
+
     input_buffer input;  ///< What it has sent and nobody has dealt with yet.
     rare_output output;
 
@@ -64,8 +64,7 @@ public:
     bool is_stopped = false;    ///< It ends because the process stops: what it runs is canceled.
     bool is_finishing = false;  ///< The session is to end after its transaction.
     bool wants_cancel = false;  ///< A cancel request with its key has come.
-    bool deadline_has_passed = false;
-    bool pause_has_passed = false;
+
     bool has_said_goodbye = false;  ///< It has had our last words.
     bool is_in_message = false;     ///< Of a server, whose rest has not come.
     bool is_served = false;         ///< From its login to its end: it may be told notices.
@@ -125,12 +124,22 @@ public:
     /// The figures count each session once.
     void note_activity(session_activity what);
 
+    /// `co_await wait()` suspends the session and returns the session_events that woke it.
+    runtime::event_set& wait()
+    {
+        // Other sessions run meanwhile, and would send these bytes to their own clients.
+        always_assert(home.replies.is_empty());
+        return events;
+    }
     /// Takes note of events besides what the caller waits for. The client's bytes are taken as far
     /// as there is room, so that one who leaves is seen while its statement runs or waits.
     void note(std::uint32_t happened);
     /// Waits for an event while the unit at hand is not sent. False: the time is over, the client
     /// has cancelled, or it is gone.
     runtime::task<bool> wait_for(std::uint32_t event, clock::duration limit);
+    /// The time of the running scoped_timeout, or of the idle limit, has passed.
+    bool is_timed_out() const { return timeout_.has_passed(); }
+    bool has_timeout() const { return timeout_.is_armed(); }
     bool is_over() const { return is_gone || is_ending; }
     std::span<const std::byte> unread() const { return input.bytes(); }
     /// Reads what it has sent, up to `wanted` bytes in all or a buffer full. False: it is gone.
@@ -179,6 +188,9 @@ public:
     std::uint32_t copy_data_count = 0;
 
 private:
+    friend class scoped_timeout;
+    friend class idle_time;
+
     struct application_names {
         std::string at_start;
         std::string now;
@@ -197,6 +209,7 @@ private:
     cluster_context* cluster_ = nullptr;                        // null before the startup message
     std::unique_ptr<application_names> names_;                  // null: both are the pool's
     std::unique_ptr<std::string> held_notices_;                 // null: none
+    runtime::deadline timeout_;
 };
 
 }  // namespace pgtorii::core

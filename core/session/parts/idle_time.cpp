@@ -8,14 +8,13 @@ void idle_time::start(bool is_open)
 {
     since_ = client_.home.loop.now();
     const auto limit = idle_limit_of(*client_.settings, is_open);
-    if (limit.what != idle_limit::kind::none) client_.home.loop.arm(client_.deadline, limit.length);
+    if (limit.what != idle_limit::kind::none) client_.home.loop.arm(client_.timeout_, limit.length);
 }
 
 void idle_time::stop()
 {
     since_ = {};
-    client_.deadline.disarm();
-    client_.deadline_has_passed = false;
+    client_.timeout_.disarm();
 }
 
 bool idle_time::report_limit(bool is_open)

@@ -31,7 +31,7 @@ public:
     /// Then the client has been told, and the session is to end.
     bool is_too_long(bool is_open)
     {
-        return is_now() && client_.deadline_has_passed && report_limit(is_open);
+        return is_now() && client_.is_timed_out() && report_limit(is_open);
     }
     /// Ends the session for client_idle_limit_in_recovery.
     void evict();

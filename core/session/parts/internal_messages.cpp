@@ -69,7 +69,7 @@ void close_on_link(session_state& session, server_link& link, const std::string&
 
 void ask_for_replies(session_state& session, server_link& link)
 {
-    if (std::exchange(session.work->now.replies_are_asked_for, true)) return;
+    if (!session.work->now.take_flush()) return;
     session.home().replies.flush();
     send_built(session, link);
 }

@@ -155,7 +155,7 @@ task<> lease::open_ahead(bool needs_proof)
 /// nothing, so what the control plane has found out counts.
 bool lease::is_given_up(const server_link& link, opening& outcome) const
 {
-    if (client_.is_over() || client_.deadline_has_passed) {
+    if (client_.is_over() || client_.is_timed_out()) {
         outcome.what = opening::outcome::abandoned;
         return true;
     }
@@ -175,14 +175,13 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     }
     const bool was_waiting = node->status == ha::node_status::waiting;
     // While a client logs in, its own timer is running and is the shorter one.
-    const bool uses_timer = !client_.deadline.is_armed();
-    auto outcome = co_await reach_server(link, relay, node->connect_timeout, uses_timer);
-    if (uses_timer) {
-        client_.deadline.disarm();
-        if (std::exchange(client_.deadline_has_passed, false)) {
-            outcome.what = opening::outcome::unreachable;
-            outcome.error.message = "timeout";
-        }
+    const bool uses_timer = !client_.has_timeout();
+    scoped_timeout timeout{client_};
+    auto outcome =
+        co_await reach_server(link, relay, node->connect_timeout, uses_timer ? &timeout : nullptr);
+    if (uses_timer && client_.is_timed_out()) {
+        outcome.what = opening::outcome::unreachable;
+        outcome.error.message = "timeout";
     }
     if (outcome.what == opening::outcome::ready && was_waiting) {
         cluster_->report_connected(link.node());
@@ -190,9 +189,10 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     co_return outcome;
 }
 
-/// `limit`: for the connection itself; zero is none.
+/// `limit`: for the connection itself; zero is none. `login_timeout`, unless null, is started when
+/// the connection is made.
 task<opening> lease::reach_server(server_link& link, const challenge_relay& relay,
-                                  std::chrono::milliseconds limit, bool uses_timer)
+                                  std::chrono::milliseconds limit, scoped_timeout* login_timeout)
 {
     const auto& pool = *client_.pool;
     const auto name = client_.start_name();
@@ -214,18 +214,17 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
         if (reached == step::over) co_return opener.outcome();
         if (opener.is_connected() && !std::exchange(was_connected, true)) {
             patience.disarm();
-            client_.pause_has_passed = false;
-            if (uses_timer) cluster_->loop.arm(client_.deadline, link_login_limit);
+            if (login_timeout) login_timeout->start(link_login_limit);
         }
         if (reached != step::waits) {
             if (co_await relay(link, opener.message(), reached == step::asks)) continue;
             outcome.what = opening::outcome::abandoned;
             co_return outcome;
         }
-        client_.note(co_await client_.events);
+        client_.note(co_await client_.wait());
         client_.flush();
         if (is_given_up(link, outcome)) co_return outcome;
-        if (!was_connected && std::exchange(client_.pause_has_passed, false)) {
+        if (patience.has_passed()) {
             outcome.error.message = "timeout";
             co_return outcome;
         }

@@ -6,6 +6,7 @@
 #include "core/links/server_link.hpp"
 #include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -207,7 +208,8 @@ private:
     void take_over(link_list&& more);
     void note_taken_over(server_link& link);
     runtime::task<opening> reach_server(server_link& link, const challenge_relay& relay,
-                                        std::chrono::milliseconds limit, bool uses_timer);
+                                        std::chrono::milliseconds limit,
+                                        scoped_timeout* login_timeout);
     bool is_given_up(const server_link& link, opening& outcome) const;
     bool is_main_in_recovery(const server_link& link) const;
     session_key keeper_of_numbers();

@@ -32,19 +32,18 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     bool is_found = false;
     runtime::deadline pause{client_.events, event_pause};
     waits_for_view = true;
-    while (!client_.is_over() && !client_.wants_cancel && !client_.deadline_has_passed) {
+    while (!client_.is_over() && !client_.wants_cancel && !client_.is_timed_out()) {
         const auto node = cluster_->view->primary;
         is_found = node >= 0 && !avoids(node) && !lets_nobody_in(node);
         is_found = is_found || (or_else && or_else());
         if (is_found || cluster_->loop.now() >= until) break;
         if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);
-        client_.note(co_await client_.events);
+        client_.note(co_await client_.wait());
         client_.flush();
-        if (std::exchange(client_.pause_has_passed, false) && seldom_) seldom_->avoided.clear();
+        if (pause.has_passed() && seldom_) seldom_->avoided.clear();
     }
     waits_for_view = false;
-    pause.disarm();
-    client_.pause_has_passed = false;
+
     co_return is_found;
 }
 
@@ -59,7 +58,7 @@ task<> lease::wait_for_resume()
     waits_for_view = true;
     seldom().held_since = cluster_->loop.now();
     while (is_held_back() && !client_.is_over() && !client_.wants_cancel) {
-        client_.note(co_await client_.events);
+        client_.note(co_await client_.wait());
         client_.flush();
     }
     seldom().held_since = {};

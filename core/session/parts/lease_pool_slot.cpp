@@ -173,7 +173,9 @@ task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
     }
     const auto since = waiting_->since;
     cluster_->recall_idle();
-    runtime::deadline pause{client_.events, event_pause};  // client_.deadline bounds the whole
+    runtime::deadline pause{client_.events, event_pause};
+    scoped_timeout timeout{client_};
+
     if (may_tell) {
         // Where links are shared, a short wait is nothing to speak of.
         if (!shares_links()) {
@@ -182,18 +184,18 @@ task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
                    cluster_->loop.now() - seldom_->told_of_wait_at >= long_wait_reminder) {
             cluster_->loop.arm(pause, long_wait);
         }
-        if (client_.settings->query_wait_timeout.count() > 0) {
-            cluster_->loop.arm(client_.deadline, client_.settings->query_wait_timeout);
-        }
+        timeout.start(client_.settings->query_wait_timeout);
     }
     bool is_granted = false;
-    while (!is_granted && !client_.is_over() && !client_.wants_cancel &&
-           !client_.deadline_has_passed) {
-        const auto events = co_await client_.events;
+    while (!is_granted && !client_.is_over() && !client_.wants_cancel && !client_.is_timed_out()) {
+        const auto events = co_await client_.wait();
         // What is told may be an earlier wait's, which has not been waited for to its end.
         if (events & event_turn) is_granted = !pool.is_queued(*waiting_);
         client_.note(events);
-        if (std::exchange(client_.pause_has_passed, false) && !is_granted) tell_of_wait();
+        if (pause.has_passed() && !is_granted) {
+            pause.disarm();
+            tell_of_wait();
+        }
         client_.flush();
     }
     leave_queue();
@@ -203,12 +205,7 @@ task<lease::turn_outcome> lease::take_turn(bool may_tell, bool is_stranger)
         client_.figures->wait_time.add(static_cast<std::uint64_t>(
             std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
     }
-    if (may_tell) {
-        client_.deadline.disarm();
-        pause.disarm();
-        client_.pause_has_passed = false;
-        client_.deadline_has_passed = false;
-    }
+
     // A client that left in the same moment: the session ends, and the turn goes on to the next.
     co_return is_granted && !client_.is_over() ? turn_outcome::taken : turn_outcome::missed;
 }

@@ -35,10 +35,15 @@ public:
     // A unit, which is a transaction of its own outside of one.
     void begin_unit(int main)
     {
+        always_assert(!is_in_unit_);
         is_in_unit_ = true;
         unit_node_ = main;
     }
-    void end_unit() { is_in_unit_ = false; }
+    void end_unit()
+    {
+        always_assert(is_in_unit_);
+        is_in_unit_ = false;
+    }
     bool is_in_unit() const { return is_in_unit_; }
     /// Nothing of it is on the node where it began; -1: nor is it known where it will be.
     void move_unit(int node) { unit_node_ = node; }

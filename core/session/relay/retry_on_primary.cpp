@@ -20,7 +20,7 @@ namespace {
 std::string_view text_of_retried(const session_state& session)
 {
     auto& work = *session.work;
-    if (work.now.is_query) {
+    if (work.now.is_query()) {
         const auto body = work.repair.messages().substr(protocol::frame_header::size);
         return body.substr(0, body.find('\0'));
     }
@@ -65,7 +65,7 @@ task<server_link*> retry_on_primary(session_state& session, const unit& what)
         co_return nullptr;
     }
     begin_unit(session);
-    work.now.node = link->node();
+    work.now.send_to(link->node());
     session.transaction.move_unit(link->node());
     if (what.type == unit::kind::query) {
         send_query(session, *link, what, messages);
@@ -77,7 +77,7 @@ task<server_link*> retry_on_primary(session_state& session, const unit& what)
 
 void remember_refusal(session_state& session)
 {
-    if (!session.work->now.has_failed && !session.client.is_over())
+    if (!session.work->now.has_failed() && !session.client.is_over())
         remember_write(session, text_of_retried(session));
 }
 

@@ -32,7 +32,7 @@ task<bool> settle(session_state& session, server_link& link)
     for (;;) {
         goes_on = pump_replies(session, link) && !client.is_over();
         if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
-        client.note(co_await client.events);
+        client.note(co_await client.wait());
         if (std::exchange(client.wants_cancel, false)) session.lease.cancel(link);
     }
     // Found again by the caller's next pump.

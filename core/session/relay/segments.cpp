@@ -170,7 +170,7 @@ unit_route route_extended(session_state& session, unit& what)
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {
-        route = {.node = work.now.node, .choice = where.why};
+        route = {.node = work.now.node(), .choice = where.why};
     } else {
         if (where.what != place::kind::balanced) where.why.target = target::primary;
         route = resolve(session, where.why);

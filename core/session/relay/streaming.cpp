@@ -108,7 +108,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     case 'f':
         client.log_received(present.first(there));
         link.ledger.copy_ended();
-        if (work.now.is_query) work.now.is_open_ended = !is_whole;
+        if (work.now.is_query() && is_whole) work.now.end_query();
         break;
     case 'Q':
         client.log_received(present.first(there));
@@ -117,11 +117,10 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         prepare_query_within(session, link, present.first(there), is_whole);
         link.ledger.expect(protocol::expected_kind::query);
         note_query_within(session, link, present.first(there), is_whole);
-        work.now.is_query = true;
-        work.now.is_open_ended = !is_whole;
+        work.now.sent_query(!is_whole);
         break;
     default: {
-        if (work.now.is_query) {
+        if (work.now.is_query()) {
             // While a simple COPY takes data the server ignores Flush and Sync; other messages fail
             // the COPY there.
             if (header.type != 'H' && header.type != 'S') break;
@@ -142,7 +141,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         is_written = is_renamed(item);
         if (is_written) write_renamed(session, link, item, client.input.bytes().first(there));
         // Behind the last byte of a function call only its answer is to come, as behind a Query.
-        if (header.type == 'F' && !is_whole) work.now.is_query = work.now.is_open_ended = true;
+        if (header.type == 'F' && !is_whole) work.now.sent_query(true);
         break;
     }
     }
@@ -160,7 +159,7 @@ bool forward_client(session_state& session, server_link& link)
     auto& client = session.client;
     auto& stream = session.stream;
     bool has_moved = false;
-    while (work.now.is_open_ended && link.output.size() < server_link::output_bytes_max &&
+    while (work.now.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
            link.ledger.size() < ledger_size_max && !client.is_gone) {
         const auto present = client.input.bytes();
         if (const auto count = stream.take_dropped(present.size())) {
@@ -175,8 +174,8 @@ bool forward_client(session_state& session, server_link& link)
             client.input.consume(count);
             has_moved = true;
             const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
-            if (stream.passing_bytes() == 0 && work.now.is_query && !takes_data)
-                work.now.is_open_ended = false;
+            if (stream.passing_bytes() == 0 && work.now.is_query() && !takes_data)
+                work.now.end_query();
             continue;
         }
         const auto header = protocol::peek_header(present);
@@ -219,8 +218,8 @@ bool pump(session_state& session, server_link& link)
 {
     const auto& now = session.work->now;
     return pump_link(session, link, [&] {
-        return now.is_open_ended && !now.is_routed &&
-               link.output.size() < server_link::output_bytes_max && forward_client(session, link);
+        return now.is_streaming() && link.output.size() < server_link::output_bytes_max &&
+               forward_client(session, link);
     });
 }
 

@@ -16,9 +16,9 @@ task<bool> finish_internal(session_state& session, server_link& link)
     own.error.reset();
     bool goes_on = pump_internal(session, link);
     while (goes_on && !link.ledger.is_idle()) {
-        client.note(co_await client.events);
+        client.note(co_await client.wait());
         // A client that has gone is no reason to stop while its links are being given back.
-        const bool is_late = client.is_served ? client.is_gone : client.deadline_has_passed;
+        const bool is_late = client.is_served ? client.is_gone : client.is_timed_out();
         goes_on = !client.is_ending && !is_late && pump_internal(session, link);
     }
     if (!goes_on) link.is_spoiled = true;

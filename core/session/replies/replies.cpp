@@ -113,8 +113,8 @@ bool reports_reset(session_state& session, const protocol::step& reply)
     if (reply.kind == protocol::expected_kind::execute) {
         const auto* const statement = work.executes.find(reply.tag);
         if (statement && *statement && (*statement)->facts) running = &(*statement)->facts->first();
-    } else if (work.now.is_query && work.now.has_effects && !work.now.has_failed && work.facts &&
-               work.now.statement_index < work.facts->statements.size()) {
+    } else if (work.now.is_query() && work.now.has_effects && !work.now.has_failed() &&
+               work.facts && work.now.statement_index < work.facts->statements.size()) {
         running = &work.facts->statements[work.now.statement_index];
     }
     const bool was_reset = std::exchange(work.now.name_is_reset, false);
@@ -233,13 +233,13 @@ bool on_ready(session_state& session, server_link& link, char status)
     if (status == 'E') work.portals.bring_back();
     work.portals.forget_journal();
     const bool is_main = &link == session.lease.main_link();
-    if (work.now.has_failed_on_main && !is_main) {
-        work.now.ready_is_held = true;
+    if (work.now.has_failed_on_main() && !is_main) {
+        work.now.hold_ready_for_abort();
         return false;
     }
     if (link.in_shared_transaction && !is_main) {
         if (status == 'E') {
-            work.now.ready_is_held = true;
+            work.now.hold_ready_for_abort();
             return false;
         }
         record.tracker.ready(status);
@@ -254,7 +254,7 @@ bool on_ready(session_state& session, server_link& link, char status)
     const auto version_before = record.settings.version();
     if (status == 'I') {
         work.portals.close_all();
-        if (work.now.has_failed) {
+        if (work.now.has_failed()) {
             record.settings.rolled_back();
         } else {
             record.settings.committed();
@@ -310,8 +310,8 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         const auto status = protocol::read_ready_for_query(body);
         if (!status) return false;
         link.status = *status;
-        link.note_unit_end(work.now.has_failed);
-        if (work.now.has_failed)
+        link.note_unit_end(work.now.has_failed());
+        if (work.now.has_failed())
             link.custom_names.doubt(link.names_before, session.record.custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_ours) return false;
@@ -350,10 +350,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
     case 'G':
         // COPY ... FROM STDIN: the client's data belongs to this unit; an extended one still needs
         // a Sync behind it.
-        if (!is_ours && !link.ledger.has_copy_end()) {
-            work.now.is_open_ended = true;
-            work.now.is_routed = false;  // the data, and what follows it, is for this link
-        }
+        if (!is_ours && !link.ledger.has_copy_end()) work.now.begin_copy_in();
         return !is_ours;
     default: return !is_ours;
     }

@@ -31,7 +31,7 @@ bool pump_link(session_state& session, server_link& link, Feed feed)
             if (!read_replies(session, link)) return false;
             has_moved = true;
         }
-        if (!has_moved || (link.ledger.is_idle() && !work.now.is_open_ended)) return true;
+        if (!has_moved || (link.ledger.is_idle() && !work.now.is_open_ended())) return true;
         if (round == read_count_max) {
             client.events.yield(event_link_in);
             return true;

@@ -103,16 +103,14 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
         if (refused && *refused && (*refused)->name.empty())
             session.record.prepared.remove(std::string{});
     }
-    work.now.has_failed = true;
+    work.now.fail();
     session.record.tracker.failed();
     if (link.ledger.is_skipping()) {
         // The server drops everything up to a Sync that the client has not sent yet, a Query inside
         // the unit too.
-        work.now.is_query = false;
-        work.now.is_open_ended = true;
-    } else if (work.now.is_query) {
-        work.now.is_open_ended =
-            session.stream.passing_bytes() > 0;  // a COPY that failed takes no more
+        work.now.await_sync();
+    } else if (work.now.is_query() && session.stream.passing_bytes() == 0) {
+        work.now.end_query();  // a COPY that failed takes no more
     }
     if (&link == session.lease.main_link()) on_refusal_of_primary(session, link, fields);
     // The schema has changed behind our back: what is prepared from now on is another statement.

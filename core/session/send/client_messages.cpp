@@ -130,7 +130,7 @@ void expect_call(session_state& session, server_link& link, std::uint32_t functi
         act_on(session, link, {});
     }
     link.ledger.expect(protocol::expected_kind::function_call);
-    session.work->now.is_open_ended = link.ledger.is_skipping();
+    session.work->now.sent_end(link.ledger.is_skipping());
 }
 
 /// The planner runs functions, and resolves names as they are now. An Execute that follows at once
@@ -184,9 +184,7 @@ void note_execute(session_state& session, server_link& link, const unit_item& it
                               : verdict_of_unknown_portal(session, link));
         work.now.may_end_refusal = work.now.has_executed = true;
     }
-    if (!changes_record(session, item)) return;
-    work.now.record_is_behind = true;
-    work.now.replies_are_asked_for = false;
+    if (changes_record(session, item)) work.now.sent_record_change();
 }
 
 }  // namespace
@@ -265,7 +263,7 @@ void send_query(session_state& session, server_link& link, const unit& what,
     auto& work = *session.work;
     auto& client = session.client;
     const auto total = protocol::peek_header(bytes)->total();
-    work.now.is_query = true;
+
     const std::string_view begun{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
     work.query_text = begun.substr(0, kept_statement_bytes);
     if (what.is_whole) {
@@ -300,7 +298,7 @@ void send_query(session_state& session, server_link& link, const unit& what,
     link.ledger.expect(protocol::expected_kind::query);
     link.send(bytes);
     session.stream.begin_passing(total - bytes.size());
-    work.now.is_open_ended = session.stream.passing_bytes() > 0;
+    work.now.sent_query(session.stream.passing_bytes() > 0);
     if (!what.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
@@ -386,7 +384,7 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
     case 'S':
         if (lease.links.size() > 1) end_request_elsewhere(session, &link);
         // While a server takes COPY data it ignores a Sync: the unit goes on.
-        work.now.is_open_ended = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
+        work.now.sent_end(link.ledger.is_copying_in() && !link.ledger.has_copy_end());
         link.ledger.expect(expected_kind::sync);
         break;
     case 'F': expect_call(session, link, item.function); break;
@@ -397,8 +395,7 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
 void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes)
 {
     auto& work = *session.work;
-    work.now.is_query = false;
-    work.now.is_open_ended = true;  // until its Sync (or function call) has been sent
+    work.now.await_sync();
     std::size_t run = 0;
     const bool is_away = link.node() != session.lease.main_node();
     const bool may_rename = session.lease.shares_links();

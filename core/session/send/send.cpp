@@ -72,17 +72,19 @@ void send_request(session_state& session, server_link& link, const unit& what)
     if (what.type != unit::kind::query && link.ledger.is_idle())
         discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
-    work.now.replies_are_asked_for = false;
-    work.now.node = link.node();
+    work.now.send_to(link.node());
     if (what.type == unit::kind::query) {
         send_query(session, link, what, bytes);
     } else if (!work.way.is_single_read || !send_single_read(session, link, bytes)) {
         work.portals.place(link.node());
         send_extended(session, link, bytes);
         // On the primary the rest can flow as it comes, but for what belongs to portals elsewhere.
-        work.now.is_routed = work.now.is_open_ended && what.is_whole &&
-                             (link.node() != lease.main_node() ||
-                              (lease.links.size() > 1 && work.portals.has_away(lease.main_node())));
+        if (work.now.is_open_ended()) {
+            work.now.continue_in_segments(
+                what.is_whole &&
+                (link.node() != lease.main_node() ||
+                 (lease.links.size() > 1 && work.portals.has_away(lease.main_node()))));
+        }
     }
     session.client.input.consume(bytes.size());
 }

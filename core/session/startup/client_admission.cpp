@@ -84,8 +84,7 @@ task<int> client_login::find_login_node(bool needs_primary, clock::time_point gi
 /// What a server that was tried means for the login. True: another one is to be tried.
 bool client_login::may_try_another(const server_link& link, opening& outcome)
 {
-    if (client_.is_over() || client_.deadline_has_passed)
-        outcome.what = opening::outcome::abandoned;
+    if (client_.is_over() || client_.is_timed_out()) outcome.what = opening::outcome::abandoned;
     if (outcome.what != opening::outcome::unreachable) return false;
     lease_.avoid(link.node());
     if (outcome.error.sqlstate.empty()) {
@@ -148,7 +147,7 @@ task<opening> client_login::open_with_turn(bool relays)
     for (;;) {
         client_.wants_cancel = false;  // nothing is running that it could mean
         const int node = co_await find_login_node(needs_primary, give_up);
-        if (client_.is_over() || client_.deadline_has_passed) {
+        if (client_.is_over() || client_.is_timed_out()) {
             last.what = opening::outcome::abandoned;
             break;
         }
@@ -192,10 +191,9 @@ task<opening> client_login::open_login_link(bool relays)
 {
     if (lease_.is_held_back()) {
         // The time of a login does not run meanwhile.
-        client_.deadline.disarm();
+        timeout_.stop();
         co_await lease_.wait_for_resume();
-        if (client_.settings->authentication_timeout.count() > 0)
-            home_.loop.arm(client_.deadline, client_.settings->authentication_timeout);
+        timeout_.start(client_.settings->authentication_timeout);
     }
     auto& pool = client_.cluster().links;
     const bool is_stranger = relays && !client_.pool->credential;
@@ -226,7 +224,7 @@ task<> client_login::tell_login_failure(opening outcome)
 {
     if (client_.is_over()) co_return;
     if (outcome.what == opening::outcome::abandoned) {
-        if (client_.deadline_has_passed) client_.send_fatal(protocol::authentication_late());
+        if (client_.is_timed_out()) client_.send_fatal(protocol::authentication_late());
         co_return;
     }
     std::string why;

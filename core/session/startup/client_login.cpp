@@ -28,15 +28,19 @@ bool tells_of_users(const protocol::pg_error& refusal)
 task<bool> client_login::log_in(client& who, lease& links)
 {
     client_login login{who, links};
-    co_return co_await login.log_in();
+    const bool is_in = co_await login.log_in();
+    if (!is_in && who.is_timed_out() && who.has_key) {
+        // The step that waited has sent the error to the client.
+        who.log(config::message_level::log, "canceling authentication due to timeout",
+                fmt::format("login from host={} port={}", who.peer_name(), who.peer_port));
+    }
+    co_return is_in;
 }
 
 task<bool> client_login::log_in()
 {
     // One timer for all of it: the start-up packet, the wait for a server, the password.
-    if (client_.settings->authentication_timeout.count() > 0) {
-        home_.loop.arm(client_.deadline, client_.settings->authentication_timeout);
-    }
+    timeout_.start(client_.settings->authentication_timeout);
     protocol::startup_result asked;
     if (!co_await read_startup(asked)) co_return false;
 
@@ -65,8 +69,7 @@ task<bool> client_login::log_in()
     } else if (!co_await enter(key)) {
         co_return false;
     }
-    client_.deadline.disarm();
-    client_.deadline_has_passed = false;
+    timeout_.stop();
     client_.is_logged_in = !client_.is_over();
     client_.is_served = client_.is_logged_in && !client_.is_replication;
     co_return client_.is_logged_in;
@@ -166,9 +169,9 @@ task<> client_login::learn_peer_name()
     if (!is_taken) co_return;
     runtime::deadline pause{client_.events, event_pause};
     home_.loop.arm(pause, patience);
-    while (!name.is_there() && !std::exchange(client_.pause_has_passed, false) &&
-           !client_.is_over() && !client_.deadline_has_passed) {
-        client_.note(co_await client_.events);
+    while (!name.is_there() && !pause.has_passed() && !client_.is_over() &&
+           !client_.is_timed_out()) {
+        client_.note(co_await client_.wait());
     }
     if (!name.is_there()) co_return;
     auto found = name.take();
@@ -200,9 +203,9 @@ task<bool> client_login::enter(const cancel_key& key)
     if (known && lease_.links.empty()) co_await lease_.open_ahead(must_be_judged_);
     if (lease_.links.empty()) {
         if (known) {
-            if (client_.deadline_has_passed && !client_.is_over())
+            if (client_.is_timed_out() && !client_.is_over())
                 client_.send_fatal(protocol::authentication_late());
-            if (client_.is_over() || client_.deadline_has_passed) co_return false;
+            if (client_.is_over() || client_.is_timed_out()) co_return false;
             send_welcome(*known, key, {});
             co_return !client_.is_over();
         }

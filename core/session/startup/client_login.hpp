@@ -7,6 +7,7 @@
 #include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/lease.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/worker/session_home.hpp"
 #include "protocol/startup.hpp"
 
@@ -119,7 +120,8 @@ private:
     client& client_;
     session_home& home_;
     lease& lease_;
-    bool must_be_judged_ = false;  // nobody but a server can tell whether the password is right
+    scoped_timeout timeout_{client_};  // authentication_timeout
+    bool must_be_judged_ = false;      // nobody but a server can tell whether the password is right
     bool has_server_user_ =
         false;                // by server_user_list: the servers have nothing to ask the client
     bool was_asked_ = false;  // for a password, by us

@@ -26,9 +26,8 @@ task<> client_login::pause_login(clock::duration length)
     if (length.count() <= 0) co_return;
     runtime::deadline pause{client_.events, event_pause};
     home_.loop.arm(pause, length);
-    while (!std::exchange(client_.pause_has_passed, false) && !client_.is_over() &&
-           !client_.deadline_has_passed)
-        client_.note(co_await client_.events);
+    while (!pause.has_passed() && !client_.is_over() && !client_.is_timed_out())
+        client_.note(co_await client_.wait());
 }
 
 /// The last words to a client who may not log in; `why` is for the log alone. A guess costs time.
@@ -60,10 +59,10 @@ void client_login::refuse_answer(const protocol::pg_error& told)
 task<bool> client_login::wait_for_login_step()
 {
     client_.flush();
-    if (!client_.is_over() && !client_.deadline_has_passed) client_.note(co_await client_.events);
-    if (client_.deadline_has_passed && !client_.is_over())
+    if (!client_.is_over() && !client_.is_timed_out()) client_.note(co_await client_.wait());
+    if (client_.is_timed_out() && !client_.is_over())
         client_.send_fatal(protocol::authentication_late());
-    co_return !client_.is_over() && !client_.deadline_has_passed;
+    co_return !client_.is_over() && !client_.is_timed_out();
 }
 
 /// The client's whole answer at the head of the input. Zero: the login is over.
@@ -97,7 +96,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
                                         lease_.links.back()->node())});
             co_return 0;
         }
-        if (!std::exchange(client_.pause_has_passed, false)) continue;
+        if (!patience.has_passed()) continue;
         // He keeps a turn and a server connection from others, and not all of them mean to log in.
         if (client_.cluster().links.has_waiters() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());

@@ -33,9 +33,9 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
         switch (packet.what) {
         case kind::need_more:
             client_.flush();
-            if (client_.deadline_has_passed || client_.is_over())
+            if (client_.is_timed_out() || client_.is_over())
                 co_return false;  // silently, as PostgreSQL
-            client_.note(co_await client_.events);
+            client_.note(co_await client_.wait());
             continue;
         case kind::ssl_request:
             client_.input.consume(packet.consumed);
@@ -153,8 +153,8 @@ task<bool> client_login::encrypt(protocol::startup_parser& parser, bool is_direc
         }
         if (*reached == runtime::handshake::done) break;
         // What comes is the handshake's: note() must not read it.
-        client_.note(co_await client_.events & ~std::uint32_t{event_client_in});
-        if (client_.deadline_has_passed || client_.is_over()) co_return false;
+        client_.note(co_await client_.wait() & ~std::uint32_t{event_client_in});
+        if (client_.is_timed_out() || client_.is_over()) co_return false;
     }
     parser.encryption_started();
     client_.events.raise(
