@@ -15,8 +15,8 @@ def stack(top, names):
 
 CONFIG = stack("config", "text parameters load auth pgbouncer")
 HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni failover")
-SESSION = [*stack("core/session", "worker parts startup analyze route cache replies failure checkout local send relay "
-                                  "finish"), "core/session"]
+SESSION = [*stack("core/session", "worker parts startup read analyze route cache replies failure checkout local send "
+                                  "relay finish"), "core/session"]
 CORE = [*stack("core", "state login links catalog cache"), *SESSION, "core"]
 ADMIN = [*stack("admin", "server show metrics pcp rest cli pcp_client route check init"), "admin"]
 BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, "routing"]

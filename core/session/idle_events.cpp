@@ -9,12 +9,7 @@
 
 namespace pgtorii::core {
 
-using runtime::task;
-
 namespace {
-
-/// The parts of a unit that a client writes one by one arrive within that time.
-constexpr std::chrono::milliseconds rest_wait{5};
 
 /// Passes on what a server says unasked. False: the link is lost.
 bool listen(session_state& session, server_link& link)
@@ -65,31 +60,6 @@ bool lose_idle_link(session_state& session, server_link& link)
 }
 
 }  // namespace
-
-void note_rare_events(session_state& session, std::uint32_t events)
-{
-    auto& lease = session.lease;
-    if (events & event_cancel_sent) lease.forget_cancels();
-    // Who comes later has them released himself: see idle_leases.
-    if (events & event_keeping && lease.links.empty() && session.cluster().links.has_waiters())
-        lease.forget_numbers();
-    if (events & event_evicted && session.idle_time.is_now()) session.idle_time.evict();
-    if (events & event_limits && session.idle_time.is_now()) {
-        session.idle_time.end();
-        session.client.take_settings();
-    }
-}
-
-task<> wait_for_rest(session_state& session)
-{
-    auto& client = session.client;
-    runtime::deadline pause{client.events, event_pause};
-    session.home().loop.arm(pause, rest_wait);
-    const auto events = co_await client.wait();
-    client.note(events);
-    note_idle(session, events);
-    session.stream.note_pause(pause.has_passed() && (events & event_client_in) == 0);
-}
 
 bool handle_idle_events(session_state& session)
 {

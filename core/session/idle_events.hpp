@@ -7,20 +7,6 @@ namespace pgtorii::core {
 
 // What happens while a session waits for its client.
 
-/// See note_idle().
-void note_rare_events(session_state& session, std::uint32_t events);
-/// What a wait has brought. Each byte of the client starts its time anew, since a long message may
-/// come slowly.
-inline void note_idle(session_state& session, std::uint32_t events)
-{
-    constexpr std::uint32_t rare = event_cancel_sent | event_keeping | event_limits | event_evicted;
-    if (events & event_client_in) session.idle_time.end();
-    if (events & rare) note_rare_events(session, events);
-}
-/// Waits for more of a unit that the client has begun. It may still be on its way; or the client
-/// waits itself for what becomes of its messages, since PostgreSQL tells an error at once: then it
-/// pauses, and what is there is served.
-runtime::task<> wait_for_rest(session_state& session);
 /// What servers have said: notifications, the end of a link. False: the session is over.
 bool handle_idle_events(session_state& session);
 

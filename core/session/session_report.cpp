@@ -31,18 +31,6 @@ void report_pinning(const session_state& session, session_facts& facts)
 
 }  // namespace
 
-std::string_view running_statement(const session_state& session)
-{
-    std::string_view text;
-    if (session.work->now.is_query()) {
-        text = std::string_view{session.work->query_text}.substr(
-            0, session.work->query_text.find('\0'));
-    } else if (session.work->judged) {
-        text = session.work->judged->text;
-    }
-    return text.substr(0, kept_statement_bytes);
-}
-
 session_facts facts_of(const session_state& session)
 {
     session_facts facts{.pid = session.client.pid,
@@ -78,7 +66,7 @@ session_facts facts_of(const session_state& session)
             session.home().loop.now() - since);
     }
     if (facts.activity == session_activity::serving && session.transaction.is_in_unit()) {
-        facts.statement = running_statement(session);
+        facts.statement = session.work->running_statement();
         facts.statement_node = session.work->now.node();
     }
     report_pinning(session, facts);

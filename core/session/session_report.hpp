@@ -7,7 +7,4 @@ namespace pgtorii::core {
 
 /// What others are told of a session: who it is, what it does, and what keeps it on a server.
 session_facts facts_of(const session_state& session);
-/// The beginning of what the server at work was sent last. Valid until the next unit.
-std::string_view running_statement(const session_state& session);
-
 }  // namespace pgtorii::core

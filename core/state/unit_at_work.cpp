@@ -1,5 +1,6 @@
 #include "core/state/unit_at_work.hpp"
 
+#include "core/state/census.hpp"
 #include "protocol/message.hpp"
 #include "protocol/writer.hpp"
 
@@ -87,6 +88,17 @@ void unit_at_work::clear()
     lost_error = nullptr;
     drained_bytes = 0;
     transaction_began = {};
+}
+
+std::string_view unit_at_work::running_statement() const
+{
+    std::string_view text;
+    if (now.is_query()) {
+        text = std::string_view{query_text}.substr(0, query_text.find('\0'));
+    } else if (judged) {
+        text = judged->text;
+    }
+    return text.substr(0, kept_statement_bytes);
 }
 
 }  // namespace pgtorii::core

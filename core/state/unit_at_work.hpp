@@ -168,6 +168,8 @@ struct unit_at_work {
     std::unique_ptr<protocol::pg_error> lost_error;
     std::size_t drained_bytes = 0;  ///< Read from links since the client has gone.
 
+    /// The beginning of the text that was sent last. Valid until the next request.
+    std::string_view running_statement() const;
     /// A session may go idle without it.
     bool is_done() const { return portals.is_empty(); }
     /// Makes it as new, for another session, but keeps memory that the next one will use.

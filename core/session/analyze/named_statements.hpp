@@ -57,4 +57,11 @@ void note_closed(session_state& session, const prepared_statement& closed);
 /// under the name since: only what is known to have been there is gone.
 void forget_statements(session_state& session, server_link& link, const std::string& name);
 
+/// Any Query ends the unnamed statement and portal, whoever answers it.
+inline void end_unnamed(session_state& session)
+{
+    session.record.prepared.remove(std::string{});
+    session.work->portals.close({});
+}
+
 }  // namespace pgtorii::core

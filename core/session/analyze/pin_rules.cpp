@@ -5,6 +5,7 @@
 #include "core/state/setting_kinds.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 namespace pgtorii::core {
@@ -262,6 +263,36 @@ std::vector<std::string> foreign_statements(const session_state& session, const 
         if (is_meant && is_foreign(name, there)) found.push_back(name);
     }
     return found;
+}
+
+void pin_for_completed(session_state& session, const server_link& link,
+                       const routing::statement_facts& facts, bool is_made)
+{
+    struct cause {
+        bool is_so;
+        const char* why;
+        std::uint8_t traces;
+    };
+    const bool listens = facts.kind == statement_kind::listen;
+    const std::array causes{
+        cause{is_made && listens, "LISTEN", pinning::listening},
+        cause{is_made && !listens, "LOAD", pinning::anything},
+        cause{facts.creates_temp && !facts.drops_at_commit, "temporary tables",
+              pinning::temporary_tables},
+        cause{facts.calls_set_config, "set_config()", pinning::anything},
+        cause{facts.takes_advisory_lock, "advisory locks", pinning::advisory_locks},
+        cause{facts.holds_cursor, "a cursor WITH HOLD", pinning::held_cursors},
+        cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
+    const bool is_lasting = facts.kind == statement_kind::load;
+    const auto until = is_lasting              ? pin_end::discard
+                       : facts.effects_unknown ? end_of_unknown(session)
+                                               : pin_end::audit;
+    bool is_first = true;
+    for (const auto& each : causes) {
+        if (!each.is_so) continue;
+        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, link.node());
+        pin(session, each.why, until, each.traces);
+    }
 }
 
 }  // namespace pgtorii::core

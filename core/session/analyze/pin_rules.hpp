@@ -36,4 +36,9 @@ bool may_check_primary(const session_state& session);
 std::vector<std::string> foreign_statements(const session_state& session, const server_link& link,
                                             const routing::query_facts& facts);
 
+/// Pins the session for state that a completed statement has left on this server only.
+/// `is_made`: a LISTEN or LOAD has taken effect.
+void pin_for_completed(session_state& session, const server_link& link,
+                       const routing::statement_facts& facts, bool is_made);
+
 }  // namespace pgtorii::core

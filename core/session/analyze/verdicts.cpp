@@ -2,6 +2,7 @@
 
 #include "core/catalog/catalog_service.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/state/settings_check.hpp"
 
 #include <algorithm>
@@ -129,7 +130,7 @@ runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_verdicts(session);  // which voids a question that is under way
     if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
-    co_return co_await client.wait_for(event_catalog, left);
+    co_return co_await wait_for_event(client, event_catalog, left);
 }
 
 verdict verdict_now(session_state& session, const routing::query_facts_ptr& text,

@@ -1,17 +1,11 @@
 #include "core/session/checkout/checkout.hpp"
 
-#include "core/session/checkout/custom_setting_names.hpp"
-#include "core/session/checkout/release.hpp"
+#include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/lost_transaction.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
-#include "core/session/failure/connection_loss.hpp"
-#include "core/session/replies/internal_query.hpp"
+#include "core/session/failure/failed_request.hpp"
 #include "core/session/route/router.hpp"
-#include "core/state/loss.hpp"
-
-#include <algorithm>
-#include <array>
-#include <utility>
 
 namespace pgtorii::core {
 
@@ -19,300 +13,87 @@ using runtime::task;
 
 namespace {
 
-/// An error that is no trouble of the server or of the connection to it.
-bool is_statement_error(std::string_view sqlstate)
+/// The link is as this session's last unit has left it: a plain read may go there at once.
+bool is_as_left(const session_state& session, const server_link& link)
 {
-    constexpr std::array<std::string_view, 5> troubles{"08", "53", "57", "58", "XX"};
-    return std::ranges::find(troubles, sqlstate.substr(0, 2)) == troubles.end();
-}
-
-/// Waits for a primary; a read also takes any standby. False: there is none by `until`.
-task<bool> wait_for_server(session_state& session, clock::time_point until, bool is_read)
-{
-    std::function<bool()> or_else;
-    if (is_read) or_else = [&session] { return spare_reader(session) >= 0; };
-    co_return co_await session.lease.wait_for_primary(until, std::move(or_else));
-}
-
-/// A server that is there doesn't let the session have what it has set up elsewhere.
-bool has_refused_state(const session_state& session, const server_link& link)
-{
-    return session.work->own.error && is_statement_error(session.work->own.error->sqlstate) &&
-           session.status() == 'I' && !link.is_spoiled && !session.pinning.is_pinned() &&
-           !session.pinning.has_state();
-}
-
-/// The unit does nothing but bring these settings to their defaults; none: the role and its like.
-bool resets(const session_state& session, const std::vector<std::string>& names)
-{
-    auto& work = *session.work;
-    using routing::setting_change;
-    const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
-        if (!facts || facts->is_multi()) return false;
-        const auto& first = facts->first();
-        if (first.change == setting_change::discard_all) return true;
-        if (names.empty()) {
-            return first.change == setting_change::reset &&
-                   (first.name == "role" || first.name == "session_authorization");
-        }
-        return first.change == setting_change::reset_all ||
-               (first.change == setting_change::reset && names == std::vector{first.name});
-    };
-    if (work.items.empty()) return is_reset(work.facts);
-    return std::ranges::all_of(work.items, [&is_reset](const unit_item& item) {
-        return !item.statement || is_reset(item.statement->facts);
-    });
-}
-
-/// No server lets the session have a setting any more. True: the unit at hand ends it anyway.
-/// False: the client has been told, and goes on without it; but not as another user than it wants
-/// to be.
-bool is_served_without_setting(session_state& session)
-{
-    auto& work = *session.work;
-    auto told = *work.own.error;
-    told.severity = "ERROR";
-    if (!work.own.refused_setting.empty()) {
-        const auto lost = session.record.settings.give_up(work.own.refused_setting);
-        if (resets(session, lost)) {
-            if (lost.empty()) session.record.settings.forget_identity();
-            return true;
-        }
-        told.hint = lost.empty() ? "The session can't be this user any more. RESET ROLE, RESET "
-                                   "SESSION AUTHORIZATION or DISCARD ALL lead back."
-                                 : "The setting could not be made again on another server "
-                                   "connection. It is at its default now.";
-    }
-    session.client.send_refusal(told);
-    return false;
-}
-
-/// The link of `route` can't be had. Finds another way: false when there is none, and the client
-/// has been told.
-bool reroute(session_state& session, unit_route& route, const opening& outcome)
-{
-    auto& lease = session.lease;
-    auto& client = session.client;
-    if (client.is_over()) return false;
-    const bool is_reader = route.node != lease.main_node();
-    const bool has_transaction = session.status() != 'I';
-    const bool has_room = outcome.what != opening::outcome::no_room;
-    if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
-    if (is_reader) {
-        route = resolve(session, {routing::target::primary, routing::reason::no_standby});
-        return true;
-    }
-    auto told = outcome.error;
-    if (told.message.empty()) {
-        told = {.sqlstate = "08006",
-                .message = fmt::format("failed to create a backend {} connection", route.node)};
-    }
-    if (has_transaction && !session.is_bound()) {
-        client.send_error(rolled_back_error(route.node));
-        lose_transaction(session);
-        return false;
-    }
-    if (has_transaction || lease.is_exclusive) {
-        // What the transaction had done went with its link.
-        client.send_fatal(told);
-        client.is_ending = true;
-        return false;
-    }
-    if (outcome.what == opening::outcome::unreachable) {
-        // Until the control plane has seen it too, and perhaps found another. Nothing of a unit
-        // that is being served can be on a primary that there is no link to.
-        route.node = -1;
-        session.transaction.move_unit(-1);
-        return true;
-    }
-    told.severity = "ERROR";
-    client.send_error(told);
-    return false;
-}
-
-/// Brings a new link to where the session's bare transaction stands.
-task<bool> repeat_transaction(session_state& session, server_link& link)
-{
-    auto& record = session.record;
-    bool goes_on =
-        co_await learn_defaults(session, link) && co_await replay_settings(session, link);
-    if (goes_on && lacks_name(session, link))
-        goes_on = co_await run_internal(session, link, name_statement(session));
-    if (goes_on) co_await replay_names(session, link);
-    goes_on = goes_on &&
-              co_await run_internal(session, link, record.tracker.modes().begin_statement(false));
-    if (goes_on && session.status() == 'E') {
-        (void)co_await run_internal(
-            session, link,
-            "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
-            "another connection\"");
-        co_return !link.is_spoiled && link.status == 'E';
-    }
-    const auto settings = record.settings.transaction_statements(0);
-    for (const auto& each : settings)
-        goes_on = goes_on && co_await run_internal(session, link, each);
-    co_return goes_on;
-}
-
-/// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
-/// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
-task<server_link*> leave_names(session_state& session, server_link& link)
-{
-    auto& lease = session.lease;
-    auto& client = session.client;
-    const int node = link.node();
-    // A reader has nothing of a transaction but the portals that were opened there.
-    const bool is_spare =
-        node != lease.main_node()
-            ? link.status == 'I' || !session.work->portals.has_away(lease.main_node())
-            : link.status == 'I' && session.status() == 'I' && !may_have_state(session, link);
-    if (is_spare) {
-        session.drop(link);
-        co_return nullptr;
-    }
-    if (!is_bare_transaction(session, link)) {
-        session.record.custom_names.add_all(link.custom_names);
-        co_return &link;
-    }
-    session.drop(link);
-    session.transaction.is_fixed = false;
-    const auto outcome = co_await lease.obtain(node, false, false);
-    auto* const other = lease.link_to(node);
-    const bool is_open = outcome.what == opening::outcome::ready && other;
-    if (is_open && co_await repeat_transaction(session, *other)) co_return other;
-    if (!client.is_over()) {
-        client.send_fatal({.sqlstate = "08006",
-                           .message = fmt::format("connection to server {} was lost", node)});
-        client.is_ending = true;
-    }
-    co_return nullptr;
-}
-
-/// What is wanted of a link, and what has come of it so far.
-struct link_search {
-    clock::time_point until;
-    bool is_read;  ///< Any standby may be tried.
-    bool must_be_unused = false;
-    protocol::pg_error why_not{.sqlstate = "57P03", .message = "no primary server is available"};
-};
-
-/// Waits for a server that can be the way's. False: there is none, and the client has been told.
-task<bool> find_server(session_state& session, unit_route& route, const link_search& search)
-{
-    if (search.is_read && serve_elsewhere(session, route)) co_return true;
-    if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client.send_refusal(search.why_not);
-        co_return false;
-    }
-    if (search.is_read && serve_elsewhere(session, route)) co_return true;
-    route.node = session.lease.main_node();
-    if (session.transaction.is_in_unit()) session.transaction.move_unit(route.node);
-    co_return true;
-}
-
-/// The link of `route` doesn't serve the unit as it is. Finds another way: false when there is
-/// none, and the client has been told.
-bool leave_unfit(session_state& session, unit_route& route, server_link& link,
-                 readiness_of_link state, link_search& search)
-{
-    if (state == readiness_of_link::not_shareable) {
-        session.record.tracker.keep_transaction();
-        route =
-            resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
-        return true;
-    }
-    const bool is_main = route.node == session.lease.main_node();
-    if (is_main && has_refused_state(session, link)) {
-        // What earlier sessions have left there may be the reason (of temp_buffers it is).
-        search.must_be_unused = !search.must_be_unused && link.lease_count > 1;
-        session.drop(link);
-        return search.must_be_unused || is_served_without_setting(session);
-    }
-    // A prelude that fails is never shown as the client's error: the link goes, and the primary
-    // serves.
-    opening failed;
-    failed.error = {.sqlstate = "08006",
-                    .message = fmt::format("connection to server {} was lost", route.node)};
-    if (is_main && session.is_bound()) {
-        // Temporary tables, locks and the like went with it: on another link the client would go on
-        // without them and not know it.
-        if (session.work->lost_error) failed.error = *session.work->lost_error;
-        session.client.send_fatal(failed.error);
-        session.client.is_ending = true;
-        return false;
-    }
-    session.drop(link);
-    return reroute(session, route, failed);
+    const auto& record = session.record;
+    const bool is_free = session.status() == 'I' && link.status == 'I' && link.ledger.is_idle() &&
+                         link.cancels_under_way == 0 && !link.may_be_struck;
+    const bool is_brought = link.settings_version == record.settings.version() &&
+                            link.custom_names == record.custom_names;
+    return is_free && is_brought &&
+           (link.node() == session.lease.main_node() ||
+            link.isolation == link_isolation::read_committed);
 }
 
 }  // namespace
 
-bool has_taken_slot(session_state& session, lease::turn_outcome outcome)
+task<request_outcome> hold_request(session_state& session, unit& what)
 {
-    if (outcome == lease::turn_outcome::taken) return true;
-    const auto& settings = *session.client.settings;
-    session.client.send_refusal(
-        {.sqlstate = "53300",
-         .message = "sorry, too many clients already",
-         .detail = outcome == lease::turn_outcome::refused
-                       ? fmt::format("{} clients wait for a server connection.",
-                                     settings.query_wait_queue_max)
-                       : fmt::format("No server connection became free within {} s.",
-                                     settings.query_wait_timeout.count())});
-    return false;
+    if (session.status() == 'I' && session.lease.is_held_back()) {
+        co_await session.lease.wait_for_resume();
+        const auto outcome = refuse_if_canceled(session, what);
+        if (outcome != request_outcome::pending) co_return outcome;
+    }
+    if (!session.transaction.is_gone() || co_await replace_lost_transaction(session, what))
+        co_return request_outcome::pending;
+    co_return unless_over(session, request_outcome::refused);
 }
 
-task<server_link*> make_link_ready(session_state& session, unit_route& route)
+request_outcome check_pinned_node(session_state& session, const unit_route& route)
+{
+    const bool is_lost = session.pinning.has_state() && route.node >= 0 &&
+                         route.node == session.lease.main_node() &&
+                         route.node != session.pinning.state_node();
+    if (!is_lost) return request_outcome::pending;
+    session.client.send_fatal(
+        {.sqlstate = "57P01",
+         .message = "terminating connection because another server has become the primary",
+         .detail = fmt::format(
+             "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
+             "server {}.",
+             session.pinning.state_node())});
+    return request_outcome::session_ended;
+}
+
+server_link* check_out_at_once(session_state& session, const unit& what, const unit_route& route)
 {
     auto& lease = session.lease;
-    auto& client = session.client;
-    session.work->way.plain_read = nullptr;  // a view may change while it waits
-    if (!has_taken_slot(session, co_await lease.take_turn(true))) co_return nullptr;
-    // What came with the turn has most often all that is needed.
-    const bool has_node = route.node >= 0 && !client.is_over();
-    if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
-    link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
-                       .is_read = is_read_of_any(route.choice.reason)};
-    while (!client.is_over()) {
-        if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
-        auto* link = lease.link_to(route.node);
-        if (!link) {
-            const auto outcome = co_await lease.obtain(route.node, search.must_be_unused,
-                                                       is_blind_to_names(session));
-            link = lease.link_to(route.node);
-            if (outcome.what != opening::outcome::ready) {
-                if (!outcome.error.sqlstate.empty()) search.why_not = outcome.error;
-                search.why_not.severity = "ERROR";
-                if (!reroute(session, route, outcome)) co_return nullptr;
-                continue;
-            }
-        }
-        if (shows_foreign_names(session, *link)) {
-            link = co_await leave_names(session, *link);
-            if (!link) continue;
-        }
-        const auto state = co_await replay_state(session, *link);
-        if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
-            session.drop(*link);
-            continue;
-        }
-        if (state == readiness_of_link::ready) {
-            const bool is_served = co_await replay_statements(session, *link);
-            if (client.is_over() || !is_served) co_return nullptr;
-            if (!link->is_spoiled) co_return link;
-        }
-        if (client.is_over() || !leave_unfit(session, route, *link, state, search))
-            co_return nullptr;
+    if (!lease.has_turn() && lease.shares_links()) (void)lease.take_idle(route.node);
+    auto* link = route.node >= 0 ? lease.link_to(route.node) : nullptr;
+    if (!link) return nullptr;
+    const bool is_plain =
+        session.work->way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
+    if (!is_plain || !is_as_left(session, *link)) {
+        link = ready_link(session, route.node);
+        if (!link || must_check_result_type(session, what, *link)) return nullptr;
     }
-    co_return nullptr;
+    return has_moved(session, route, *link) ? nullptr : link;
 }
 
-task<server_link*> check_out_link(session_state& session, unit_route& route)
+task<server_link*> check_out(session_state& session, const unit& what, unit_route& route)
 {
+    auto& client = session.client;
+    // Most requests wait for no more than a pool slot, which comes with a connection that is ready.
+    if (!session.lease.has_turn()) {
+        if (!has_taken_slot(session, co_await session.lease.take_turn(true))) co_return nullptr;
+        session.work->way.plain_read = nullptr;  // the view may have changed during the wait
+        if (!client.is_over() && !client.wants_cancel) {
+            if (auto* const link = check_out_at_once(session, what, route)) co_return link;
+        }
+    }
     for (;;) {
-        auto* link = route.node >= 0 ? ready_link(session, route.node) : nullptr;
-        if (!link) link = co_await make_link_ready(session, route);
-        if (!link || session.client.is_over() || !has_moved(session, route, *link)) co_return link;
+        auto* const link = co_await check_out_link(session, route);
+        if (!link || client.is_over()) co_return nullptr;
+        // A cancel request that came meanwhile has nothing on the server to cancel, and would
+        // overtake what is sent now.
+        if (client.wants_cancel && session.status() == 'I') {
+            client.send_refusal({});
+            co_return nullptr;
+        }
+        if (!must_check_result_type(session, what, *link)) co_return link;
+        if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
+        if (!has_moved(session, route, *link)) co_return link;
         route.node = -1;
     }
 }

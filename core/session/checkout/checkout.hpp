@@ -1,20 +1,29 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
+#include "core/session/parts/request_result.hpp"
 #include "core/session/parts/session_state.hpp"
+
+// The fifth stage: gets a server connection that has the session's state.
 
 namespace pgtorii::core {
 
-// The link on which a unit begins, whatever it takes to have it.
+/// PAUSE holds the request back, or its transaction was lost with a server.
+inline bool must_hold(const session_state& session)
+{
+    return (session.status() == 'I' && session.lease.is_held_back()) ||
+           session.transaction.is_gone();
+}
+/// Waits for RESUME, and replaces a lost transaction. Runs before the request is routed.
+runtime::task<request_outcome> hold_request(session_state& session, unit& what);
 
-/// What lease::take_turn() has come to. False: the client has been told why it has none (or is
-/// gone).
-bool has_taken_slot(session_state& session, lease::turn_outcome outcome);
-/// Makes the link of `route` ready, whatever it takes. A reader that can't be had makes way for the
-/// primary. Null: the unit can't be served; the client has been told (or is gone).
-runtime::task<server_link*> make_link_ready(session_state& session, unit_route& route);
-/// The link on which a unit begins, with nothing left to wait for: what is sent now goes by the
-/// view of now. Null as above.
-runtime::task<server_link*> check_out_link(session_state& session, unit_route& route);
+/// Temporary tables, LISTEN and the like stay on their server. If another one has become the
+/// primary, going on without them would give wrong answers, so the session ends.
+request_outcome check_pinned_node(session_state& session, const unit_route& route);
+/// Returns a connection that needs no wait, as for almost every request, or null.
+server_link* check_out_at_once(session_state& session, const unit& what, const unit_route& route);
+/// Waits for a pool slot and a server, and replays the session's state. May change `route`.
+/// Returns null if the client is gone or has received an error.
+runtime::task<server_link*> check_out(session_state& session, const unit& what, unit_route& route);
 
 }  // namespace pgtorii::core

@@ -67,7 +67,7 @@ void end_lost_request(session_state& session, const loss_situation& now,
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
     else if (!work.now.has_failed())
-        session.home().replies.error_response(told);
+        session.client.add_error(told);
     session.client.send_replies();
     work.now.fail();
     drop_unended_parts(session);

@@ -1,9 +1,23 @@
 #include "core/session/failure/failed_request.hpp"
 
+#include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/message.hpp"
 
 namespace pgtorii::core {
+
+namespace {
+
+const protocol::pg_error shutting_down{
+    .sqlstate = "57P01", .message = "terminating connection due to administrator command"};
+
+/// 57P01 tells a client that it may repeat its transaction, which would be wrong here.
+const protocol::pg_error shutting_down_in_doubt{
+    .sqlstate = "08007",
+    .message = "terminating connection due to administrator command",
+    .detail = "The statement may have been committed, or may still commit."};
+
+}  // namespace
 
 void skip_request(session_state& session, const unit& what)
 {
@@ -63,6 +77,31 @@ void abandon_request(session_state& session)
     drop_unended_parts(session);
     work.now.stop_sending();
     session.stream.drop_until_sync();
+}
+
+void report_shutdown(session_state& session)
+{
+    if (session.lease.is_message_under_way()) return;
+    const bool is_in_doubt = session.record.tracker.unit_may_commit();
+    session.client.send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
+}
+
+request_outcome refuse_if_canceled(session_state& session, const unit& what)
+{
+    if (is_session_over(session)) return request_outcome::session_ended;
+    if (!session.client.wants_cancel) return request_outcome::pending;
+    session.client.log_received(session.client.input.bytes().first(what.bytes));
+    session.client.send_refusal({});
+    skip_request(session, what);
+    return request_outcome::refused;
+}
+
+request_outcome refuse_request(session_state& session, const unit& what)
+{
+    if (is_session_over(session)) return request_outcome::session_ended;
+    if (session.status() == 'I') end_writes(session);  // that were announced
+    skip_request(session, what);
+    return unless_over(session, request_outcome::refused);
 }
 
 }  // namespace pgtorii::core

@@ -1,17 +1,12 @@
 #pragma once
 
+#include "core/session/parts/request_result.hpp"
 #include "core/session/parts/session_state.hpp"
 
 namespace pgtorii::core {
 
 // Units that are not served to their end.
 
-/// Any Query ends the unnamed statement and portal, whoever answers it.
-inline void end_unnamed(session_state& session)
-{
-    session.record.prepared.remove(std::string{});
-    session.work->portals.close({});
-}
 /// A unit that could not be served: the client has its error, the rest of the unit is dropped.
 void skip_request(session_state& session, const unit& what);
 /// The client's Sync ends the unit on the links that have served other parts of it, too. What has
@@ -23,5 +18,24 @@ void drop_unended_parts(session_state& session);
 /// A unit's rest can't be served. The client has its error; what was done of the unit is undone,
 /// and the rest up to the Sync is dropped.
 void abandon_request(session_state& session);
+
+/// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.
+void report_shutdown(session_state& session);
+/// Returns whether the session is over. A client that pgtorii disconnects receives the reason.
+inline bool is_session_over(session_state& session)
+{
+    if (session.client.is_ending) [[unlikely]]
+        report_shutdown(session);
+    return session.client.is_over();
+}
+/// Returns `outcome`, or session_ended if the session is over.
+inline request_outcome unless_over(session_state& session, request_outcome outcome)
+{
+    return is_session_over(session) ? request_outcome::session_ended : outcome;
+}
+/// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
+request_outcome refuse_if_canceled(session_state& session, const unit& what);
+/// Ends a request that got no server connection. The client has received the error.
+request_outcome refuse_request(session_state& session, const unit& what);
 
 }  // namespace pgtorii::core

@@ -2,6 +2,7 @@
 
 #include "core/cache/cache_key.hpp"
 #include "core/cache/query_cache.hpp"
+#include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/failure/failed_request.hpp"

@@ -18,8 +18,8 @@ namespace {
 
 /// Asks the admin side. PGPOOL SET takes effect from the next statement on, whatever becomes of the
 /// transaction.
-std::optional<protocol::pg_error>
-answer_command(session_state& session, protocol::message_buffer& out, const census* everybody)
+std::optional<protocol::pg_error> ask_admin(session_state& session, protocol::message_buffer& out,
+                                            const census* everybody)
 {
     auto& client = session.client;
     auto& home = session.home();
@@ -60,9 +60,10 @@ void answer_locally(session_state& session, const unit& what, const census* ever
     if (what.type == unit::kind::query) {
         end_unnamed(session);
         if (session.status() == 'E') {
-            out.error_response({.sqlstate = "25P02",
-                                .message = "current transaction is aborted, commands ignored until "
-                                           "end of transaction block"});
+            session.client.add_error({.sqlstate = "25P02",
+                                      .message =
+                                          "current transaction is aborted, commands ignored until "
+                                          "end of transaction block"});
         } else if (work.facts->first().kind == statement_kind::explain_route) {
             out.row_description({"QUERY PLAN"});
             auto lines = explain_route(session);
@@ -79,8 +80,8 @@ void answer_locally(session_state& session, const unit& what, const census* ever
             // The session's load balance node, as Pgpool-II has chosen it when the session began.
             if (session.balanced_node < 0)
                 (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-            if (const auto refused = answer_command(session, out, everybody))
-                out.error_response(*refused);
+            if (const auto refused = ask_admin(session, out, everybody))
+                session.client.add_error(*refused);
         }
     } else {
         for (const auto& item : work.items) {

@@ -1,6 +1,7 @@
 #include "core/session/parts/causal_reads.hpp"
 
 #include "core/session/parts/lease.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/worker/cluster_context.hpp"
 
 #include <algorithm>
@@ -77,7 +78,7 @@ task<> causal_reads::wait_for_sample(int node, clock::time_point until)
     board.want();
     // A sample may have come just before this session was listed.
     if (has_replayed(node)) co_return;
-    (void)co_await client_.wait_for(event_causal, left);
+    (void)co_await wait_for_event(client_, event_causal, left);
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,5 @@
 #include "core/session/parts/client.hpp"
 
-#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/worker/cluster_context.hpp"
 
 #include <algorithm>
@@ -94,20 +93,6 @@ void client::note_activity(session_activity what)
     home.figures.of(what).add();
 }
 
-runtime::task<bool> client::wait_for(std::uint32_t event, clock::duration limit)
-{
-    const scoped_timeout timeout{*this, std::chrono::ceil<std::chrono::milliseconds>(limit)};
-    bool has_come = false;
-    while (!has_come && !is_over() && !wants_cancel && !is_timed_out()) {
-        const auto happened = co_await wait();
-        note(happened);
-        flush();
-        has_come = (happened & event) != 0;
-    }
-
-    co_return has_come;
-}
-
 void client::note(std::uint32_t happened)
 {
     if (happened & event_end) is_ending = true;
@@ -183,9 +168,15 @@ void client::send_replies()
     home.replies.clear();
 }
 
+void client::add_error(const protocol::pg_error& error)
+{
+    note_error(error.sqlstate);
+    home.replies.error_response(error);
+}
+
 void client::send_error(const protocol::pg_error& error)
 {
-    home.replies.error_response(error);
+    add_error(error);
     send_replies();
 }
 
@@ -203,8 +194,7 @@ void client::send_fatal(const protocol::pg_error& error)
     has_said_goodbye = true;
     auto fatal = error;
     fatal.severity = "FATAL";
-    home.replies.error_response(fatal);
-    send_replies();
+    send_error(fatal);
 }
 
 void client::refuse_message(protocol::frame_header header)

@@ -20,6 +20,7 @@
 #include "protocol/pg_error.hpp"
 #include "routing/fact_cache.hpp"
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <source_location>
@@ -134,9 +135,7 @@ public:
     /// Takes note of events besides what the caller waits for. The client's bytes are taken as far
     /// as there is room, so that one who leaves is seen while its statement runs or waits.
     void note(std::uint32_t happened);
-    /// Waits for an event while the unit at hand is not sent. False: the time is over, the client
-    /// has cancelled, or it is gone.
-    runtime::task<bool> wait_for(std::uint32_t event, clock::duration limit);
+
     /// The time of the running scoped_timeout, or of the idle limit, has passed.
     bool is_timed_out() const { return timeout_.has_passed(); }
     bool has_timeout() const { return timeout_.is_armed(); }
@@ -151,7 +150,25 @@ public:
     void send(std::span<const std::byte> bytes);
     /// What was built in the home's reply buffer.
     void send_replies();
+    /// Adds an ErrorResponse to the reply buffer.
+    void add_error(const protocol::pg_error& error);
     void send_error(const protocol::pg_error& error);
+    /// The SQLSTATE of the last error that the client received in this request. Empty if none.
+    std::string_view last_sqlstate() const
+    {
+        return {sqlstate_.data(), sqlstate_.front() == 0 ? 0 : sqlstate_.size()};
+    }
+    void note_error(std::string_view sqlstate)
+    {
+        sqlstate.copy(sqlstate_.data(), sqlstate_.size());
+    }
+    /// A new request begins.
+    void begin_request()
+    {
+        wants_cancel = false;  // a cancel request that came too late for the last one
+        sqlstate_.front() = 0;
+        take_settings();  // a reload takes effect between requests
+    }
     /// The last words: the session ends after them.
     void send_fatal(const protocol::pg_error& error);
     error_code check_message(protocol::frame_header header) const
@@ -170,7 +187,10 @@ public:
                                std::source_location where = std::source_location::current());
     [[gnu::noinline]] void log(config::message_level level, const runtime::log::entry& what,
                                std::source_location where = std::source_location::current());
-    /// The same at level LOG, for what a parameter asks to be told of: each entry is written.
+    /// Writes to the server log only.
+    void write_log(config::message_level level, const runtime::log::entry& what,
+                   std::source_location where = std::source_location::current()) const;
+    /// log() at level LOG, for what a parameter asks to be told of: each entry is written.
     [[gnu::noinline]] void log_asked(std::string_view message, std::string_view detail = {},
                                      std::source_location where = std::source_location::current());
     /// Sends a notice of ours, if client_min_messages lets it through.
@@ -206,9 +226,10 @@ private:
     void log_copy_data();
 
     session_activity activity_ = session_activity::logging_in;  // that the figures count it under
-    cluster_context* cluster_ = nullptr;                        // null before the startup message
-    std::unique_ptr<application_names> names_;                  // null: both are the pool's
-    std::unique_ptr<std::string> held_notices_;                 // null: none
+    std::array<char, 5> sqlstate_{};
+    cluster_context* cluster_ = nullptr;         // null before the startup message
+    std::unique_ptr<application_names> names_;   // null: both are the pool's
+    std::unique_ptr<std::string> held_notices_;  // null: none
     runtime::deadline timeout_;
 };
 

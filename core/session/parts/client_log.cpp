@@ -44,8 +44,8 @@ void client::log_asked(std::string_view message, std::string_view detail,
         where);
 }
 
-void client::log(config::message_level level, const runtime::log::entry& what,
-                 std::source_location where)
+void client::write_log(config::message_level level, const runtime::log::entry& what,
+                       std::source_location where) const
 {
     const runtime::log::origin from{.application = application_name(),
                                     .process_kind = "CHILD",
@@ -55,6 +55,12 @@ void client::log(config::message_level level, const runtime::log::entry& what,
                                     .remote_host = peer_name(),
                                     .remote_port = peer_port};
     runtime::log::write(level, from, what, *settings, where);
+}
+
+void client::log(config::message_level level, const runtime::log::entry& what,
+                 std::source_location where)
+{
+    write_log(level, what, where);
     if (!is_told_of(level)) return;
     const auto code = level < config::message_level::warning
                           ? protocol::sqlstate::successful_completion

@@ -1,8 +1,10 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
 
+#include <cstdint>
 #include <utility>
 
 namespace pgtorii::core {
@@ -34,5 +36,9 @@ private:
     client& client_;
     bool is_started_ = false;
 };
+
+/// Waits for an event before the current request is sent. Returns false if the time has passed, or
+/// the client has canceled the request or is gone.
+runtime::task<bool> wait_for_event(client& client, std::uint32_t event, clock::duration limit);
 
 }  // namespace pgtorii::core

@@ -2,7 +2,7 @@
 
 #include "core/cache/query_cache.hpp"
 #include "core/session/cache/invalidation.hpp"
-#include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/router.hpp"

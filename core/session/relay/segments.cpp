@@ -1,236 +1,113 @@
 #include "core/session/relay/segments.hpp"
 
 #include "core/session/analyze/extended_messages.hpp"
-#include "core/session/analyze/named_statements.hpp"
+#include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/routing_waits.hpp"
+#include "core/session/checkout/state_replay.hpp"
+#include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/read/read.hpp"
+#include "core/session/relay/streaming.hpp"
+#include "core/session/replies/replies.hpp"
+#include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
-#include "core/session/send/single_reads.hpp"
+#include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
 
-#include <algorithm>
 #include <utility>
 
 namespace pgtorii::core {
 
-using routing::reason;
-using routing::target;
+using runtime::task;
 
 namespace {
 
-/// A part of this unit has gone to the primary outside of an explicit transaction, or inside one.
-bool has_begun_on_main(session_state& session)
+/// Waits until a link has answered all that was sent of a unit that goes on elsewhere. False: it is
+/// lost, or has refused something, or the session is over.
+task<bool> settle(session_state& session, server_link& link)
 {
-    if (!session.transaction.is_in_unit()) return false;
-    const auto* const primary = session.lease.main_link();
-    return primary && primary->ledger.awaits_sync();
+    auto& client = session.client;
+    if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
+    ask_for_replies(session, link);
+    bool goes_on = true;
+    for (;;) {
+        goes_on = pump_replies(session, link) && !client.is_over();
+        if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
+        client.note(co_await client.wait());
+        if (std::exchange(client.wants_cancel, false)) session.lease.cancel(link);
+    }
+    // Found again by the caller's next pump.
+    if (!goes_on && !client.is_over()) link.is_lost = true;
+    co_return goes_on && !link.ledger.is_skipping();
 }
 
-place place_of(session_state& session, const prepared_ptr& statement)
+/// The link for a segment that `link` can't serve. Null: there is none, and the client has been
+/// told (or is gone).
+task<server_link*> link_elsewhere(session_state& session, unit_route& route)
 {
-    auto& work = *session.work;
-    if (!statement || !statement->facts) {
-        return {.what = place::kind::main, .why = {target::primary, reason::unparsed}};
-    }
-    if (statement == work.judged) return work.judged_place;
-    if (const int node = node_of_cursor(session, *statement->facts); node >= 0) {
-        return {.what = place::kind::at_node,
-                .node = node,
-                .why = {target::primary, reason::portal_place}};
-    }
-    work.facts = statement->facts;
-    // A Bind of what PREPARE has made runs the statement in it.
-    const auto facts = statement->is_sql ? routing::content_of(statement->facts) : statement->facts;
-    auto why = facts ? judge(session, facts, statement->text, true)
-                     : routing::decision{target::primary, reason::prepared_unknown};
-    work.judged = statement;
-    work.judged_place = {.what = why.target == target::balanced ? place::kind::balanced
-                                                                : place::kind::main,
-                         .why = why};
-    return work.judged_place;
-}
-
-/// Where one message of a unit has to be served.
-place place_of(session_state& session, const unit_item& item)
-{
-    const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
-    if (item.is_broken) return main;
-    switch (item.type) {
-    case 'H': return {};
-    case 'S':
-        // The unit's Sync is answered where its writes are.
-        return has_begun_on_main(session) ? main : place{};
-    case 'P':
-        // A server that has the statement of that name refuses another one: the primary, since what
-        // it has may be a write.
-        return item.more().conflict ? main : place_of(session, item.statement);
-    case 'F': return main;
-    default: break;
-    }
-    if (!item.names_portal) {
-        if (item.type == 'C') return {};
-        return place_of(session, item.statement);
-    }
-    const auto* const opened = session.work->portals.find(item.name);
-    // A name that is taken: the server that has the portal refuses another one.
-    const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
-    if (item.type == 'B' && !is_taken) return place_of(session, item.statement);
-    if (!opened) return main;
-    if (opened->node == portal::unplaced) return {};
-    return {.what = place::kind::at_node,
-            .node = opened->node,
-            .why = {target::primary, reason::portal_place}};
-}
-
-int execute_count(const session_state& session, const unit& what)
-{
-    const auto bytes = session.client.input.bytes();
-    int count = 0;
-    for (std::size_t at = 0; at < what.bytes;) {
-        const auto header = *protocol::peek_header(bytes.subspan(at));
-        count += header.type == 'E' ? 1 : 0;
-        at += header.total();
-    }
-    return count;
-}
-
-/// Reads messages up to the first that another server has to serve, or that depends on what a
-/// server makes of an earlier one. `has_work`: something is asked of a server.
-place read_segment(session_state& session, unit& what, bool& has_work)
-{
-    place where;
-    bool has_changed_record = false;
-    auto& items = session.work->items;
-    const auto bytes = session.client.input.bytes();
-    for (std::size_t at = 0; at < what.bytes;) {
-        const auto header = *protocol::peek_header(bytes.subspan(at));
-        bool is_next = has_changed_record && depends_on_record(header.type);
-        if (!is_next) {
-            auto& item = items.emplace_back();
-            read_item(session, header, at, item);
-            auto wish = place_of(session, item);
-            // Where the primary's node is meant by its number, it is the primary all the same.
-            if (wish.what == place::kind::at_node && wish.node == session.lease.main_node())
-                wish.what = place::kind::main;
-            is_next = !where.narrow(wish);
-            if (is_next) items.pop_back();
-        }
-        if (is_next) {
-            what.bytes = at;
-            what.is_whole = true;
-            what.has_end = false;
-            break;
-        }
-        at += header.total();
-        const auto& item = items.back();
-        if ((item.type != 'S' && item.type != 'C') || item.is_broken) has_work = true;
-        keep_name(session, item);
-        apply_item(session, item);
-        has_changed_record |= changes_record(session, item);
-    }
-    return where;
+    auto* there = session.lease.link_to(route.node);
+    const bool is_of_unit = there && there->ledger.awaits_sync() && there->ledger.is_settled();
+    if (!is_of_unit) there = ready_link(session, route.node);
+    if (!there) there = co_await make_link_ready(session, route);
+    co_return there;
 }
 
 }  // namespace
 
-unit_route route_extended(session_state& session, unit& what)
+bool may_take_segment(const session_state& session, const server_link& link)
 {
-    auto& work = *session.work;
-    work.items.clear();
-    work.needed_statements.clear();
-    work.facts = nullptr;
-    work.question = nullptr;
-    work.judged = nullptr;
-    work.way.plain_read = nullptr;
-    work.way.is_single_read = false;
-    const bool is_first = !session.transaction.is_in_unit();
-    if (is_first) {
-        work.names.clear();
-        work.portals.forget_journal();
-        if (const auto route = route_single_read(session, what)) return *route;
-    }
-    work.way.is_pipeline = !is_first || !what.has_end || execute_count(session, what) > 1;
-    work.names.begin_segment();
-    bool has_work = !what.is_whole || what.type == unit::kind::function_call;
-    auto where = read_segment(session, what, has_work);
-    // Outside a transaction a Sync or a Close of a statement asks nothing of a server.
-    if (is_first && !has_work && what.has_end &&
-        (session.status() == 'I' || !session.lease.main_link())) {
-        return {.node = -1, .choice = {target::local, reason::local_command}};
-    }
-    const bool runs_code = std::ranges::any_of(work.items, [](const unit_item& item) {
-        return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
-    });
-    if (is_first && runs_code) need_statements_of_sql(session);
-    // What is too long, or no message of the extended protocol, is the next segment's business.
-    if (what.bytes > 0) what.is_whole = true;
-    work.way.has_end = is_first && what.has_end;
-    unit_route route;
-    if (!what.is_whole || has_begun_on_main(session))
-        where.what = std::max(where.what, place::kind::main);
-    if (where.what == place::kind::at_node) {
-        route = {.node = where.node, .choice = where.why};
-    } else if (where.what == place::kind::anywhere && !is_first) {
-        route = {.node = work.now.node(), .choice = where.why};
-    } else {
-        if (where.what != place::kind::balanced) where.why.target = target::primary;
-        route = resolve(session, where.why);
-    }
-    if (must_wait(session, route)) {
-        // It will be read again, when more is known: what it has changed is as before.
-        work.portals.go_back();
-        work.names.go_back();
-    }
-    return route;
+    return session.client.output.is_empty() && link.output.size() < server_link::output_bytes_max &&
+           link.ledger.size() < ledger_size_max && link.skip_bytes == 0;
 }
 
-void need_statements_of_query(session_state& session)
-{
-    const auto present = session.client.input.bytes();
-    const auto header = protocol::peek_header(present);
-    if (!header || header->type != 'Q' || present.size() < header->total()) return;
-    const std::string_view body{reinterpret_cast<const char*>(present.data()) + 5,
-                                header->total() - 5};
-    for (const auto& each : analyze(session, body.substr(0, body.find('\0')))->statements)
-        need_statement(session, each);
-}
-
-unit next_segment(session_state& session, server_link& link)
+task<served_segment> serve_segment(session_state& session, server_link& link)
 {
     auto& client = session.client;
-    for (;;) {
-        const auto present = client.input.bytes();
-        if (const auto count = session.stream.take_dropped(present.size())) {
-            client.input.consume(count);
-            continue;
-        }
-        const auto header = protocol::peek_header(present);
-        auto wanted = present.size() + 1;
-        if (header) {
-            if (client.check_message(*header)) {
-                client.refuse_message(*header);
-                return {.type = unit::kind::broken};
-            }
-            if (header->type == 'X') return {.type = unit::kind::terminate};
-            const bool is_copy_rest =
-                header->type == 'd' || header->type == 'c' || header->type == 'f';
-            // Data that was sent before the server has asked for it waits for that. A standby never
-            // asks.
-            const bool may_copy =
-                link.node() == session.lease.main_node() && !link.ledger.is_skipping();
-            if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
-                ask_for_replies(session, link);
-                return {};
-            }
-            if (is_copy_rest || (link.ledger.is_skipping() && header->type != 'S')) {
-                session.stream.drop(header->total());
-                continue;
-            }
-            const auto found = session.stream.next_extended(present, *client.settings, true);
-            if (found.type != unit::kind::none) return found;
-            wanted = client_stream::wanted_bytes(present.size(), *client.settings);
-        }
-        if (!client.read_more(wanted)) return {};
+    const served_segment nothing{&link, false};
+    const served_segment stopped{&link, true};
+    session.work->way.has_waited = false;
+    if (is_record_behind(session, link) && !co_await settle(session, link)) co_return stopped;
+    auto more = next_segment(session, link);
+    switch (more.type) {
+    case unit::kind::none: co_return nothing;
+    case unit::kind::broken: client.is_ending = true; co_return nothing;
+    case unit::kind::terminate:
+        client.log_received(client.input.bytes().first(protocol::frame_header::size));
+        client.is_gone = true;
+        co_return nothing;
+    default: break;
     }
+    auto route = analyze_and_route(session, more);
+    if (must_wait(session, route)) {
+        // Nothing may be told to the client, whatever comes of the wait, before what it has asked.
+        if (!co_await settle(session, link)) co_return stopped;
+        route = co_await wait_to_route(session, more);
+        if (client.is_over()) co_return nothing;
+        if (client.wants_cancel) {
+            client.send_refusal({});
+            abandon_request(session);
+            co_return served_segment{};
+        }
+    }
+    client.log_received(client.input.bytes().first(more.bytes));
+    auto* there = &link;
+    // After an error only its Sync is left of the unit, and that is this server's. So is whatever
+    // comes while it takes COPY data.
+    if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
+    if (route.node != link.node()) {
+        // After an error the segment is dropped with the rest.
+        if (!co_await settle(session, link)) co_return stopped;
+        if (more.bytes == 0) need_statements_of_query(session);
+        there = co_await link_elsewhere(session, route);
+        if (client.is_over()) co_return nothing;
+        if (!there) {
+            abandon_request(session);
+            co_return served_segment{};
+        }
+    }
+    session.work->way.reason = route.choice.reason;
+    send_request(session, *there, more);
+    co_return served_segment{there, true};
 }
 
 }  // namespace pgtorii::core

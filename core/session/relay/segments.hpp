@@ -1,26 +1,23 @@
 #pragma once
 
+#include "core/runtime/task.hpp"
 #include "core/session/parts/session_state.hpp"
-#include "core/session/route/router.hpp"
 
 namespace pgtorii::core {
 
-// Which server serves which part of an extended unit.
+// Serves an extended unit whose parts may belong to several servers: before it changes servers
+// everything that the first one owes has come, without an error.
 
-/// Reads the messages of a segment into work_->items, and decides for all of them: it goes to one
-/// server, a standby only when every statement in it may. Cuts it where one server can't serve it
-/// all.
-unit_route route_extended(session_state& session, unit& what);
-/// The way of any unit.
-inline unit_route route_request(session_state& session, unit& what)
-{
-    return what.type == unit::kind::query ? route_query(session, what)
-                                          : route_extended(session, what);
-}
-/// A Query inside a unit: what it names in SQL is brought to its server before.
-void need_statements_of_query(session_state& session);
-/// The next segment of a unit whose first one was sent, as far as it is there; reads from the
-/// client when that is needed. After an error everything up to the Sync is dropped.
-unit next_segment(session_state& session, server_link& link);
+/// The link that serves a unit now, and whether there was a segment to serve. Null: the rest of the
+/// unit is not served, and the client has been told.
+struct served_segment {
+    server_link* link = nullptr;
+    bool was_there = false;
+};
+
+/// More of a unit may be sent to its link: what it owes, and what waits to be sent, is bounded.
+bool may_take_segment(const session_state& session, const server_link& link);
+/// Serves the next segment of the unit at work, when it is there.
+runtime::task<served_segment> serve_segment(session_state& session, server_link& link);
 
 }  // namespace pgtorii::core

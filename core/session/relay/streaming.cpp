@@ -1,5 +1,6 @@
 #include "core/session/relay/streaming.hpp"
 
+#include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"

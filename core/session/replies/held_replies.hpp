@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/session/parts/session_state.hpp"
+#include "core/state/loss.hpp"
 
 #include <cstddef>
 #include <span>
@@ -23,6 +24,14 @@ inline void pass(session_state& session, std::span<const std::byte> bytes)
     // A server that talks before it works (notices): it serves the unit.
     const auto limit = static_cast<std::size_t>(session.client.settings->repair_bytes_max);
     if (repair.may_run_again() && repair.held_bytes() > limit) release_held(session);
+}
+
+/// Replaces the current reply by the error that the transaction was lost with this node.
+inline void report_rollback(session_state& session, int node)
+{
+    const auto error = rolled_back_error(node);
+    session.work->tell_instead(error);
+    session.client.note_error(error.sqlstate);
 }
 
 }  // namespace pgtorii::core

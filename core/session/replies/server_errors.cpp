@@ -43,6 +43,7 @@ void report_cursor_on_standby(session_state& session, const server_link& link,
     told.detail = "A cursor that was opened by the protocol is on a standby.";
     told.hint = "Run the transaction again: its cursor will be on the primary.";
     session.work->tell_instead(told);
+    session.client.note_error(told.sqlstate);
 }
 
 /// A server ends the connection. Whether the client hears it in the server's words.
@@ -60,6 +61,7 @@ bool on_end(session_state& session, server_link& link, const protocol::error_fie
     if (ends_session && !session.work->own.is_at_work && session.transaction.is_in_unit()) {
         if (session.work->repair.may_run_again()) release_held(session);
         session.client.has_said_goodbye = true;
+        session.client.note_error(said.sqlstate.value_or(""));
         return true;
     }
     // The session can do without this link, or says so itself.
@@ -104,6 +106,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
             session.record.prepared.remove(std::string{});
     }
     work.now.fail();
+    session.client.note_error(code);
     session.record.tracker.failed();
     if (link.ledger.is_skipping()) {
         // The server drops everything up to a Sync that the client has not sent yet, a Query inside
@@ -119,7 +122,7 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
         const auto lost = code == "25P02" ? session.transaction.take_untold_loss()
                                           : session.transaction.tell_loss();
-        if (lost) work.tell_instead(rolled_back_error(*lost));
+        if (lost) report_rollback(session, *lost);
     }
     if (reply.kind == protocol::expected_kind::bind) {
         const auto* const refused = work.bound.find(reply.tag);

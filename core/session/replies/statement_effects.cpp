@@ -3,6 +3,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/held_replies.hpp"
 #include "core/state/loss.hpp"
 
 #include <array>
@@ -25,37 +26,6 @@ void note_cursor(session_state& session, std::string_view name, std::string_view
             send_internal_query(session, *link, "CLOSE ALL");
     }
     session.work->portals.close_all();
-}
-
-/// State that only this server has binds the session to it. `is_made`: of LISTEN and LOAD.
-void note_state(session_state& session, const server_link& link,
-                const routing::statement_facts& facts, bool is_made)
-{
-    struct cause {
-        bool is_so;
-        const char* why;
-        std::uint8_t traces;
-    };
-    const bool listens = facts.kind == statement_kind::listen;
-    const std::array causes{
-        cause{is_made && listens, "LISTEN", pinning::listening},
-        cause{is_made && !listens, "LOAD", pinning::anything},
-        cause{facts.creates_temp && !facts.drops_at_commit, "temporary tables",
-              pinning::temporary_tables},
-        cause{facts.calls_set_config, "set_config()", pinning::anything},
-        cause{facts.takes_advisory_lock, "advisory locks", pinning::advisory_locks},
-        cause{facts.holds_cursor, "a cursor WITH HOLD", pinning::held_cursors},
-        cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
-    const bool is_lasting = facts.kind == statement_kind::load;
-    const auto until = is_lasting              ? pin_end::discard
-                       : facts.effects_unknown ? end_of_unknown(session)
-                                               : pin_end::audit;
-    bool is_first = true;
-    for (const auto& each : causes) {
-        if (!each.is_so) continue;
-        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, link.node());
-        pin(session, each.why, until, each.traces);
-    }
 }
 
 /// SET or RESET. What RESET leads application_name to, each server tells by itself.
@@ -94,8 +64,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     case statement_kind::prepare_transaction:
         if (tag == "ROLLBACK") {
             // No driver looks at the tag of its COMMIT.
-            if (const auto lost = session.transaction.take_end())
-                work.tell_instead(rolled_back_error(*lost));
+            if (const auto lost = session.transaction.take_end()) report_rollback(session, *lost);
             record.settings.rolled_back();
         } else {
             record.settings.committed();
@@ -152,7 +121,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
         });
     }
     record.tracker.completed(facts, tag);
-    note_state(session, link, facts, makes_state);
+    pin_for_completed(session, link, facts, makes_state);
     if (facts.change != routing::setting_change::none) note_setting(session, facts);
     const bool is_select = facts.kind == statement_kind::select;
     record.settings.completed(facts, is_select ? std::string_view{facts.value} : text, true);

@@ -119,12 +119,6 @@ routing::session_traits traits_for(session_state& session, const routing::query_
 
 }  // namespace
 
-const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql)
-{
-    session.work->facts = session.home().facts.find_or_analyze(sql, session.client.text_rules);
-    return session.work->facts;
-}
-
 bool is_fit(const session_state& session, int node)
 {
     return node >= 0 && static_cast<std::size_t>(node) < session.cluster().view->nodes.size() &&
@@ -244,38 +238,6 @@ int node_of_cursor(const session_state& session, const routing::query_facts& fac
     return node;
 }
 
-unit_route route_query(session_state& session, const unit& what)
-{
-    auto& work = *session.work;
-    work.items.clear();
-    work.question = nullptr;
-    work.way.plain_read = nullptr;
-    if (!what.is_whole) {
-        work.facts = session.home().unreadable_facts;
-        return resolve(session, {target::primary, reason::unparsed});
-    }
-    work.needed_statements.clear();
-    work.names.clear();
-    work.way.has_end = true;
-    // Up to the first zero byte, as the server reads it.
-    const auto bytes = session.client.input.bytes().first(what.bytes);
-    std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
-    sql = sql.substr(0, sql.find('\0'));
-    const auto facts = analyze(session, sql);
-    if (facts->is_plain_read) return resolve(session, judge(session, facts, sql, false));
-    const auto& first = facts->first();
-    if (first.kind == routing::statement_kind::explain_route && first.inner) {
-        // The answer is ours, but may have to wait for the catalog as the statement itself would.
-        const auto inner = resolve(session, judge(session, first.inner, first.value, false));
-        if (must_wait(session, inner)) return inner;
-    }
-    for (const auto& each : facts->statements) need_statement(session, each);
-    if (facts->runs_hidden_code) need_statements_of_sql(session);
-    if (const int node = node_of_cursor(session, *facts); node >= 0)
-        return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
-    return resolve(session, judge(session, facts, sql, false));
-}
-
 std::vector<std::string> explain_route(session_state& session)
 {
     const auto& asked = session.work->facts->first();
@@ -329,6 +291,21 @@ bool has_moved(const session_state& session, const unit_route& route, const serv
     if (!is_free || node == view.primary) return false;
     if (!view.is_valid(node) || node == view.leaving) return true;
     return route.choice.target == routing::target::primary && !is_read_of_any(route.choice.reason);
+}
+
+unit_route route_query(session_state& session, std::string_view sql)
+{
+    const auto& facts = session.work->facts;
+    if (facts->is_plain_read) return resolve(session, judge(session, facts, sql, false));
+    const auto& first = facts->first();
+    if (first.kind == routing::statement_kind::explain_route && first.inner) {
+        // The answer is ours, but may have to wait for the catalog as the statement itself would.
+        const auto inner = resolve(session, judge(session, first.inner, first.value, false));
+        if (must_wait(session, inner)) return inner;
+    }
+    if (const int node = node_of_cursor(session, *facts); node >= 0)
+        return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
+    return resolve(session, judge(session, facts, sql, false));
 }
 
 }  // namespace pgtorii::core

@@ -11,8 +11,6 @@ inline bool is_read_of_any(routing::reason why)
 {
     return why == routing::reason::read_balanced || why == routing::reason::catalog_unknown;
 }
-/// The facts of a text, which are those of the unit from now on.
-const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql);
 /// A node that reads may go to, as far as the view and this session know.
 bool is_fit(const session_state& session, int node);
 /// What the catalog says for a decision about `facts`. Null: not known, or not needed.
@@ -39,8 +37,8 @@ bool must_answer_locally(const session_state& session, const unit_route& route);
 /// refused there. Returns -1 if one is no portal of the protocol, or not sent yet: then all go to
 /// the primary.
 int node_of_cursor(const session_state& session, const routing::query_facts& facts);
-/// The way of a Query.
-unit_route route_query(session_state& session, const unit& what);
+/// Routes the Query that has been analyzed.
+unit_route route_query(session_state& session, std::string_view sql);
 /// EXPLAIN (ROUTE): the way of the statement in it, rule by rule.
 std::vector<std::string> explain_route(session_state& session);
 /// A standby that may serve any read, whatever its weight; -1: none.

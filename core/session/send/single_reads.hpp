@@ -11,9 +11,6 @@ namespace pgtorii::core {
 // unnamed portal: [Parse] Bind [Describe] Execute Sync. Nothing of it outlives the unit but its
 // statement, and all of it goes to one server: so it is looked at once, and not message by message.
 
-/// The way of such a unit, whose messages are in unit_at_work::items then. Nothing: it is another
-/// one, and nothing is changed.
-std::optional<unit_route> route_single_read(session_state& session, const unit& what);
 /// Sends it. False: nothing was sent, since there is more to do than that (the link lacks the
 /// statement, or somebody wants a log of it).
 [[nodiscard]] bool send_single_read(session_state& session, server_link& link,

@@ -1,8 +1,8 @@
-#include "core/session/relay/routing_waits.hpp"
+#include "core/session/checkout/routing_waits.hpp"
 
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/state_check.hpp"
-#include "core/session/relay/segments.hpp"
+#include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
 
 namespace pgtorii::core {
@@ -13,7 +13,7 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
 {
     auto& work = *session.work;
     auto& client = session.client;
-    auto route = route_request(session, what);
+    auto route = analyze_and_route(session, what);
     const auto start = session.home().loop.now();
     const auto catalog_until = start + client.settings->catalog_wait_timeout;
     const auto replay_until = start + client.settings->causal_reads_timeout;
@@ -26,10 +26,10 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
             co_await session.causal.wait_for_sample(work.way.reader_node, replay_until);
             work.way.has_waited = session.home().loop.now() >= replay_until;
         }
-        route = route_request(session, what);
+        route = analyze_and_route(session, what);
     }
     work.way.has_waited = true;
-    if (must_answer_locally(session, route)) route = route_request(session, what);
+    if (must_answer_locally(session, route)) route = analyze_and_route(session, what);
     co_return route;
 }
 

@@ -1,10 +1,11 @@
-#include "core/session/relay/lost_transaction.hpp"
+#include "core/session/checkout/lost_transaction.hpp"
 
-#include "core/session/checkout/checkout.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
-#include "core/session/relay/segments.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/loss.hpp"
 
@@ -47,7 +48,7 @@ task<bool> replace_lost_transaction(session_state& session, unit& what)
 {
     auto& client = session.client;
     auto& transaction = session.transaction;
-    (void)route_request(session, what);
+    (void)analyze_and_route(session, what);
     const bool is_query = what.type == unit::kind::query && what.is_whole;
     const auto* const end = is_query ? plain_end(session) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
@@ -58,7 +59,7 @@ task<bool> replace_lost_transaction(session_state& session, unit& what)
         client.log_received(client.input.bytes().first(what.bytes));
         const auto lost = transaction.take_untold_loss();
         if (must_tell)
-            session.home().replies.error_response(rolled_back_error(*lost));
+            session.client.add_error(rolled_back_error(*lost));
         else
             session.home().replies.command_complete("ROLLBACK");
         if (end) transaction.end_gone();

@@ -1,0 +1,35 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+
+#include <cstdint>
+#include <string_view>
+
+// The second stage: finds out what a request means, apart from any server.
+
+namespace pgtorii::core {
+
+/// What analyze_request() has found. The details are in the session's unit_at_work.
+struct analyzed_request {
+    enum class kind : std::uint8_t {
+        query,       ///< A Query. unit_at_work::facts describes `sql`.
+        long_query,  ///< A Query that is longer than analyze_bytes_max.
+        /// One plain read outside a transaction, as drivers send it: [Parse] Bind [Describe]
+        /// Execute Sync with the unnamed portal. Its messages are in unit_at_work::items.
+        single_read,
+        /// Other extended messages. The router decodes them one by one, because their routes
+        /// decide where the segment ends.
+        messages,
+    };
+    kind what;
+    std::string_view sql{};  ///< Points into the client's input.
+};
+
+/// Analyzes a request, or the next segment of the current one. May be called again after a wait.
+analyzed_request analyze_request(session_state& session, const unit& what);
+/// Returns the facts of a text, and makes them those of the current request.
+const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql);
+/// A Query inside a unit: what it names in SQL is brought to its server before.
+void need_statements_of_query(session_state& session);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,167 @@
+#include "core/session/finish/finish.hpp"
+
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/finish/catalog_checks.hpp"
+#include "core/session/local/cached_reads.hpp"
+#include "core/session/relay/retry_on_primary.hpp"
+
+#include <chrono>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// pool_mode = statement has no transactions of several statements. True: the client has been told.
+bool refuses_transaction(session_state& session)
+{
+    if (session.client.mode != config::pool_mode::statement || session.status() == 'I')
+        return false;
+    session.client.send_fatal(
+        {.sqlstate = "0A000",
+         .message = "transaction blocks are not allowed in statement pooling mode"});
+    return true;
+}
+
+/// Servers don't bound what a client prepares; here one client's statements could take the memory
+/// of all. True: the client has been told.
+bool refuses_statements(session_state& session)
+{
+    const auto limit =
+        static_cast<std::size_t>(session.client.settings->prepared_statement_size_max);
+    constexpr std::size_t fair_part = 100;  // who has less is not the one
+    if (prepared_statements::total_size() <= limit ||
+        session.record.prepared.size() <= limit / fair_part)
+        return false;
+    session.client.send_fatal(
+        {.sqlstate = "53200",
+         .message = "out of memory",
+         .detail = fmt::format("The prepared statements of all clients take more than "
+                               "prepared_statement_size_max, and this one's {} kB of it.",
+                               session.record.prepared.size() / 1024)});
+    return true;
+}
+
+/// A reader's part of the transaction has failed, and the client has its error: now the primary's
+/// part fails, and the unit ends. False: the session is over.
+task<bool> abort_on_primary(session_state& session)
+{
+    auto& transaction = session.transaction;
+    session.work->now.begin_abort();
+    // When it can't be told how the primary's part stands: when in doubt, close.
+    if (!co_await fail_for_certain(session) || session.client.is_over()) co_return false;
+    const auto* const primary = session.lease.main_link();
+    if (!primary && !transaction.is_gone()) co_return false;
+    if (primary) {
+        if (session.status() == 'I') transaction.is_at(primary->node());
+        session.record.tracker.ready(primary->status);
+    }
+    if (session.status() == 'I') session.work->portals.close_all();
+    if (!session.stream.drops_until_sync()) {
+        session.home().replies.ready_for_query(session.status());
+        session.client.send_replies();
+    }
+    co_return true;
+}
+
+/// The request is no longer the current one. Returns false if the session is over.
+bool leave_request(session_state& session)
+{
+    session.idle_time.end();
+    session.transaction.end_unit();
+    if (refuses_transaction(session) || refuses_statements(session)) return false;
+    if (session.work->repair.has_shown_write()) remember_refusal(session);
+    session.work->repair.forget();
+    return !is_session_over(session) && !session.client.has_said_goodbye;
+}
+
+std::uint64_t microseconds_of(clock::duration length)
+{
+    return static_cast<std::uint64_t>(
+        std::chrono::duration_cast<std::chrono::microseconds>(length).count());
+}
+
+/// Counts for SHOW STATS and the metrics of databases.
+void count_query(session_state& session, clock::time_point began, bool was_in_transaction)
+{
+    auto& figures = *session.client.figures;
+    const auto now = session.home().loop.now();
+    figures.queries.add();
+    figures.query_time.add(microseconds_of(now - began));
+    if (!was_in_transaction) session.work->transaction_began = began;
+    if (session.status() != 'I') return;
+    figures.transactions.add();
+    figures.transaction_time.add(microseconds_of(now - session.work->transaction_began));
+}
+
+constexpr auto result_level = config::message_level::debug3;
+
+[[gnu::noinline]] void log_result(const client& client, const request_result& result,
+                                  clock::time_point now)
+{
+    std::string detail = fmt::format("outcome: {}", name_of(result.outcome));
+    if (result.watch) {
+        detail += fmt::format(", node: {}, route: {}, duration: {} us", result.route.node,
+                              routing::name_of(result.route.choice.reason),
+                              microseconds_of(now - result.watch->began()));
+    }
+    if (!client.last_sqlstate().empty())
+        detail += fmt::format(", SQLSTATE: {}", client.last_sqlstate());
+    client.write_log(result_level, {.message = "request finished", .detail = detail});
+}
+
+}  // namespace
+
+task<request_outcome> settle_request(session_state& session, relay_state relayed)
+{
+    using enum request_outcome;
+    if (relayed.now == relay_state::status::timed_out) co_return session_ended;
+    auto& now = session.work->now;
+    auto* const link = relayed.link;
+    bool is_lost = relayed.now == relay_state::status::link_lost;
+    if (now.awaits_catalog_check()) {
+        co_await check_catalog(session, is_lost ? nullptr : link);
+        // The request has been answered. The loss is found like that of an idle connection.
+        if (std::exchange(is_lost, false)) link->is_lost = true;
+    }
+    auto outcome = connection_lost;
+    if (!is_lost)
+        outcome = close_request(session, link);
+    else if (!leave_request(session) || !co_await lose_link(session, *link))
+        outcome = session_ended;
+    if (outcome != session_ended && now.awaits_abort() && !co_await abort_on_primary(session))
+        outcome = session_ended;
+    co_return outcome;
+}
+
+request_outcome close_request(session_state& session, server_link* link)
+{
+    if (!leave_request(session)) return request_outcome::session_ended;
+    if (!link) return request_outcome::answered;
+    if (session.recorded) keep_recorded(session, *link);
+    if (!session.lease.shares_links() || session.status() != 'I' || session.pinning.is_pinned())
+        link->last_statement = session.work->running_statement();
+    else
+        link->last_statement.clear();
+    return request_outcome::answered;
+}
+
+bool finish_request(session_state& session, request_result& result)
+{
+    using enum request_outcome;
+    always_assert(!result.is_pending());
+    const auto now = session.home().loop.now();
+    if (result.outcome == answered) {
+        result.watch->finish(now);
+        count_query(session, result.watch->began(), result.was_in_transaction);
+    } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
+        count_query(session, now, session.status() != 'I');
+    }
+    if (session.client.settings->log_min_messages <= result_level) [[unlikely]]
+        log_result(session.client, result, now);
+    return result.outcome != session_ended;
+}
+
+}  // namespace pgtorii::core

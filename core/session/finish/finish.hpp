@@ -1,0 +1,27 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/request_result.hpp"
+#include "core/session/parts/session_state.hpp"
+#include "core/session/relay/relay.hpp"
+
+// The last stage: the end of a request.
+
+namespace pgtorii::core {
+
+/// The request has been relayed, and the client's last reply depends on a server: the connection is
+/// lost, the catalog must be checked, or the transaction must be aborted on the primary.
+inline bool must_settle(const unit_at_work& work, const relay_state& relayed)
+{
+    return relayed.now != relay_state::status::done || work.now.awaits_catalog_check() ||
+           work.now.awaits_abort();
+}
+/// Ends a relayed request of which must_settle() is true.
+runtime::task<request_outcome> settle_request(session_state& session, relay_state relayed);
+/// Ends any other relayed request. `link` may be null, see relay_state.
+request_outcome close_request(session_state& session, server_link* link);
+
+/// Every request ends here, once: counts and logs it. Returns false if the session is over.
+bool finish_request(session_state& session, request_result& result);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,17 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/request_result.hpp"
+#include "core/session/parts/session_state.hpp"
+
+// The fourth stage: answers a request without a server, if that is possible.
+
+namespace pgtorii::core {
+
+/// Answers SHOW POOL_*, PGPOOL ..., EXPLAIN (ROUTE), and requests that ask nothing of a server.
+runtime::task<request_outcome> answer_command(session_state& session, const unit& what);
+/// Answers from memcached. Otherwise announces there what the request may write.
+runtime::task<request_outcome> answer_with_memcached(session_state& session, const unit& what,
+                                                     const unit_route& route);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,56 @@
+#pragma once
+
+#include "core/base/always_assert.hpp"
+#include "core/base/clock.hpp"
+#include "core/state/session_figures.hpp"
+#include "core/state/unit_at_work.hpp"
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+namespace pgtorii::core {
+
+/// How a request ended. Each stage that can end a request returns one of these.
+enum class request_outcome : std::uint8_t {
+    pending,           ///< The request goes on to the next stage.
+    answered,          ///< A server has answered it, possibly with an error.
+    answered_locally,  ///< It was a command of pgtorii, or needed no server.
+    cache_hit,
+    refused,          ///< It was not sent: canceled, or no server connection was available.
+    connection_lost,  ///< Its server connection was lost, and the client has received an error.
+    session_ended,    ///< The client is gone or has received a FATAL error.
+};
+
+constexpr std::string_view name_of(request_outcome outcome)
+{
+    switch (outcome) {
+    case request_outcome::pending: return "pending";
+    case request_outcome::answered: return "answered";
+    case request_outcome::answered_locally: return "answered locally";
+    case request_outcome::cache_hit: return "cache hit";
+    case request_outcome::refused: return "refused";
+    case request_outcome::connection_lost: return "connection lost";
+    case request_outcome::session_ended: return "session ended";
+    }
+    return {};
+}
+
+/// What finish_request() counts and logs. The facts of the text are in unit_at_work::facts, and the
+/// SQLSTATE is client::last_sqlstate().
+struct request_result {
+    request_outcome outcome = request_outcome::pending;
+    unit_route route;
+    bool was_in_transaction = false;  ///< When it was sent.
+    std::optional<unit_watch> watch;  ///< Runs from when it was sent to a server.
+
+    bool is_pending() const { return outcome == request_outcome::pending; }
+    /// Takes the outcome of a stage. A request ends only once.
+    void take(request_outcome of_stage)
+    {
+        always_assert(is_pending());
+        outcome = of_stage;
+    }
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,113 @@
+#include "core/session/read/read.hpp"
+
+#include "core/session/parts/internal_messages.hpp"
+#include "protocol/message.hpp"
+
+#include <chrono>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// The parts of a unit that a client writes one by one arrive within that time.
+constexpr std::chrono::milliseconds rest_wait{5};
+
+}  // namespace
+
+unit read_request(session_state& session)
+{
+    auto& client = session.client;
+    // A reply that the client has not taken yet comes before more work, so that what waits is
+    // bounded.
+    if (!client.output.is_empty() || session.lease.is_message_under_way()) return {};
+    for (;;) {
+        const auto present = client.input.bytes();
+        const auto next =
+            session.stream.next(present, *client.settings, session.transaction.is_in_unit());
+        using enum client_stream::step::kind;
+        switch (next.what) {
+        case serve: return next.found;
+        case wait:
+            if (!client.read_more(next.bytes)) return {};
+            break;
+        case drop: client.input.consume(next.bytes); break;
+        case answer:
+            client.input.consume(next.bytes);
+            session.home().replies.ready_for_query(session.status());
+            client.send_replies();
+            if (!client.output.is_empty()) return {};
+            break;
+        case refuse:
+            client.refuse_message(*protocol::peek_header(present));
+            return {.type = unit::kind::broken};
+        }
+    }
+}
+
+unit next_segment(session_state& session, server_link& link)
+{
+    auto& client = session.client;
+    for (;;) {
+        const auto present = client.input.bytes();
+        if (const auto count = session.stream.take_dropped(present.size())) {
+            client.input.consume(count);
+            continue;
+        }
+        const auto header = protocol::peek_header(present);
+        auto wanted = present.size() + 1;
+        if (header) {
+            if (client.check_message(*header)) {
+                client.refuse_message(*header);
+                return {.type = unit::kind::broken};
+            }
+            if (header->type == 'X') return {.type = unit::kind::terminate};
+            const bool is_copy_rest =
+                header->type == 'd' || header->type == 'c' || header->type == 'f';
+            // Data that was sent before the server has asked for it waits for that. A standby never
+            // asks.
+            const bool may_copy =
+                link.node() == session.lease.main_node() && !link.ledger.is_skipping();
+            if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
+                ask_for_replies(session, link);
+                return {};
+            }
+            if (is_copy_rest || (link.ledger.is_skipping() && header->type != 'S')) {
+                session.stream.drop(header->total());
+                continue;
+            }
+            const auto found = session.stream.next_extended(present, *client.settings, true);
+            if (found.type != unit::kind::none) return found;
+            wanted = client_stream::wanted_bytes(present.size(), *client.settings);
+        }
+        if (!client.read_more(wanted)) return {};
+    }
+}
+
+void note_rare_events(session_state& session, std::uint32_t events)
+{
+    auto& lease = session.lease;
+    if (events & event_cancel_sent) lease.forget_cancels();
+    // Who comes later has them released himself: see idle_leases.
+    if (events & event_keeping && lease.links.empty() && session.cluster().links.has_waiters())
+        lease.forget_numbers();
+    if (events & event_evicted && session.idle_time.is_now()) session.idle_time.evict();
+    if (events & event_limits && session.idle_time.is_now()) {
+        session.idle_time.end();
+        session.client.take_settings();
+    }
+}
+
+task<> wait_for_rest(session_state& session)
+{
+    auto& client = session.client;
+    runtime::deadline pause{client.events, event_pause};
+    session.home().loop.arm(pause, rest_wait);
+    const auto events = co_await client.wait();
+    client.note(events);
+    note_idle(session, events);
+    session.stream.note_pause(pause.has_passed() && (events & event_client_in) == 0);
+}
+
+}  // namespace pgtorii::core

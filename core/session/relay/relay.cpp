@@ -1,0 +1,142 @@
+#include "core/session/relay/relay.hpp"
+
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/read/read.hpp"
+#include "core/session/relay/retry_on_primary.hpp"
+#include "core/session/relay/segments.hpp"
+#include "core/session/relay/streaming.hpp"
+#include "core/session/replies/replies.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// In the middle of a unit all that has come was sent on, and what comes next is the client's.
+/// COPY data is not waited for with a limit, as Pgpool-II does not.
+bool is_waiting_for_client(const session_state& session, const server_link& link)
+{
+    return session.work->now.is_open_ended() && session.stream.passing_bytes() == 0 &&
+           !link.ledger.is_copying_in() && link.output.is_empty();
+}
+
+/// Before a wait for more of a unit, or for its answer.
+void note_waiting(session_state& session, server_link& link)
+{
+    // A segment that ends without a Flush, since its client has paused: the server keeps the end of
+    // a long row, and the next segment waits for that.
+    if (session.work->now.is_segmented() && link.skip_bytes > 0) ask_for_replies(session, link);
+    if (!is_waiting_for_client(session, link)) return;
+    if (link.ledger.is_settled()) {
+        session.idle_time.begin(session.is_open());
+    } else if (session.idle_time.is_limited(session.is_open())) {
+        ask_for_replies(session, link);  // else a statement that is done looks like one at work
+    }
+}
+
+/// Moves what can be moved of a unit. False: the link is lost.
+bool pump_request(session_state& session, server_link& link)
+{
+    const auto& now = session.work->now;
+    // What the server says may open the unit again: it takes COPY data, or skips what is to come.
+    if (!now.is_open_ended() && !pump_replies(session, link)) return false;
+    return !now.is_open_ended() || pump(session, link);
+}
+
+/// Returns whether the client has sent a cancel request.
+bool forward_cancel(session_state& session, server_link& link)
+{
+    if (!session.client.wants_cancel) return false;
+    session.client.wants_cancel = false;
+    session.lease.cancel(link);
+    return true;
+}
+
+void end_wait(session_state& session, relay_state& state)
+{
+    if (session.idle_time.is_too_long(session.is_open()))
+        state.now = relay_state::status::timed_out;
+    else
+        (void)forward_cancel(session, *state.link);
+}
+
+/// Goes on at `link`, or ends the relay if that is null.
+void continue_at(relay_state& state, server_link* link)
+{
+    state.link = link;
+    if (!link) state.now = relay_state::status::done;
+}
+
+/// A standby has refused the request, or is down, before the client received any of the answer.
+task<> retry(session_state& session, relay_state& state, const unit& what)
+{
+    if (session.client.is_over())
+        state.now = relay_state::status::done;
+    else
+        continue_at(state, co_await retry_on_primary(session, what));
+}
+
+task<> retry_after_loss(session_state& session, relay_state& state, const unit& what)
+{
+    if (co_await may_retry_after_loss(session, *state.link))
+        co_await retry(session, state, what);
+    else
+        state.now = relay_state::status::link_lost;
+}
+
+/// Serves the next segment, or waits once for it or for replies.
+task<> relay_segment(session_state& session, relay_state& state)
+{
+    auto& client = session.client;
+    auto& link = *state.link;
+    if (may_take_segment(session, link)) {
+        const auto segment = co_await serve_segment(session, link);
+        if (segment.link != &link || segment.was_there) co_return continue_at(state, segment.link);
+        if (client.is_over()) {
+            state.now = relay_state::status::done;
+            co_return;
+        }
+    }
+    note_waiting(session, link);
+    if (forward_cancel(session, link)) co_return;
+    if (session.work->now.is_segmented() && session.stream.has_begun_unit(client.input.size()) &&
+        may_take_segment(session, link)) {
+        co_await wait_for_rest(session);
+        end_wait(session, state);
+    } else {
+        take_relay_events(session, state, co_await client.wait());
+    }
+}
+
+}  // namespace
+
+task<> relay(session_state& session, relay_state& state, const unit& what)
+{
+    always_assert(state.is_running());
+    auto& work = *session.work;
+    auto& link = *state.link;
+    do {
+        if (!pump_request(session, link)) return retry_after_loss(session, state, what);
+        const bool is_answered = link.ledger.is_idle() && !work.now.is_open_ended();
+        if (is_answered || session.client.is_over()) {
+            if (work.repair.is_due()) return retry(session, state, what);
+            state.now = relay_state::status::done;
+            return {};
+        }
+        if (work.now.is_segmented()) return relay_segment(session, state);
+        note_waiting(session, link);
+    } while (forward_cancel(session, link));
+    return {};
+}
+
+void take_relay_events(session_state& session, relay_state& state, std::uint32_t events)
+{
+    session.client.note(events);
+    note_idle(session, events);
+    end_wait(session, state);
+}
+
+}  // namespace pgtorii::core

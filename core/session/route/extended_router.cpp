@@ -1,0 +1,172 @@
+#include "core/session/route/extended_router.hpp"
+
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/route/router.hpp"
+#include "protocol/message.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::reason;
+using routing::target;
+
+namespace {
+
+/// A part of this unit has gone to the primary outside of an explicit transaction, or inside one.
+bool has_begun_on_main(session_state& session)
+{
+    if (!session.transaction.is_in_unit()) return false;
+    const auto* const primary = session.lease.main_link();
+    return primary && primary->ledger.awaits_sync();
+}
+
+place place_of(session_state& session, const prepared_ptr& statement)
+{
+    auto& work = *session.work;
+    if (!statement || !statement->facts) {
+        return {.what = place::kind::main, .why = {target::primary, reason::unparsed}};
+    }
+    if (statement == work.judged) return work.judged_place;
+    if (const int node = node_of_cursor(session, *statement->facts); node >= 0) {
+        return {.what = place::kind::at_node,
+                .node = node,
+                .why = {target::primary, reason::portal_place}};
+    }
+    work.facts = statement->facts;
+    // A Bind of what PREPARE has made runs the statement in it.
+    const auto facts = statement->is_sql ? routing::content_of(statement->facts) : statement->facts;
+    auto why = facts ? judge(session, facts, statement->text, true)
+                     : routing::decision{target::primary, reason::prepared_unknown};
+    work.judged = statement;
+    work.judged_place = {.what = why.target == target::balanced ? place::kind::balanced
+                                                                : place::kind::main,
+                         .why = why};
+    return work.judged_place;
+}
+
+/// Where one message of a unit has to be served.
+place place_of(session_state& session, const unit_item& item)
+{
+    const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
+    if (item.is_broken) return main;
+    switch (item.type) {
+    case 'H': return {};
+    case 'S':
+        // The unit's Sync is answered where its writes are.
+        return has_begun_on_main(session) ? main : place{};
+    case 'P':
+        // A server that has the statement of that name refuses another one: the primary, since what
+        // it has may be a write.
+        return item.more().conflict ? main : place_of(session, item.statement);
+    case 'F': return main;
+    default: break;
+    }
+    if (!item.names_portal) {
+        if (item.type == 'C') return {};
+        return place_of(session, item.statement);
+    }
+    const auto* const opened = session.work->portals.find(item.name);
+    // A name that is taken: the server that has the portal refuses another one.
+    const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
+    if (item.type == 'B' && !is_taken) return place_of(session, item.statement);
+    if (!opened) return main;
+    if (opened->node == portal::unplaced) return {};
+    return {.what = place::kind::at_node,
+            .node = opened->node,
+            .why = {target::primary, reason::portal_place}};
+}
+
+int execute_count(const session_state& session, const unit& what)
+{
+    const auto bytes = session.client.input.bytes();
+    int count = 0;
+    for (std::size_t at = 0; at < what.bytes;) {
+        const auto header = *protocol::peek_header(bytes.subspan(at));
+        count += header.type == 'E' ? 1 : 0;
+        at += header.total();
+    }
+    return count;
+}
+
+/// Reads messages up to the first that another server has to serve, or that depends on what a
+/// server makes of an earlier one. `has_work`: something is asked of a server.
+place read_segment(session_state& session, unit& what, bool& has_work)
+{
+    place where;
+    bool has_changed_record = false;
+    auto& items = session.work->items;
+    const auto bytes = session.client.input.bytes();
+    for (std::size_t at = 0; at < what.bytes;) {
+        const auto header = *protocol::peek_header(bytes.subspan(at));
+        bool is_next = has_changed_record && depends_on_record(header.type);
+        if (!is_next) {
+            auto& item = items.emplace_back();
+            read_item(session, header, at, item);
+            auto wish = place_of(session, item);
+            // Where the primary's node is meant by its number, it is the primary all the same.
+            if (wish.what == place::kind::at_node && wish.node == session.lease.main_node())
+                wish.what = place::kind::main;
+            is_next = !where.narrow(wish);
+            if (is_next) items.pop_back();
+        }
+        if (is_next) {
+            what.bytes = at;
+            what.is_whole = true;
+            what.has_end = false;
+            break;
+        }
+        at += header.total();
+        const auto& item = items.back();
+        if ((item.type != 'S' && item.type != 'C') || item.is_broken) has_work = true;
+        keep_name(session, item);
+        apply_item(session, item);
+        has_changed_record |= changes_record(session, item);
+    }
+    return where;
+}
+
+}  // namespace
+
+unit_route route_extended(session_state& session, unit& what)
+{
+    auto& work = *session.work;
+    const bool is_first = !session.transaction.is_in_unit();
+    work.way.is_pipeline = !is_first || !what.has_end || execute_count(session, what) > 1;
+    work.names.begin_segment();
+    bool has_work = !what.is_whole || what.type == unit::kind::function_call;
+    auto where = read_segment(session, what, has_work);
+    // Outside a transaction a Sync or a Close of a statement asks nothing of a server.
+    if (is_first && !has_work && what.has_end &&
+        (session.status() == 'I' || !session.lease.main_link())) {
+        return {.node = -1, .choice = {target::local, reason::local_command}};
+    }
+    const bool runs_code = std::ranges::any_of(work.items, [](const unit_item& item) {
+        return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
+    });
+    if (is_first && runs_code) need_statements_of_sql(session);
+    // What is too long, or no message of the extended protocol, is the next segment's business.
+    if (what.bytes > 0) what.is_whole = true;
+    work.way.has_end = is_first && what.has_end;
+    unit_route route;
+    if (!what.is_whole || has_begun_on_main(session))
+        where.what = std::max(where.what, place::kind::main);
+    if (where.what == place::kind::at_node) {
+        route = {.node = where.node, .choice = where.why};
+    } else if (where.what == place::kind::anywhere && !is_first) {
+        route = {.node = work.now.node(), .choice = where.why};
+    } else {
+        if (where.what != place::kind::balanced) where.why.target = target::primary;
+        route = resolve(session, where.why);
+    }
+    if (must_wait(session, route)) {
+        // It will be read again, when more is known: what it has changed is as before.
+        work.portals.go_back();
+        work.names.go_back();
+    }
+    return route;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,14 @@
+#pragma once
+
+#include "core/session/parts/session_state.hpp"
+#include "core/session/route/router.hpp"
+
+namespace pgtorii::core {
+
+// Which server serves which part of an extended unit.
+
+/// Reads the messages of a segment into work_->items, and decides for all of them: it goes to one
+/// server, a standby only when every statement in it may. Cuts it where one server can't serve it
+/// all.
+unit_route route_extended(session_state& session, unit& what);
+}  // namespace pgtorii::core

@@ -1,0 +1,42 @@
+#pragma once
+
+#include "core/session/analyze/analyze.hpp"
+#include "core/session/route/extended_router.hpp"
+#include "core/session/route/router.hpp"
+
+// The third stage: chooses the node of a request. The rules are in routing/decide.cpp.
+
+namespace pgtorii::core {
+
+/// Starts the routing of a new request. Its later segments, and routing after a wait, go on from
+/// there.
+inline void begin_routing(session_state& session)
+{
+    auto& way = session.work->way;
+    way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
+    session.causal.take_ticket();
+}
+
+/// Shortens `what` to its first segment if no single node can serve all of it. The route is final
+/// unless must_wait() is true of it.
+inline unit_route route_request(session_state& session, unit& what,
+                                const analyzed_request& analyzed)
+{
+    using enum analyzed_request::kind;
+    switch (analyzed.what) {
+    case query: return route_query(session, analyzed.sql);
+    case long_query: return resolve(session, {routing::target::primary, routing::reason::unparsed});
+    case single_read:
+        return resolve(session, judge(session, session.work->facts, analyzed.sql, true));
+    case messages: break;
+    }
+    return route_extended(session, what);
+}
+
+/// Both stages, for a segment and for a request that has waited.
+inline unit_route analyze_and_route(session_state& session, unit& what)
+{
+    return route_request(session, what, analyze_request(session, what));
+}
+
+}  // namespace pgtorii::core
