@@ -2,6 +2,7 @@
 
 #include "core/session/checkout/release.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/replies.hpp"
 
 #include <chrono>
@@ -12,59 +13,61 @@ namespace pgtorii::core {
 namespace {
 
 /// Passes on what a server says unasked. False: the link is lost.
-bool listen(session_state& session, server_link& link)
+bool listen(query_parts session, server_link& link)
 {
-    auto& own = session.work->own;
-    bool is_alive = !session.lease.is_dead(link) && link.flush();
-    while (is_alive && link.transport.is_readable() && session.client.output.is_empty()) {
+    auto& own = session.work().own;
+    bool is_alive = !session.lease().is_dead(link) && link.flush();
+    while (is_alive && link.transport.is_readable() && session.client().output.is_empty()) {
         own.is_at_work = !link.ledger.is_idle();
-        is_alive = read_replies(session, link);
+        is_alive = session.replies().read(link);
         own.is_at_work = false;
     }
     return is_alive;
 }
 
 /// A link of an idle session is gone. False: the session ends with it.
-bool lose_idle_link(session_state& session, server_link& link)
+bool lose_idle_link(loss_parts session, server_link& link)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     // The view may have no primary now, or another one.
     const bool is_main =
-        &link == session.lease.main_link() || link.node() == session.pinning.state_node();
+        &link == session.lease().main_link() || link.node() == session.pinning().state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
         link.is_spoiled = true;
         return false;  // in the middle of a message nothing else can be said
     }
     const int node = link.node();
-    const bool has_transaction = session.status() != 'I';
+    const bool has_transaction = session.transaction().status() != 'I';
     const bool is_told_why = work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
-    if (is_main && has_transaction && !session.is_bound() && !is_told_why) {
+    if (is_main && has_transaction && !is_bound(session.lease(), session.pinning()) &&
+        !is_told_why) {
         // The client hears of it with its next statement.
         session.cluster().report_trouble(node);
-        session.drop(link);
+        drop_link(session.client(), session.lease(), work, link);
         lose_transaction(session, node);
         return true;
     }
-    if (is_main && (has_transaction || session.is_bound())) {
-        if (!session.client.is_gone)
-            session.client.send_fatal(work.lost_error ? *work.lost_error
-                                                      : state_lost_error(session, node));
+    if (is_main && (has_transaction || is_bound(session.lease(), session.pinning()))) {
+        if (!session.client().is_gone)
+            session.client().send_fatal(
+                work.lost_error ? *work.lost_error
+                                : state_lost_error(session.lease(), session.pinning(), node));
         link.is_spoiled = true;
         return false;
     }
     // Nothing was under way: the next statement gets a new one.
     if (!work.lost_error) session.cluster().report_trouble(node);
-    session.drop(link);
-    if (is_main) session.pinning.unpin();  // what code of users may have left there
+    drop_link(session.client(), session.lease(), work, link);
+    if (is_main) session.pinning().unpin();  // what code of users may have left there
     return true;
 }
 
 }  // namespace
 
-bool handle_idle_events(session_state& session)
+bool handle_idle_events(connection_parts session)
 {
-    auto& links = session.lease.links;
-    session.client.wants_cancel = false;  // nothing is running that it could mean
+    auto& links = session.lease().links;
+    session.client().wants_cancel = false;  // nothing is running that it could mean
     for (std::size_t i = 0; i < links.size();) {
         auto& link = *links[i];
         const bool is_alive = listen(session, link);
@@ -73,8 +76,8 @@ bool handle_idle_events(session_state& session)
             continue;
         }
         if (is_alive) {
-            if (session.balanced_node == link.node()) session.balanced_node = -1;
-            session.drop(link);
+            if (session.lease().balanced_node == link.node()) session.lease().balanced_node = -1;
+            drop_link(session.client(), session.lease(), session.work(), link);
         } else if (!lose_idle_link(session, link)) {
             return false;
         }

@@ -34,12 +34,13 @@ task<bool> serve_request(session_state& session, unit what)
     request_result result;
     auto& route = result.route;
     client.begin_request();
-    if (must_hold(session)) result.take(co_await hold_request(session, what));
+    if (must_hold(session.transaction, session.lease))
+        result.take(co_await hold_request(session, what));
 
     // Analyze and route.
     if (result.is_pending()) {
         const auto analyzed = analyze_request(session, what);
-        begin_routing(session);
+        begin_routing(session.causal, *session.work);
         route = route_request(session, what, analyzed);
         if (must_wait(session, route)) {
             route = co_await wait_to_route(session, what);
@@ -63,7 +64,8 @@ task<bool> serve_request(session_state& session, unit what)
 
     // Or check out a connection.
     server_link* link = nullptr;
-    if (result.is_pending()) result.take(check_pinned_node(session, route));
+    if (result.is_pending())
+        result.take(check_pinned_node(client, session.lease, session.pinning, route));
     if (result.is_pending()) {
         work.way.reason = route.choice.reason;
         link = check_out_at_once(session, what, route);
@@ -73,7 +75,7 @@ task<bool> serve_request(session_state& session, unit what)
 
     // Send and relay.
     if (result.is_pending()) {
-        result.was_in_transaction = session.status() != 'I';
+        result.was_in_transaction = session.transaction.status() != 'I';
         result.watch.emplace(client.home.figures, link->node(), route.choice,
                              client.home.loop.now());
         send_request(session, *link, what);
@@ -90,18 +92,19 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(close_request(session, state.link));
     }
 
-    co_return finish_request(session, result);
+    co_return finish_request(client, session.transaction, *session.work, result);
 }
 
 /// The process stops, and the client has all its answers and no transaction.
-bool is_finished(const session_state& session)
+bool is_finished(inspect_parts session)
 {
-    return session.client.is_finishing && !session.is_open() && session.client.output.is_empty() &&
-           !session.lease.is_message_under_way() && !session.stream.drops_until_sync();
+    return session.client().is_finishing && !session.transaction().is_open() &&
+           session.client().output.is_empty() && !session.lease().is_message_under_way() &&
+           !session.stream().drops_until_sync();
 }
 
 /// The client's next message, and the end of a link, may come meanwhile.
-task<bool> check_state(session_state& session)
+task<bool> check_state(check_parts session)
 {
     co_await check_session_state(session);
     co_return true;
@@ -113,7 +116,7 @@ task<bool> check_standbys(session_state& session)
     co_return !is_session_over(session);
 }
 
-task<bool> wait_for_message(session_state& session)
+task<bool> wait_for_message(idle_parts session)
 {
     co_await wait_for_rest(session);
     co_return true;
@@ -151,7 +154,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
         client.note_activity(session_activity::serving);
         return serve_request(session, what);
     }
-    is_over = is_session_over(session) || session.idle_time.is_too_long(session.is_open());
+    is_over =
+        is_session_over(session) || session.idle_time.is_too_long(session.transaction.is_open());
     if (is_over) return {};
     if (session.lease.shares_links()) {
         note_hidden_pin(session);
@@ -159,12 +163,15 @@ task<bool> begin_work(session_state& session, bool& is_over)
         release_links(session);
     }
     // At once: while the client is idle, the standby may be lost with what code has set there.
-    if (session.doubts.of_links && has_standby_to_check(session)) return check_standbys(session);
-    session.idle_time.begin(session.is_open());
-    client.note_activity(session.status() == 'I' ? session_activity::idle
-                                                 : session_activity::idle_in_transaction);
+    if (session.doubts.of_links && has_standby_to_check(session.transaction, session.lease))
+        return check_standbys(session);
+    session.idle_time.begin(session.transaction.is_open());
+    client.note_activity(session.transaction.status() == 'I'
+                             ? session_activity::idle
+                             : session_activity::idle_in_transaction);
     if (session.stream.has_begun_unit(client.input.size())) return wait_for_message(session);
-    if (session.status() == 'I' && session.work->is_done()) session.home().rest(session.work);
+    if (session.transaction.status() == 'I' && session.work->is_done())
+        session.home().rest(session.work);
     return {};
 }
 
@@ -175,7 +182,7 @@ void take_events(session_state& session, std::uint32_t events)
     else
         session.work = session.home().take_work();
     session.client.note(events);
-    note_idle(session, events);
+    note_idle(session.client, session.lease, session.idle_time, events);
 }
 
 }  // namespace pgtorii::core

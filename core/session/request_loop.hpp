@@ -2,6 +2,7 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 

@@ -12,29 +12,28 @@ namespace {
 
 /// What the session has prepared under this name. Null: nothing, or a server would read it anew, or
 /// has it by another way.
-prepared_ptr known_statement(const session_state& session, std::string_view name)
+prepared_ptr known_statement(const session_record& record, std::string_view name)
 {
-    auto known = session.record.prepared.find(std::string{significant_part(name)});
+    auto known = record.prepared.find(std::string{significant_part(name)});
     const bool is_as_made = known && !known->is_sql && !known->is_cut &&
-                            !known->is_read_anew(session.record.settings.search_path_now());
+                            !known->is_read_anew(record.settings.search_path_now());
     return is_as_made ? std::move(known) : nullptr;
 }
 
 /// Reads the messages one by one: each has its place.
 class unit_reader {
 public:
-    explicit unit_reader(session_state& session) : session_(session) {}
-
     const prepared_ptr& statement() const { return statement_; }
     bool has_executed() const { return last_ == 'E'; }
 
     /// False: such a message doesn't belong here.
-    bool take(char type, std::span<const std::byte> body)
+    bool take(const client& client, session_record& record, const lease& lease, char type,
+              std::span<const std::byte> body)
     {
         const char before = std::exchange(last_, type);
         switch (type) {
-        case 'P': return before == 0 && take_parse(body);
-        case 'B': return (before == 0 || before == 'P') && take_bind(body);
+        case 'P': return before == 0 && take_parse(client, record, lease, body);
+        case 'B': return (before == 0 || before == 'P') && take_bind(record, body);
         case 'D': return before == 'B' && takes_portal(protocol::read_describe(body));
         case 'E': return (before == 'B' || before == 'D') && takes_all(body);
         default: return false;
@@ -42,20 +41,21 @@ public:
     }
 
 private:
-    bool take_parse(std::span<const std::byte> body)
+    bool take_parse(const client& client, session_record& record, const lease& lease,
+                    std::span<const std::byte> body)
     {
         const auto parse = protocol::read_parse(body);
         if (!parse || !parse->statement.empty()) return false;
-        statement_ = statement_of(session_, *parse);
+        statement_ = statement_of(client, record, lease, *parse);
         return statement_->facts->is_plain_read;
     }
 
-    bool take_bind(std::span<const std::byte> body)
+    bool take_bind(const session_record& record, std::span<const std::byte> body)
     {
         const auto bind = protocol::read_bind_names(body);
         if (!bind || !bind->portal.empty()) return false;
         if (statement_) return bind->statement.empty();
-        statement_ = known_statement(session_, bind->statement);
+        statement_ = known_statement(record, bind->statement);
         return statement_ && statement_->facts && statement_->facts->is_plain_read;
     }
 
@@ -70,23 +70,24 @@ private:
         return execute && execute->portal.empty() && execute->row_count_max == 0;
     }
 
-    session_state& session_;
     prepared_ptr statement_;
     char last_ = 0;
 };
 
 /// False: the unit is another one.
-bool read_single_read(session_state& session, std::size_t length)
+bool read_single_read(analysis_parts session, std::size_t length)
 {
-    auto& items = session.work->items;
-    const auto bytes = session.client.input.bytes().first(length);
-    unit_reader reader{session};
+    auto& items = session.work().items;
+    const auto bytes = session.client().input.bytes().first(length);
+    unit_reader reader;
     for (std::size_t at = 0; at < length;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         const auto total = header.total();
         const bool is_end = header.type == 'S' && reader.has_executed() && at + total == length;
         const auto body = bytes.subspan(at + protocol::frame_header::size, header.body_size());
-        if (!is_end && !reader.take(header.type, body)) return false;
+        if (!is_end &&
+            !reader.take(session.client(), session.record(), session.lease(), header.type, body))
+            return false;
         auto& item = items.emplace_back();
         item.type = header.type;
         item.offset = static_cast<std::uint32_t>(at);
@@ -98,41 +99,42 @@ bool read_single_read(session_state& session, std::size_t length)
     return !items.empty() && items.back().type == 'S';
 }
 
-analyzed_request analyze_query(session_state& session, const unit& what)
+analyzed_request analyze_query(const client& client, session_record& record, unit_at_work& work,
+                               const unit& what)
 {
-    auto& work = *session.work;
     if (!what.is_whole) {
-        work.facts = session.home().unreadable_facts;
+        work.facts = client.home.unreadable_facts;
         return {analyzed_request::kind::long_query};
     }
     work.needed_statements.clear();
     work.names.clear();
     work.way.has_end = true;
     // Up to the first zero byte, as the server reads it.
-    const auto bytes = session.client.input.bytes().first(what.bytes);
+    const auto bytes = client.input.bytes().first(what.bytes);
     std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
     sql = sql.substr(0, sql.find('\0'));
-    const auto& facts = *analyze(session, sql);
+    const auto& facts = *analyze(client, work, sql);
     if (!facts.is_plain_read) {
-        for (const auto& each : facts.statements) need_statement(session, each);
-        if (facts.runs_hidden_code) need_statements_of_sql(session);
+        for (const auto& each : facts.statements) need_statement(client, record, work, each);
+        if (facts.runs_hidden_code) need_statements_of_sql(record, work);
     }
     return {analyzed_request::kind::query, sql};
 }
 
-analyzed_request analyze_extended(session_state& session, const unit& what)
+analyzed_request analyze_extended(analysis_parts session, const unit& what)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     work.needed_statements.clear();
     work.facts = nullptr;
     work.judged = nullptr;
     work.way.is_single_read = false;
-    if (session.transaction.is_in_unit()) return {analyzed_request::kind::messages};
+    if (session.transaction().is_in_unit()) return {analyzed_request::kind::messages};
 
     work.names.clear();
     work.portals.forget_journal();
     const bool is_whole = what.type == unit::kind::extended && what.is_whole && what.has_end;
-    if (!is_whole || session.status() != 'I' || !read_single_read(session, what.bytes)) {
+    if (!is_whole || session.transaction().status() != 'I' ||
+        !read_single_read(session, what.bytes)) {
         work.items.clear();
         return {analyzed_request::kind::messages};
     }
@@ -144,31 +146,33 @@ analyzed_request analyze_extended(session_state& session, const unit& what)
 
 }  // namespace
 
-analyzed_request analyze_request(session_state& session, const unit& what)
+analyzed_request analyze_request(analysis_parts session, const unit& what)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     work.items.clear();
     work.question = nullptr;
     work.way.plain_read = nullptr;
-    return what.type == unit::kind::query ? analyze_query(session, what)
-                                          : analyze_extended(session, what);
+    return what.type == unit::kind::query
+               ? analyze_query(session.client(), session.record(), work, what)
+               : analyze_extended(session, what);
 }
 
-const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql)
+const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
+                                        std::string_view sql)
 {
-    session.work->facts = session.home().facts.find_or_analyze(sql, session.client.text_rules);
-    return session.work->facts;
+    work.facts = client.home.facts.find_or_analyze(sql, client.text_rules);
+    return work.facts;
 }
 
-void need_statements_of_query(session_state& session)
+void need_statements_of_query(const client& client, session_record& record, unit_at_work& work)
 {
-    const auto present = session.client.input.bytes();
+    const auto present = client.input.bytes();
     const auto header = protocol::peek_header(present);
     if (!header || header->type != 'Q' || present.size() < header->total()) return;
     const std::string_view body{reinterpret_cast<const char*>(present.data()) + 5,
                                 header->total() - 5};
-    for (const auto& each : analyze(session, body.substr(0, body.find('\0')))->statements)
-        need_statement(session, each);
+    for (const auto& each : analyze(client, work, body.substr(0, body.find('\0')))->statements)
+        need_statement(client, record, work, each);
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 #include <cstdint>
 #include <string_view>
@@ -26,10 +26,11 @@ struct analyzed_request {
 };
 
 /// Analyzes a request, or the next segment of the current one. May be called again after a wait.
-analyzed_request analyze_request(session_state& session, const unit& what);
+analyzed_request analyze_request(analysis_parts session, const unit& what);
 /// Returns the facts of a text, and makes them those of the current request.
-const routing::query_facts_ptr& analyze(session_state& session, std::string_view sql);
+const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
+                                        std::string_view sql);
 /// A Query inside a unit: what it names in SQL is brought to its server before.
-void need_statements_of_query(session_state& session);
+void need_statements_of_query(const client& client, session_record& record, unit_at_work& work);
 
 }  // namespace pgtorii::core

@@ -20,20 +20,23 @@ std::uint32_t function_of(std::span<const std::byte> body)
 }
 
 /// A Parse makes a statement of a name that may be taken.
-void note_conflict(session_state& session, unit_item& item, std::string_view name)
+void note_conflict(const session_record& record, const unit_at_work& work, unit_item& item,
+                   std::string_view name)
 {
-    if (auto taken = statement_named(session, name)) item.make_more().conflict = std::move(taken);
+    if (auto taken = statement_named(record, work, name))
+        item.make_more().conflict = std::move(taken);
 }
 
 /// Which statements an item means by name in SQL, and what its portal runs.
-void look_up_names(session_state& session, unit_item& item)
+void look_up_names(const client& client, session_record& record, unit_at_work& work,
+                   unit_item& item)
 {
-    auto& work = *session.work;
     if (names_statements(item) && !item.statement->is_sql) {
         const auto& first = item.statement->facts->first();
         auto kept = std::exchange(work.needed_statements, {});
         // Only what runs shows a list.
-        if (!first.lists_statements || item.type == 'B') need_statement(session, first);
+        if (!first.lists_statements || item.type == 'B')
+            need_statement(client, record, work, first);
         auto named = std::exchange(work.needed_statements, std::move(kept));
         if (!named.empty()) item.make_more().named = std::move(named);
     }
@@ -46,14 +49,14 @@ void look_up_names(session_state& session, unit_item& item)
 
 }  // namespace
 
-void read_item(session_state& session, protocol::frame_header header, std::size_t at,
+void read_item(analysis_parts session, protocol::frame_header header, std::size_t at,
                unit_item& item)
 {
     item.type = header.type;
     item.offset = static_cast<std::uint32_t>(at);
     item.total = static_cast<std::uint32_t>(header.total());
     const std::span<const std::byte> body =
-        session.client.input.bytes().subspan(at + 5, header.body_size());
+        session.client().input.bytes().subspan(at + 5, header.body_size());
     const auto take_portal = [&](std::string_view name) {
         item.names_portal = true;
         item.name = significant_part(name);
@@ -67,15 +70,19 @@ void read_item(session_state& session, protocol::frame_header header, std::size_
             item.name_bytes = static_cast<std::uint32_t>(parse->statement.size());
             // A name that is taken: the server itself has to refuse it, so it must know the
             // statement that has the name.
-            if (item.name_bytes > 0) note_conflict(session, item, parse->statement);
-            item.statement = statement_of(session, *parse);
+            if (item.name_bytes > 0)
+                note_conflict(session.record(), session.work(), item, parse->statement);
+            item.statement =
+                statement_of(session.client(), session.record(), session.lease(), *parse);
         }
         break;
     case 'B':
         if (const auto bind = protocol::read_bind_names(body)) {
             item.is_broken = false;
             take_portal(bind->portal);
-            item.statement = as_read_now(session, statement_named(session, bind->statement));
+            item.statement =
+                as_read_now(session.client(), session.record(),
+                            statement_named(session.record(), session.work(), bind->statement));
             if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
         }
         break;
@@ -87,9 +94,10 @@ void read_item(session_state& session, protocol::frame_header header, std::size_
             take_portal(named->name);
             item.names_portal = named->kind == 'P';
             if (!item.names_portal) {
-                item.statement = statement_named(session, named->name);
+                item.statement = statement_named(session.record(), session.work(), named->name);
                 if (header.type == 'D')
-                    item.statement = as_read_now(session, std::move(item.statement));
+                    item.statement =
+                        as_read_now(session.client(), session.record(), std::move(item.statement));
                 if (!item.statement) item.make_more().unknown_name = significant_part(named->name);
             }
         }
@@ -106,14 +114,15 @@ void read_item(session_state& session, protocol::frame_header header, std::size_
         if (header.type == 'F') item.function = function_of(body);
         break;
     }
-    look_up_names(session, item);
+    look_up_names(session.client(), session.record(), session.work(), item);
 }
 
-unit_item read_item_head(session_state& session, protocol::frame_header header)
+unit_item read_item_head(const client& client, const session_record& record,
+                         const unit_at_work& work, protocol::frame_header header)
 {
     unit_item item;
     item.type = header.type;
-    const auto head = session.client.input.bytes().subspan(protocol::frame_header::size);
+    const auto head = client.input.bytes().subspan(protocol::frame_header::size);
     if (header.type == 'F') {
         item.function = function_of(head);
         return item;
@@ -124,33 +133,32 @@ unit_item read_item_head(session_state& session, protocol::frame_header header)
     item.name_bytes = static_cast<std::uint32_t>(first_end);
     if (header.type == 'P') {
         auto made = std::make_shared<prepared_statement>();
-        made->id = session.home().statement_ids.next();
+        made->id = client.home.statement_ids.next();
         made->name = significant_part(text.substr(0, first_end));
         const auto sql = text.substr(first_end + 1);
         made->text = runtime::log::beginning_of(sql.substr(0, sql.find('\0')));
         made->is_cut = true;
-        if (item.name_bytes > 0) note_conflict(session, item, made->name);
+        if (item.name_bytes > 0) note_conflict(record, work, item, made->name);
         item.statement = std::move(made);
     } else if (const auto bind = protocol::read_bind_names(head); bind && header.type == 'B') {
         item.names_portal = true;
         item.name = significant_part(bind->portal);
-        item.statement = statement_named(session, bind->statement);
+        item.statement = statement_named(record, work, bind->statement);
         if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
     }
     return item;
 }
 
-void keep_name(session_state& session, const unit_item& item)
+void keep_name(unit_at_work& work, const unit_item& item)
 {
     const bool is_parse = item.type == 'P' && item.statement;
     const bool is_close = item.type == 'C' && !item.names_portal;
     if (is_parse || is_close)
-        session.work->names.keep(is_parse ? std::string_view{item.statement->name} : item.name);
+        work.names.keep(is_parse ? std::string_view{item.statement->name} : item.name);
 }
 
-void apply_item(session_state& session, const unit_item& item)
+void apply_item(unit_at_work& work, const unit_item& item)
 {
-    auto& work = *session.work;
     if (item.is_broken) return;
     switch (item.type) {
     case 'P':
@@ -175,7 +183,7 @@ void apply_item(session_state& session, const unit_item& item)
     }
 }
 
-bool changes_record(const session_state& session, const unit_item& item)
+bool changes_record(const session_record& record, const unit_item& item)
 {
     if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
     const auto& facts = item.statement->facts->first();
@@ -185,14 +193,13 @@ bool changes_record(const session_state& session, const unit_item& item)
     case statement_kind::commit:
     case statement_kind::prepare_transaction:
     case statement_kind::rollback:
-    case statement_kind::rollback_to_savepoint: return session.record.settings.has_uncommitted();
+    case statement_kind::rollback_to_savepoint: return record.settings.has_uncommitted();
     default: return facts.change != routing::setting_change::none;
     }
 }
 
-bool is_record_behind(session_state& session, const server_link& link)
+bool is_record_behind(unit_at_work& work, const server_link& link)
 {
-    auto& work = *session.work;
     if (work.now.is_record_behind() && (link.ledger.is_settled() || link.ledger.is_skipping()))
         work.now.record_is_current();
     return work.now.is_record_behind();

@@ -13,9 +13,9 @@ namespace {
 
 /// What makes two sessions' statements one: the text with its types, and by what the text is read.
 /// Zero: not known.
-std::uint64_t content_of(session_state& session, const prepared_statement& statement)
+std::uint64_t content_of(const client& client, const session_record& record,
+                         const prepared_statement& statement)
 {
-    auto& record = session.record;
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) return 0;
     std::string key = statement.text;
     const auto add = [&key](std::string_view part) {
@@ -27,17 +27,17 @@ std::uint64_t content_of(session_state& session, const prepared_statement& state
         for (const auto& [name, sql] : *statement.text_settings) add(sql);
     }
     for (const auto& sql : record.settings.namespace_statements()) add(sql);
-    add(session.client.pool->key);
+    add(client.pool->key);
     // DDL makes a statement's answer another one: a plan of before would be refused (0A000).
-    add(std::to_string(session.catalog().generation));
-    return session.home().statement_ids.content_of(std::move(key));
+    add(std::to_string(client.catalog().generation));
+    return client.home.statement_ids.content_of(std::move(key));
 }
 
 /// All that the session has at this place of the unit that is read, in the order in which the
 /// client has made them.
-std::vector<prepared_ptr> all_statements(const session_state& session)
+std::vector<prepared_ptr> all_statements(const session_record& record, const unit_at_work& work)
 {
-    auto all = session.work->names.all(session.record.prepared);
+    auto all = work.names.all(record.prepared);
     std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut; });
     std::ranges::sort(all, {}, &prepared_statement::id);
     return all;
@@ -45,19 +45,20 @@ std::vector<prepared_ptr> all_statements(const session_state& session)
 
 }  // namespace
 
-prepared_ptr statement_named(const session_state& session, std::string_view name)
+prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
+                             std::string_view name)
 {
-    return session.work->names.find(std::string{significant_part(name)}, session.record.prepared);
+    return work.names.find(std::string{significant_part(name)}, record.prepared);
 }
 
-routing::query_facts_ptr prepared_facts(const session_state& session,
+routing::query_facts_ptr prepared_facts(const session_record& record,
                                         const routing::query_facts& facts)
 {
     const auto& first = facts.first();
     if (first.kind != statement_kind::execute && first.kind != statement_kind::deallocate)
         return nullptr;
     if (first.name.empty()) return nullptr;  // DEALLOCATE ALL
-    const auto made = session.record.prepared.find(first.name);
+    const auto made = record.prepared.find(first.name);
     return made ? made->facts : nullptr;
 }
 
@@ -70,8 +71,8 @@ bool names_statements(const unit_item& item)
     return names_one(first.kind) || !first.executed.empty() || first.lists_statements;
 }
 
-void for_each_part(const session_state& session, const routing::statement_facts& facts,
-                   const part_visitor& look, int depth)
+void for_each_part(const session_record& record, const unit_at_work& work,
+                   const routing::statement_facts& facts, const part_visitor& look, int depth)
 {
     constexpr int depth_max = 10;  // of statements that execute others
     look(facts);
@@ -79,37 +80,37 @@ void for_each_part(const session_state& session, const routing::statement_facts&
     const auto look_at = [&](const routing::query_facts_ptr& made) {
         const auto content = made ? routing::content_of(made) : nullptr;
         if (!content) return;
-        for (const auto& each : content->statements) for_each_part(session, each, look, depth + 1);
+        for (const auto& each : content->statements)
+            for_each_part(record, work, each, look, depth + 1);
     };
     const auto look_at_named = [&](const std::string& name) {
-        if (const auto made = statement_named(session, name)) look_at(made->facts);
+        if (const auto made = statement_named(record, work, name)) look_at(made->facts);
     };
     if (facts.inner) look_at(facts.inner);
     if (facts.kind == statement_kind::execute) look_at_named(facts.name);
     for (const auto& name : facts.executed) look_at_named(name);
 }
 
-prepared_ptr as_read_now(session_state& session, prepared_ptr known)
+prepared_ptr as_read_now(const client& client, session_record& record, prepared_ptr known)
 {
     if (!known || known->is_cut) return known;
-    auto search_path = session.record.settings.search_path_now();
+    auto search_path = record.settings.search_path_now();
     if (!known->is_read_anew(search_path)) return known;
     auto made = std::make_shared<prepared_statement>(*known);
     made->is_unread = made->may_be_misread = false;
-    made->text_settings = session.record.settings.text_settings_now();
+    made->text_settings = record.settings.text_settings_now();
     made->search_path = std::move(search_path);
     if (known->shared_name.empty()) return made;
     // What shares the name may have been read at another moment.
-    made->id = session.home().statement_ids.next();
-    made->content = content_of(session, *made);
+    made->id = client.home.statement_ids.next();
+    made->content = content_of(client, record, *made);
     made->shared_name = made->content == 0 ? std::string{} : shared_name_of(made->content);
     return made;
 }
 
-prepared_ptr statement_of(session_state& session, const protocol::parse_message& parse)
+prepared_ptr statement_of(const client& client, session_record& record, const lease& lease,
+                          const protocol::parse_message& parse)
 {
-    auto& client = session.client;
-    auto& record = session.record;
     const auto has_types_of = [&parse](const prepared_statement& known) {
         if (known.parameter_types.size() != parse.type_count) return false;
         for (std::size_t i = 0; i < parse.type_count; ++i) {
@@ -125,19 +126,18 @@ prepared_ptr statement_of(session_state& session, const protocol::parse_message&
             return known;
     }
     auto made = std::make_shared<prepared_statement>();
-    made->id = session.home().statement_ids.next();
+    made->id = client.home.statement_ids.next();
     made->name = significant_part(parse.statement);
     made->text = parse.query;
     for (std::size_t i = 0; i < parse.type_count; ++i)
         made->parameter_types.push_back(parse.type(i));
-    made->facts = session.home().facts.find_or_analyze(parse.query, client.text_rules);
+    made->facts = client.home.facts.find_or_analyze(parse.query, client.text_rules);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
     // One that means others by name, or lists them, is the session's own: what hides the others
     // from it must not find itself among them.
-    if (!parse.statement.empty() && session.lease.shares_links() &&
-        !made->facts->names_statements) {
-        made->content = content_of(session, *made);
+    if (!parse.statement.empty() && lease.shares_links() && !made->facts->names_statements) {
+        made->content = content_of(client, record, *made);
         if (made->content != 0) made->shared_name = shared_name_of(made->content);
     }
     if (parse.statement.empty()) {
@@ -147,21 +147,22 @@ prepared_ptr statement_of(session_state& session, const protocol::parse_message&
     return made;
 }
 
-void need_statement(session_state& session, const routing::statement_facts& facts)
+void need_statement(const client& client, session_record& record, unit_at_work& work,
+                    const routing::statement_facts& facts)
 {
     if (facts.lists_statements) {
-        session.work->needed_statements = all_statements(session);
+        work.needed_statements = all_statements(record, work);
         return;
     }
     if (!names_one(facts.kind) && facts.executed.empty()) return;
-    auto& needed = session.work->needed_statements;
+    auto& needed = work.needed_statements;
     const auto add = [&](const std::string& name) {
         if (name.empty()) return;  // DEALLOCATE ALL; SQL can't mean the unnamed one
-        const auto known = statement_named(session, name);
+        const auto known = statement_named(record, work, name);
         const bool is_new =
             known && !known->is_cut &&
             std::ranges::find(needed, known->name, &prepared_statement::name) == needed.end();
-        if (is_new) needed.push_back(as_read_now(session, known));
+        if (is_new) needed.push_back(as_read_now(client, record, known));
     };
     auto next = needed.size();
     if (names_one(facts.kind)) add(facts.name);
@@ -174,16 +175,15 @@ void need_statement(session_state& session, const routing::statement_facts& fact
     }
 }
 
-void need_statements_of_sql(session_state& session)
+void need_statements_of_sql(const session_record& record, unit_at_work& work)
 {
-    session.record.prepared.for_each_named([&session](const prepared_ptr& each) {
-        if (each->is_sql) session.work->needed_statements.push_back(each);
+    record.prepared.for_each_named([&](const prepared_ptr& each) {
+        if (each->is_sql) work.needed_statements.push_back(each);
     });
 }
 
-void note_text_setting_changed(session_state& session)
+void note_text_setting_changed(session_record& record, const lease& lease)
 {
-    auto& record = session.record;
     const auto mark = [](const prepared_ptr& each) {
         if (each) each->may_be_misread = true;
     };
@@ -191,59 +191,58 @@ void note_text_setting_changed(session_state& session)
     mark(record.prepared.find({}));
     record.last_unnamed = nullptr;
     // Nor may a later statement of equal text find such a one.
-    for (const auto& link : session.lease.links) {
+    for (const auto& link : lease.links) {
         for (auto& [name, there] : link->statements) there.content = 0;
     }
 }
 
-void close_everywhere(session_state& session, const std::string& name)
+void close_everywhere(const lease& lease, const std::string& name)
 {
-    for (const auto& link : session.lease.links) {
+    for (const auto& link : lease.links) {
         if (link->statements.contains(name)) link->names_to_close.push_back(name);
     }
 }
 
-void note_prepared(session_state& session, server_link& link, const std::string& name,
-                   std::string_view text)
+void note_prepared(const client& client, session_record& record, server_link& link,
+                   const std::string& name, std::string_view text)
 {
-    auto& record = session.record;
     auto made = std::make_shared<prepared_statement>();
-    made->id = session.home().statement_ids.next();
+    made->id = client.home.statement_ids.next();
     made->name = name;
     made->text = text;
     made->is_sql = true;
-    made->facts = session.home().facts.find_or_analyze(text, session.client.text_rules);
+    made->facts = client.home.facts.find_or_analyze(text, client.text_rules);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
     link.statements[name] = {made->id, 0};
     record.prepared.add(std::move(made));
 }
 
-void note_closed(session_state& session, const prepared_statement& closed)
+void note_closed(session_record& record, const lease& lease, const prepared_statement& closed)
 {
     // It may have been read anew since the Close was sent (as_read_now).
-    const auto known = session.record.prepared.find(closed.name);
-    if (known && known->text == closed.text) session.record.prepared.remove(closed.name);
-    close_everywhere(session, closed.name);
+    const auto known = record.prepared.find(closed.name);
+    if (known && known->text == closed.text) record.prepared.remove(closed.name);
+    close_everywhere(lease, closed.name);
 }
 
-void forget_statements(session_state& session, server_link& link, const std::string& name)
+void forget_statements(session_record& record, const lease& lease, unit_at_work& work,
+                       server_link& link, const std::string& name)
 {
-    auto& record = session.record;
     const auto forget = [&](const std::string& each) {
         const auto known = record.prepared.find(each);
         const auto there = link.statements.find(each);
         const bool is_there = there != link.statements.end();
         if (is_there && known && there->second.id == known->id) link.statements.erase(there);
         record.prepared.remove(each);
-        session.work->names.forget(each);
-        close_everywhere(session, each);
+        work.names.forget(each);
+        close_everywhere(lease, each);
     };
     if (!name.empty() && name != "all") return forget(name);
     // The unnamed one stays, in the session and on the server: only a Query or another Parse ends
     // it.
     std::vector<std::string> names;
-    for (const auto& each : session.lease.links) {
+    for (const auto& each : lease.links) {
         for (const auto& [known, id] : each->statements) {
             if (!known.empty()) names.push_back(known);
         }
@@ -254,7 +253,7 @@ void forget_statements(session_state& session, server_link& link, const std::str
         if (!known.empty()) there = {};
     }
     record.prepared.clear_named();
-    session.work->names.forget_named();
+    work.names.forget_named();
 }
 
 }  // namespace pgtorii::core

@@ -31,10 +31,10 @@ bool may_end_pin(const routing::statement_facts& facts)
 }
 
 /// pin_unknown_functions = trust is the administrator's word for functions, not for texts.
-bool is_trusted(const session_state& session, doubt why)
+bool is_trusted(const client& client, doubt why)
 {
     return why <= doubt::function &&
-           session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
+           client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
 }
 
 /// For SHOW POOL_PINS.
@@ -51,7 +51,7 @@ const char* cause_of(doubt why)
 }
 
 /// For what is known to stay. Temporary tables and the like pin when they have been made.
-void pin_for_state(session_state& session, const verdict& found)
+void pin_for_state(pin_parts session, const verdict& found)
 {
     if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
     if (found.leaves(verdict::advisory_locks))
@@ -64,87 +64,88 @@ void pin_for_state(session_state& session, const verdict& found)
         pin(session, "a function whose effect stays with its session");
 }
 
-void pin_for_doubt(session_state& session, doubt why)
+void pin_for_doubt(pin_parts session, doubt why)
 {
-    const auto& work = *session.work;
+    const auto& work = session.work();
     const bool is_long = work.facts == session.home().unreadable_facts;
     const bool is_asked = routing::is_unlikely(why) ||
-                          (why == doubt::unparsed && is_trusted(session, doubt::function));
+                          (why == doubt::unparsed && is_trusted(session.client(), doubt::function));
     pin(session, is_long ? "a text longer than analyze_bytes_max" : cause_of(why),
-        is_asked ? pin_end::audit : end_of_unknown(session));
+        is_asked ? pin_end::audit : end_of_unknown(session.client()));
 }
 
 /// `why`: the link may have settings that the record does not hold.
-void put_in_doubt(session_state& session, server_link& link, doubt why)
+void put_in_doubt(const lease& lease, doubts& doubts, server_link& link, doubt why)
 {
     link.doubt = std::max(link.doubt, why);
-    link.is_doubt_of_standby = link.node() != session.lease.main_node();
-    session.doubts.of_links = true;
+    link.is_doubt_of_standby = link.node() != lease.main_node();
+    doubts.of_links = true;
 }
 
-void note_unknown_state(session_state& session, server_link& link, doubt why)
+void note_unknown_state(pin_parts session, server_link& link, doubt why)
 {
-    if (routing::is_unlikely(why) && !needs_verdicts(session)) return;
+    if (routing::is_unlikely(why) && !needs_verdicts(session.client(), session.lease())) return;
     (routing::is_unlikely(why) ? link.has_written_rows : link.has_run_code) = true;
-    if (is_trusted(session, why)) return;
-    put_in_doubt(session, link, why);
+    if (is_trusted(session.client(), why)) return;
+    put_in_doubt(session.lease(), session.doubts(), link, why);
     link.may_hide_settings = true;
-    session.doubts.of_literals |= !routing::is_unlikely(why);
+    session.doubts().of_literals |= !routing::is_unlikely(why);
     pin_for_doubt(session, why);
-    if (!needs_verdicts(session)) return;
-    session.doubts.of_namespace = true;
-    session.doubts.of_end |= link.node() == session.lease.main_node();
+    if (!needs_verdicts(session.client(), session.lease())) return;
+    session.doubts().of_namespace = true;
+    session.doubts().of_end |= link.node() == session.lease().main_node();
 }
 
 /// A statement is about to be sent that may tell a name. The session has told it when the server
 /// has run it (apply_effects); until then the name counts as another's, which costs no more than a
 /// link.
-void note_custom_names(session_state& session, server_link& link,
+void note_custom_names(analysis_parts session, server_link& link,
                        const routing::statement_facts& facts)
 {
-    const bool is_refused = session.status() == 'E' && !session.work->now.may_end_refusal;
-    if (is_refused || !link.custom_names.add(facts, session.client.identity())) return;
-    if (link.custom_names == session.record.custom_names)
-        link.custom_names = session.record.custom_names;
+    const bool is_refused =
+        session.transaction().status() == 'E' && !session.work().now.may_end_refusal;
+    if (is_refused || !link.custom_names.add(facts, session.client().identity())) return;
+    if (link.custom_names == session.record().custom_names)
+        link.custom_names = session.record().custom_names;
 }
 
 /// The statement names a setting by which servers read literals.
-bool may_change_literals(session_state& session, const routing::statement_facts& facts)
+bool may_change_literals(session_record& record, const routing::statement_facts& facts)
 {
     using routing::setting_change;
     if (facts.change == setting_change::reset_all)
-        return session.record.settings.text_settings_now() != nullptr;
+        return record.settings.text_settings_now() != nullptr;
     return (facts.change != setting_change::none && is_of_texts(facts.name)) ||
            std::ranges::any_of(facts.told_settings, is_of_texts);
 }
 
 }  // namespace
 
-void pin(session_state& session, const char* why, pin_end until, std::uint8_t traces)
+void pin(pin_parts session, const char* why, pin_end until, std::uint8_t traces)
 {
-    if (!session.lease.shares_links()) return;
-    session.work->now.pins = true;
-    session.pinning.pin(why, until, traces);
+    if (!session.lease().shares_links()) return;
+    session.work().now.pins = true;
+    session.pinning().pin(why, until, traces);
 }
 
-pin_end end_of_unknown(const session_state& session)
+pin_end end_of_unknown(const client& client)
 {
     const bool is_asked =
-        session.client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
+        client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
     return is_asked ? pin_end::audit : pin_end::discard;
 }
 
-void note_hidden_pin(session_state& session)
+void note_hidden_pin(pin_parts session)
 {
-    if (!session.pinning.is_pinned() && session.record.tracker.is_pinned())
-        pin(session, "a statement that may have any effect", end_of_unknown(session));
+    if (!session.pinning().is_pinned() && session.record().tracker.is_pinned())
+        pin(session, "a statement that may have any effect", end_of_unknown(session.client()));
 }
 
-void note_verdict(session_state& session, server_link& link, const verdict& found)
+void note_verdict(pin_parts session, server_link& link, const verdict& found)
 {
-    auto& doubts = session.doubts;
-    auto& pinning = session.pinning;
-    const bool is_main = link.node() == session.lease.main_node();
+    auto& doubts = session.doubts();
+    auto& pinning = session.pinning();
+    const bool is_main = link.node() == session.lease().main_node();
     const bool is_main_free = !pinning.is_pinned() || pinning.is_pinned_by_standbys_only();
     if (found.state != 0) {
         link.is_for_one |= found.leaves(verdict::connections);
@@ -153,49 +154,50 @@ void note_verdict(session_state& session, server_link& link, const verdict& foun
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
             link.has_run_code = true;
             doubts.of_literals |= found.leaves(verdict::namespace_);  // set by an unknown name, too
-            put_in_doubt(session, link, doubt::function);
+            put_in_doubt(session.lease(), doubts, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
-            session.record.tracker.pin();  // no audit sees them
+            session.record().tracker.pin();  // no audit sees them
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
     const bool pins_code =
-        session.client.settings->pin_unknown_functions == config::unknown_function_policy::pin;
+        session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
     if (!is_main && is_main_free) pinning.attribute_to_standbys();
-    if (!is_main || !needs_verdicts(session)) return;
+    if (!is_main || !needs_verdicts(session.client(), session.lease())) return;
     // RESET undoes what a login trigger has set, which the catalog's own link still has.
     doubts.of_namespace |= found.leaves(verdict::namespace_) ||
                            (link.has_login_trigger && found.leaves(verdict::recorded_settings));
     doubts.of_catalog |= found.catalog != routing::catalog_effect::none;
     const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
     if (is_by_facts && !std::exchange(doubts.has_generation, true))
-        doubts.generation = static_cast<std::uint32_t>(session.catalog().generation);
+        doubts.generation = static_cast<std::uint32_t>(session.client().catalog().generation);
 }
 
-void note_names_told(session_state& session, server_link& link,
-                     const routing::statement_facts& facts)
+void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts)
 {
-    for_each_part(session, facts, [&](const routing::statement_facts& each) {
-        note_custom_names(session, link, each);
-        session.doubts.of_literals |= may_change_literals(session, each);
-        link.has_written_rows |= routing::writes_rows(each);
-        if (session.pinning.is_pinned() && may_end_pin(each)) session.pinning.note_doubt();
-    });
+    for_each_part(session.record(), session.work(), facts,
+                  [&](const routing::statement_facts& each) {
+                      note_custom_names(session, link, each);
+                      session.doubts().of_literals |= may_change_literals(session.record(), each);
+                      link.has_written_rows |= routing::writes_rows(each);
+                      if (session.pinning().is_pinned() && may_end_pin(each))
+                          session.pinning().note_doubt();
+                  });
 }
 
-bool close_verdicts(session_state& session, server_link& link, char status)
+bool close_verdicts(pin_parts session, server_link& link, char status)
 {
-    auto& doubts = session.doubts;
-    auto& now = session.work->now;
-    const bool has_ddl = session.record.tracker.unit_changes_schema();
+    auto& doubts = session.doubts();
+    auto& now = session.work().now;
+    const bool has_ddl = session.record().tracker.unit_changes_schema();
     // What a statement has run may be newer than the facts that it was judged by.
     const bool is_overtaken =
         std::exchange(doubts.has_generation, false) &&
-        doubts.generation != static_cast<std::uint32_t>(session.catalog().generation);
+        doubts.generation != static_cast<std::uint32_t>(session.client().catalog().generation);
     if (is_overtaken) {
-        session.cluster().invalidate_results(session.client.database());
-        if (!has_ddl) session.catalog().doubt();  // one check for all who were overtaken
+        session.cluster().invalidate_results(session.client().database());
+        if (!has_ddl) session.client().catalog().doubt();  // one check for all who were overtaken
     }
     if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))
         note_unknown_state(session, link, doubt::no_facts);
@@ -203,40 +205,42 @@ bool close_verdicts(session_state& session, server_link& link, char status)
     if (has_ddl && status == 'I') doubts.of_catalog = false;  // that is known, and costs a stamp
     if (!doubts.void_facts()) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
-                           !session.client.is_over() && !session.work->own.is_at_work;
+                           !session.client().is_over() && !session.work().own.is_at_work;
     if (can_check)
         now.hold_ready_for_catalog_check();
     else if (doubts.of_catalog)
-        session.catalog().doubt();
+        session.client().catalog().doubt();
     return can_check;
 }
 
-bool is_in_doubt(const session_state& session)
+bool is_in_doubt(const lease& lease, const doubts& doubts)
 {
-    return session.doubts.of_links &&
-           std::ranges::any_of(session.lease.links,
-                               [](const auto& link) { return link->doubt != doubt::none; });
+    return doubts.of_links && std::ranges::any_of(lease.links, [](const auto& link) {
+               return link->doubt != doubt::none;
+           });
 }
 
-bool may_check_primary(const session_state& session)
+bool may_check_primary(const session_record& record, const transaction& transaction,
+                       const lease& lease)
 {
-    return (!session.lease.shares_links() || session.status() == 'T') && session.status() != 'E' &&
-           !session.transaction.is_in_unit() && !session.record.settings.has_uncommitted();
+    return (!lease.shares_links() || transaction.status() == 'T') && transaction.status() != 'E' &&
+           !transaction.is_in_unit() && !record.settings.has_uncommitted();
 }
 
-std::vector<std::string> foreign_statements(const session_state& session, const server_link& link,
+std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
+                                            const unit_at_work& work, const server_link& link,
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;
-    if (!session.lease.shares_links() || link.statements.empty() ||
+    if (!lease.shares_links() || link.statements.empty() ||
         (!facts.names_statements && !facts.runs_hidden_code)) {
         return found;
     }
-    const auto is_foreign = [&session](const std::string& name, const placed_statement& there) {
+    const auto is_foreign = [&](const std::string& name, const placed_statement& there) {
         if (name.empty() || there.is_closed) return false;  // SQL can't mean the unnamed one
-        const auto known = session.record.prepared.find(name);
+        const auto known = record.prepared.find(name);
         if (known && known->id == there.id) return false;
-        const auto& made = session.work->names.made(name);
+        const auto& made = work.names.made(name);
         return !made || made->id != there.id;
     };
     const auto add_if_foreign = [&](const std::string& name) {
@@ -254,7 +258,7 @@ std::vector<std::string> foreign_statements(const session_state& session, const 
         if (names_one(each.kind)) add_if_foreign(each.name);
         for (const auto& name : each.executed) add_if_foreign(name);
     };
-    for (const auto& each : facts.statements) for_each_part(session, each, look);
+    for (const auto& each : facts.statements) for_each_part(record, work, each, look);
     if (!means_all && !may_mean_any) return found;
     found.clear();
     for (const auto& [name, there] : link.statements) {
@@ -265,7 +269,7 @@ std::vector<std::string> foreign_statements(const session_state& session, const 
     return found;
 }
 
-void pin_for_completed(session_state& session, const server_link& link,
+void pin_for_completed(pin_parts session, const server_link& link,
                        const routing::statement_facts& facts, bool is_made)
 {
     struct cause {
@@ -285,12 +289,12 @@ void pin_for_completed(session_state& session, const server_link& link,
         cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
     const bool is_lasting = facts.kind == statement_kind::load;
     const auto until = is_lasting              ? pin_end::discard
-                       : facts.effects_unknown ? end_of_unknown(session)
+                       : facts.effects_unknown ? end_of_unknown(session.client())
                                                : pin_end::audit;
     bool is_first = true;
     for (const auto& each : causes) {
         if (!each.is_so) continue;
-        if (std::exchange(is_first, false)) session.pinning.note_state(each.why, link.node());
+        if (std::exchange(is_first, false)) session.pinning().note_state(each.why, link.node());
         pin(session, each.why, until, each.traces);
     }
 }

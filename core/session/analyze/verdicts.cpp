@@ -14,51 +14,52 @@ using routing::verdict;
 
 namespace {
 
-catalog_service::asker asker_of(session_state& session)
+catalog_service::asker asker_of(analysis_parts session)
 {
     // What code has made of search_path is gone with the link that had it.
-    if (session.doubts.of_links && !is_primary_in_doubt(session)) [[unlikely]]
-        session.record.settings.observe_namespace({});
-    return {.pool = session.client.pool,
-            .settings = session.record.settings,
-            .catalog = session.catalog(),
-            .may_connect = !session.lease.is_exclusive};
+    if (session.doubts().of_links && !is_primary_in_doubt(session.lease(), session.doubts()))
+        [[unlikely]]
+        session.record().settings.observe_namespace({});
+    return {.pool = session.client().pool,
+            .settings = session.record().settings,
+            .catalog = session.client().catalog(),
+            .may_connect = !session.lease().is_exclusive};
 }
 
 /// The facts come from another connection, which sees neither what this transaction has changed
 /// nor the session's temporary objects. A standby does not see those either.
-bool do_facts_hold(const session_state& session, const routing::query_facts& text,
-                   bool is_on_primary)
+bool do_facts_hold(const session_record& record, const doubts& doubts,
+                   const routing::query_facts& text, bool is_on_primary)
 {
-    const auto& doubts = session.doubts;
     if (!is_on_primary) return !doubts.of_namespace;
-    return !doubts.void_facts() && !session.record.tracker.has_changed_schema() &&
+    return !doubts.void_facts() && !record.tracker.has_changed_schema() &&
            !(doubts.has_temporary && std::ranges::any_of(text.statements, routing::writes_rows));
 }
 
 /// A study costs as much as some dozens of audits. It begins at once where the doubt would hold up
 /// a link or end cached results, and for a call on the primary.
-bool is_study_due(session_state& session, const routing::query_facts& text, bool is_on_primary)
+bool is_study_due(cluster_context& cluster, const lease& lease, const routing::query_facts& text,
+                  bool is_on_primary)
 {
-    const bool is_urgent =
-        text.runs_hidden_code || session.lease.shares_links() || session.cluster().cache;
+    const bool is_urgent = text.runs_hidden_code || lease.shares_links() || cluster.cache;
     if (is_on_primary && is_urgent) return true;
     constexpr unsigned audits_of_study = 64;
     thread_local unsigned count = 0;
     return ++count % audits_of_study == 0;
 }
 
-verdict verdict_at(session_state& session, const routing::query_facts_ptr& text, bool is_on_primary,
+verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text, bool is_on_primary,
                    int depth)
 {
     constexpr int depth_max = 10;  // of statements that execute others
     if (!text || depth > depth_max) return {};
     const bool has_names = routing::needs_catalog(*text);
-    const bool asks = has_names && needs_verdicts(session);
+    const bool asks = has_names && needs_verdicts(session.client(), session.lease());
     const routing::catalog_facts* known = nullptr;
     if (has_names) known = asks ? find_or_request_facts(session, text) : facts_of(session, text);
     const bool wants_study = asks && known && routing::runs_code(*known) && !known->code_is_clean;
-    if (known && !do_facts_hold(session, *text, is_on_primary)) known = nullptr;
+    if (known && !do_facts_hold(session.record(), session.doubts(), *text, is_on_primary))
+        known = nullptr;
 
     routing::verdict_by_name by_name;
     if (text->names_statements || text->is_multi() ||
@@ -66,11 +67,11 @@ verdict verdict_at(session_state& session, const routing::query_facts_ptr& text,
         by_name = [&](statement_kind naming, const std::string& name) -> verdict {
             prepared_ptr named;
             if (naming == statement_kind::cursor) {
-                const auto* const opened = session.work->portals.find(significant_part(name));
+                const auto* const opened = session.work().portals.find(significant_part(name));
                 if (!opened) return verdict::harmless();
                 named = opened->statement;
             } else {
-                named = statement_named(session, name);
+                named = statement_named(session.record(), session.work(), name);
             }
             if (!named) return {.doubt = routing::doubt::unresolved_name};
             const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
@@ -78,67 +79,69 @@ verdict verdict_at(session_state& session, const routing::query_facts_ptr& text,
         };
     }
     auto found = routing::verdict_of(*text, known, by_name);
-    if (wants_study && is_study_due(session, *text, is_on_primary))
+    if (wants_study && is_study_due(session.cluster(), session.lease(), *text, is_on_primary))
         session.cluster().catalog().study(asker_of(session), text);
     return found;
 }
 
 }  // namespace
 
-const routing::catalog_facts* facts_of(session_state& session, const routing::query_facts_ptr& text)
+const routing::catalog_facts* facts_of(analysis_parts session, const routing::query_facts_ptr& text)
 {
     return session.cluster().catalog().facts_for(asker_of(session), text);
 }
 
-const routing::catalog_facts* find_or_request_facts(session_state& session,
+const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text)
 {
     const auto* const known = facts_of(session, text);
-    if (!known) (void)session.cluster().catalog().ask(asker_of(session), text, session.client.id);
+    if (!known) (void)session.cluster().catalog().ask(asker_of(session), text, session.client().id);
     return known;
 }
 
-bool needs_verdicts(session_state& session)
+bool needs_verdicts(const client& client, const lease& lease)
 {
-    auto& catalog = session.catalog();
+    auto& catalog = client.catalog();
     if (catalog.is_relied_on()) return true;
     const bool is_trusting =
-        session.client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
-    const bool moves = session.lease.shares_links() || (session.client.rules()->is_balancing() &&
-                                                        session.cluster().view->nodes.size() > 1);
-    const bool relies =
-        !session.lease.is_exclusive && (session.cluster().cache || (moves && !is_trusting));
+        client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
+    const bool moves = lease.shares_links() ||
+                       (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
+    const bool relies = !lease.is_exclusive && (client.cluster().cache || (moves && !is_trusting));
     if (relies) catalog.rely_on();
     return relies;
 }
 
-bool lacks_facts(session_state& session, const routing::query_facts_ptr& text)
+bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
 {
     // The question may take, and reset, the link that has the number which the text asks for.
-    const bool tells_numbers = text->first().tells_numbers && session.lease.shares_links();
-    return needs_verdicts(session) && routing::needs_catalog(*text) && !tells_numbers &&
-           session.status() != 'E' && !session.lease.is_exclusive &&
-           do_facts_hold(session, *text, true) && !facts_of(session, text);
+    const bool tells_numbers = text->first().tells_numbers && session.lease().shares_links();
+    return needs_verdicts(session.client(), session.lease()) && routing::needs_catalog(*text) &&
+           !tells_numbers && session.transaction().status() != 'E' &&
+           !session.lease().is_exclusive &&
+           do_facts_hold(session.record(), session.doubts(), *text, true) &&
+           !facts_of(session, text);
 }
 
-runtime::task<bool> wait_for_facts(session_state& session, routing::query_facts_ptr text,
+runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
                                    clock::time_point until)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     auto& home = session.home();
     const auto left = until - home.loop.now();
     if (left <= clock::duration::zero() || !text) co_return false;
-    (void)needs_verdicts(session);  // which voids a question that is under way
+    (void)needs_verdicts(client,
+                         session.lease());  // which voids a question that is under way
     if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
     co_return co_await wait_for_event(client, event_catalog, left);
 }
 
-verdict verdict_now(session_state& session, const routing::query_facts_ptr& text,
+verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
                     bool is_on_primary)
 {
     auto found = verdict_at(session, text, is_on_primary, 0);
     // The server refuses writes, and a query can't change that any more.
-    const bool is_refused = session.record.tracker.is_read_only() && text && !text->is_multi() &&
+    const bool is_refused = session.record().tracker.is_read_only() && text && !text->is_multi() &&
                             text->first().kind == statement_kind::select;
     if (is_refused) {
         found.writes = routing::extent::nothing;
@@ -147,14 +150,14 @@ verdict verdict_now(session_state& session, const routing::query_facts_ptr& text
     return found;
 }
 
-void ask_sometimes(session_state& session, const routing::query_facts_ptr& text)
+void ask_sometimes(analysis_parts session, const routing::query_facts_ptr& text)
 {
     session.cluster().catalog().ask_sometimes(asker_of(session), text);
 }
 
-void note_namespace(session_state& session, const routing::aftermath& said)
+void note_namespace(analysis_parts session, const routing::aftermath& said)
 {
-    auto& settings = session.record.settings;
+    auto& settings = session.record().settings;
     settings.observe_namespace({});
     if (session.cluster().catalog().has_signature(asker_of(session), said.signature)) return;
     std::vector<std::string> statements;
@@ -164,7 +167,7 @@ void note_namespace(session_state& session, const routing::aftermath& said)
     settings.observe_namespace(std::move(statements));
 }
 
-bool is_catalog_confirmed(session_state& session)
+bool is_catalog_confirmed(analysis_parts session)
 {
     return session.cluster().catalog().is_confirmed(asker_of(session));
 }

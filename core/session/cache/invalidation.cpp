@@ -17,18 +17,18 @@ using runtime::task;
 
 namespace {
 
-pending_writes& writes_of(session_state& session)
+pending_writes& writes_of(cache_state& caching)
 {
-    if (!session.writes) session.writes = std::make_unique<pending_writes>();
-    return *session.writes;
+    if (!caching.writes) caching.writes = std::make_unique<pending_writes>();
+    return *caching.writes;
 }
 
 /// Calls `use(database, table)` for each version that a verdict's writes end. An empty table stands
 /// for all of the database, an empty database for all of them.
 template <class Use>
-void for_each_written(const session_state& session, const routing::verdict& found, Use use)
+void for_each_written(const client& client, const routing::verdict& found, Use use)
 {
-    const std::string_view database = session.client.database();
+    const std::string_view database = client.database();
     if (found.writes == extent::cluster) use({}, {});
     if (found.writes >= extent::database) use(database, {});
     if (found.writes != extent::tables) return;
@@ -36,12 +36,11 @@ void for_each_written(const session_state& session, const routing::verdict& foun
 }
 
 /// What the unit at hand runs; null stands for what is not known.
-std::vector<routing::query_facts_ptr> texts_of_request(const session_state& session,
-                                                       const unit& what)
+std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work, const unit& what)
 {
-    if (what.type == unit::kind::query) return {session.work->facts};
+    if (what.type == unit::kind::query) return {work.facts};
     std::vector<routing::query_facts_ptr> texts;
-    for (const auto& item : session.work->items) {
+    for (const auto& item : work.items) {
         if (item.type != 'E' && item.type != 'B') continue;
         const auto* const run = item.statement.get();
         const bool is_prepare = run && run->facts && run->is_sql;
@@ -62,13 +61,13 @@ std::uint32_t shared_version_in(const shared_results::sight& seen)
 
 /// Makes sure that the facts of these texts are not older than DDL through another pgtorii. False:
 /// such DDL is under way.
-task<bool> refresh_facts(session_state& session, const std::vector<routing::query_facts_ptr>& texts)
+task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_facts_ptr>& texts)
 {
-    if (!session.work->way.has_looked_at_shared) {
+    if (!session.work().way.has_looked_at_shared) {
         const auto seen = co_await look_up_in_memcached(session, {}, short_name({}));
         if (seen.what == shared_results::sight::kind::being_written) co_return false;
     }
-    const auto until = session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+    const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
     for (const auto& each : texts) {
         while (each && lacks_facts(session, each) &&
                co_await wait_for_facts(session, each, until)) {
@@ -78,12 +77,12 @@ task<bool> refresh_facts(session_state& session, const std::vector<routing::quer
 }
 
 /// The verdict of the whole unit, as far as others have to know.
-task<routing::verdict> verdict_of_request(session_state& session, const unit& what)
+task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
 {
     if (!what.is_whole) co_return routing::verdict{.writes = extent::cluster};
     // DDL in what is still to come is announced when it has run: see end_writes().
     if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
-    const auto texts = texts_of_request(session, what);
+    const auto texts = texts_of_request(session.work(), what);
     auto all = routing::verdict::harmless();
     const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
         return each && (each->names_statements || routing::needs_catalog(*each));
@@ -98,7 +97,7 @@ task<routing::verdict> verdict_of_request(session_state& session, const unit& wh
         if (each && all.leaves(moves) && routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
         // So may the transaction, which is read-only now, have ended.
-        const bool may_have_ended = session.record.tracker.is_read_only() && has_other_kind;
+        const bool may_have_ended = session.record().tracker.is_read_only() && has_other_kind;
         if (may_have_ended && each && routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
         all.add(verdict_now(session, each));
@@ -107,105 +106,105 @@ task<routing::verdict> verdict_of_request(session_state& session, const unit& wh
     co_return all;
 }
 
-task<> announce(session_state& session, const routing::verdict& found)
+task<> announce(client& client, cache_state& caching, const routing::verdict& found)
 {
-    auto& shared = *session.cluster().cache->shared;
+    auto& shared = *client.cluster().cache->shared;
     std::vector<std::string> tables;
-    for_each_written(session, found, [&](std::string_view database, std::string_view table) {
+    for_each_written(client, found, [&](std::string_view database, std::string_view table) {
         auto name = table_versions::name_of(database, table);
         const bool is_new = std::ranges::find(tables, name) == tables.end() &&
-                            !(session.writes && session.writes->is_announced(name));
+                            !(caching.writes && caching.writes->is_announced(name));
         if (is_new) tables.push_back(std::move(name));
     });
     if (tables.empty()) co_return;
-    runtime::awaited_value<std::string> begun{session.home().loop, session.client.events,
-                                              event_shared};
+    runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_shared};
     shared.begin_writes(tables, begun.deliver());
-    while (!begun.is_there()) session.client.note(co_await session.client.wait());
-    writes_of(session).note_announced(shared, std::move(tables), begun.take());
+    while (!begun.is_there()) client.note(co_await client.wait());
+    writes_of(caching).note_announced(shared, std::move(tables), begun.take());
 }
 
 /// DDL through another pgtorii may have come between a write's verdict and its commit.
-void watch_for_overtaking_ddl(session_state& session, shared_results& shared)
+void watch_for_overtaking_ddl(const client& client, const doubts& doubts, shared_results& shared)
 {
-    shared.look(
-        {table_versions::name_of({}, {})}, short_name({}),
-        [&shared, version = session.doubts.shared_version,
-         database = std::string{session.client.database()}](const shared_results::sight& seen) {
-            if (seen.what != shared_results::sight::kind::unreachable &&
-                shared_version_in(seen) != version)
-                invalidate_shared(shared, database);
-        });
+    shared.look({table_versions::name_of({}, {})}, short_name({}),
+                [&shared, version = doubts.shared_version,
+                 database = std::string{client.database()}](const shared_results::sight& seen) {
+                    if (seen.what != shared_results::sight::kind::unreachable &&
+                        shared_version_in(seen) != version)
+                        invalidate_shared(shared, database);
+                });
 }
 
 }  // namespace
 
-void note_written(session_state& session, const routing::verdict& found)
+void note_written(cache_parts session, const routing::verdict& found)
 {
     auto* const cache = session.cluster().cache;
     if (!cache) return;
-    for_each_written(session, found, [&](std::string_view database, std::string_view table) {
-        writes_of(session).add(cache->tables.of(database, table));
-    });
-    session.doubts.has_written_cluster |= found.writes == extent::cluster;
+    for_each_written(session.client(), found,
+                     [&](std::string_view database, std::string_view table) {
+                         writes_of(session.caching()).add(cache->tables.of(database, table));
+                     });
+    session.doubts().has_written_cluster |= found.writes == extent::cluster;
     // Outside of a transaction everything commits, also what the administrator has called a read.
-    const auto& tracker = session.record.tracker;
-    if (session.writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
-        session.writes->begin();
+    const auto& tracker = session.record().tracker;
+    if (session.caching().writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
+        session.caching().writes->begin();
 }
 
-task<> note_catalog_written(session_state& session)
+task<> note_catalog_written(cache_parts session)
 {
     const auto* const cache = session.cluster().cache;
     const routing::verdict everything{.writes = extent::cluster};
     note_written(session, everything);
-    if (cache && cache->shared) co_await announce(session, everything);
+    if (cache && cache->shared) co_await announce(session.client(), session.caching(), everything);
 }
 
-void end_writes(session_state& session)
+void end_writes(const client& client, doubts& doubts, cache_state& caching)
 {
-    const bool has_looked = std::exchange(session.doubts.has_shared_version, false);
-    if (!session.writes || session.writes->is_empty()) return;
-    auto* const shared = session.cluster().cache->shared.get();
-    const bool is_untold = std::exchange(session.doubts.has_written_cluster, false) && shared &&
-                           !session.writes->is_announced(table_versions::name_of({}, {}));
+    const bool has_looked = std::exchange(doubts.has_shared_version, false);
+    if (!caching.writes || caching.writes->is_empty()) return;
+    auto* const shared = client.cluster().cache->shared.get();
+    const bool is_untold = std::exchange(doubts.has_written_cluster, false) && shared &&
+                           !caching.writes->is_announced(table_versions::name_of({}, {}));
     if (is_untold) invalidate_shared(*shared, {});
-    if (has_looked && shared) watch_for_overtaking_ddl(session, *shared);
-    session.writes->end(session.cluster().causal.request());
+    if (has_looked && shared) watch_for_overtaking_ddl(client, doubts, *shared);
+    caching.writes->end(client.cluster().causal.request());
 }
 
-void leave_writes(session_state& session, const server_link& link)
+void leave_writes(cache_parts session, const server_link& link)
 {
     const bool is_writer =
-        session.lease.is_exclusive || link.node() == session.transaction.writing_node();
-    if (is_writer && session.doubts.of_catalog) session.catalog().doubt();
-    if (is_writer && session.writes && session.writes->may_be_committed())
-        session.cluster().unfinished().keep(std::move(session.writes), link);
+        session.lease().is_exclusive || link.node() == session.transaction().writing_node();
+    if (is_writer && session.doubts().of_catalog) session.client().catalog().doubt();
+    if (is_writer && session.caching().writes && session.caching().writes->may_be_committed())
+        session.cluster().unfinished().keep(std::move(session.caching().writes), link);
 }
 
-task<> announce_writes(session_state& session, const unit& what, bool is_for_primary)
+task<> announce_writes(cache_parts session, const unit& what, bool is_for_primary)
 {
     const auto found = co_await verdict_of_request(session, what);
     // A read that a standby refuses is announced when it is run again.
     const bool is_mere_doubt =
         found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
-    if (is_for_primary || !is_mere_doubt) co_await announce(session, found);
+    if (is_for_primary || !is_mere_doubt)
+        co_await announce(session.client(), session.caching(), found);
 }
 
-task<shared_results::sight> look_up_in_memcached(session_state& session,
+task<shared_results::sight> look_up_in_memcached(cache_parts session,
                                                  std::vector<std::string> tables, std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
-    runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client.events,
+    runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client().events,
                                                        event_shared};
     session.cluster().cache->shared->look(std::move(tables), std::move(item), seen.deliver());
-    while (!seen.is_there()) session.client.note(co_await session.client.wait());
+    while (!seen.is_there()) session.client().note(co_await session.client().wait());
     auto found = seen.take();
     if (found.what != shared_results::sight::kind::known) co_return found;
-    session.catalog().note_shared_version(found.versions.front());
-    session.work->way.has_looked_at_shared = true;
-    auto& doubts = session.doubts;
-    if (session.status() == 'I' || !doubts.has_shared_version)
+    session.client().catalog().note_shared_version(found.versions.front());
+    session.work().way.has_looked_at_shared = true;
+    auto& doubts = session.doubts();
+    if (session.transaction().status() == 'I' || !doubts.has_shared_version)
         doubts.shared_version = shared_version_in(found);
     doubts.has_shared_version = true;
     co_return found;

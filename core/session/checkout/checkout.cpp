@@ -14,70 +14,70 @@ using runtime::task;
 namespace {
 
 /// The link is as this session's last unit has left it: a plain read may go there at once.
-bool is_as_left(const session_state& session, const server_link& link)
+bool is_as_left(const session_record& record, const transaction& transaction, const lease& lease,
+                const server_link& link)
 {
-    const auto& record = session.record;
-    const bool is_free = session.status() == 'I' && link.status == 'I' && link.ledger.is_idle() &&
-                         link.cancels_under_way == 0 && !link.may_be_struck;
+    const bool is_free = transaction.status() == 'I' && link.status == 'I' &&
+                         link.ledger.is_idle() && link.cancels_under_way == 0 &&
+                         !link.may_be_struck;
     const bool is_brought = link.settings_version == record.settings.version() &&
                             link.custom_names == record.custom_names;
     return is_free && is_brought &&
-           (link.node() == session.lease.main_node() ||
-            link.isolation == link_isolation::read_committed);
+           (link.node() == lease.main_node() || link.isolation == link_isolation::read_committed);
 }
 
 }  // namespace
 
-task<request_outcome> hold_request(session_state& session, unit& what)
+task<request_outcome> hold_request(connection_parts session, unit& what)
 {
-    if (session.status() == 'I' && session.lease.is_held_back()) {
-        co_await session.lease.wait_for_resume();
+    if (session.transaction().status() == 'I' && session.lease().is_held_back()) {
+        co_await session.lease().wait_for_resume();
         const auto outcome = refuse_if_canceled(session, what);
         if (outcome != request_outcome::pending) co_return outcome;
     }
-    if (!session.transaction.is_gone() || co_await replace_lost_transaction(session, what))
+    if (!session.transaction().is_gone() || co_await replace_lost_transaction(session, what))
         co_return request_outcome::pending;
     co_return unless_over(session, request_outcome::refused);
 }
 
-request_outcome check_pinned_node(session_state& session, const unit_route& route)
+request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
+                                  const unit_route& route)
 {
-    const bool is_lost = session.pinning.has_state() && route.node >= 0 &&
-                         route.node == session.lease.main_node() &&
-                         route.node != session.pinning.state_node();
+    const bool is_lost = pinning.has_state() && route.node >= 0 &&
+                         route.node == lease.main_node() && route.node != pinning.state_node();
     if (!is_lost) return request_outcome::pending;
-    session.client.send_fatal(
+    client.send_fatal(
         {.sqlstate = "57P01",
          .message = "terminating connection because another server has become the primary",
          .detail = fmt::format(
              "Session state (temporary tables, LISTEN, prepared statements, advisory locks) was on "
              "server {}.",
-             session.pinning.state_node())});
+             pinning.state_node())});
     return request_outcome::session_ended;
 }
 
-server_link* check_out_at_once(session_state& session, const unit& what, const unit_route& route)
+server_link* check_out_at_once(connection_parts session, const unit& what, const unit_route& route)
 {
-    auto& lease = session.lease;
+    auto& lease = session.lease();
     if (!lease.has_turn() && lease.shares_links()) (void)lease.take_idle(route.node);
     auto* link = route.node >= 0 ? lease.link_to(route.node) : nullptr;
     if (!link) return nullptr;
     const bool is_plain =
-        session.work->way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
-    if (!is_plain || !is_as_left(session, *link)) {
+        session.work().way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
+    if (!is_plain || !is_as_left(session.record(), session.transaction(), lease, *link)) {
         link = ready_link(session, route.node);
         if (!link || must_check_result_type(session, what, *link)) return nullptr;
     }
-    return has_moved(session, route, *link) ? nullptr : link;
+    return has_moved(session.client(), session.transaction(), lease, route, *link) ? nullptr : link;
 }
 
-task<server_link*> check_out(session_state& session, const unit& what, unit_route& route)
+task<server_link*> check_out(connection_parts session, const unit& what, unit_route& route)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     // Most requests wait for no more than a pool slot, which comes with a connection that is ready.
-    if (!session.lease.has_turn()) {
-        if (!has_taken_slot(session, co_await session.lease.take_turn(true))) co_return nullptr;
-        session.work->way.plain_read = nullptr;  // the view may have changed during the wait
+    if (!session.lease().has_turn()) {
+        if (!has_taken_slot(client, co_await session.lease().take_turn(true))) co_return nullptr;
+        session.work().way.plain_read = nullptr;  // the view may have changed during the wait
         if (!client.is_over() && !client.wants_cancel) {
             if (auto* const link = check_out_at_once(session, what, route)) co_return link;
         }
@@ -87,13 +87,14 @@ task<server_link*> check_out(session_state& session, const unit& what, unit_rout
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that came meanwhile has nothing on the server to cancel, and would
         // overtake what is sent now.
-        if (client.wants_cancel && session.status() == 'I') {
+        if (client.wants_cancel && session.transaction().status() == 'I') {
             client.send_refusal({});
             co_return nullptr;
         }
         if (!must_check_result_type(session, what, *link)) co_return link;
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
-        if (!has_moved(session, route, *link)) co_return link;
+        if (!has_moved(client, session.transaction(), session.lease(), route, *link))
+            co_return link;
         route.node = -1;
     }
 }

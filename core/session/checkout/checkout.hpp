@@ -2,28 +2,29 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 // The fifth stage: gets a server connection that has the session's state.
 
 namespace pgtorii::core {
 
 /// PAUSE holds the request back, or its transaction was lost with a server.
-inline bool must_hold(const session_state& session)
+inline bool must_hold(const transaction& transaction, const lease& lease)
 {
-    return (session.status() == 'I' && session.lease.is_held_back()) ||
-           session.transaction.is_gone();
+    return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_gone();
 }
 /// Waits for RESUME, and replaces a lost transaction. Runs before the request is routed.
-runtime::task<request_outcome> hold_request(session_state& session, unit& what);
+runtime::task<request_outcome> hold_request(connection_parts session, unit& what);
 
 /// Temporary tables, LISTEN and the like stay on their server. If another one has become the
 /// primary, going on without them would give wrong answers, so the session ends.
-request_outcome check_pinned_node(session_state& session, const unit_route& route);
+request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
+                                  const unit_route& route);
 /// Returns a connection that needs no wait, as for almost every request, or null.
-server_link* check_out_at_once(session_state& session, const unit& what, const unit_route& route);
+server_link* check_out_at_once(connection_parts session, const unit& what, const unit_route& route);
 /// Waits for a pool slot and a server, and replays the session's state. May change `route`.
 /// Returns null if the client is gone or has received an error.
-runtime::task<server_link*> check_out(session_state& session, const unit& what, unit_route& route);
+runtime::task<server_link*> check_out(connection_parts session, const unit& what,
+                                      unit_route& route);
 
 }  // namespace pgtorii::core

@@ -5,6 +5,7 @@
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/loss.hpp"
@@ -27,25 +28,25 @@ bool is_statement_error(std::string_view sqlstate)
 }
 
 /// Waits for a primary; a read also takes any standby. False: there is none by `until`.
-task<bool> wait_for_server(session_state& session, clock::time_point until, bool is_read)
+task<bool> wait_for_server(route_parts session, clock::time_point until, bool is_read)
 {
     std::function<bool()> or_else;
     if (is_read) or_else = [&session] { return spare_reader(session) >= 0; };
-    co_return co_await session.lease.wait_for_primary(until, std::move(or_else));
+    co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
 }
 
 /// A server that is there doesn't let the session have what it has set up elsewhere.
-bool has_refused_state(const session_state& session, const server_link& link)
+bool has_refused_state(const transaction& transaction, const pinning& pinning,
+                       const unit_at_work& work, const server_link& link)
 {
-    return session.work->own.error && is_statement_error(session.work->own.error->sqlstate) &&
-           session.status() == 'I' && !link.is_spoiled && !session.pinning.is_pinned() &&
-           !session.pinning.has_state();
+    return work.own.error && is_statement_error(work.own.error->sqlstate) &&
+           transaction.status() == 'I' && !link.is_spoiled && !pinning.is_pinned() &&
+           !pinning.has_state();
 }
 
 /// The unit does nothing but bring these settings to their defaults; none: the role and its like.
-bool resets(const session_state& session, const std::vector<std::string>& names)
+bool resets(const unit_at_work& work, const std::vector<std::string>& names)
 {
-    auto& work = *session.work;
     using routing::setting_change;
     const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
         if (!facts || facts->is_multi()) return false;
@@ -67,15 +68,14 @@ bool resets(const session_state& session, const std::vector<std::string>& names)
 /// No server lets the session have a setting any more. True: the unit at hand ends it anyway.
 /// False: the client has been told, and goes on without it; but not as another user than it wants
 /// to be.
-bool is_served_without_setting(session_state& session)
+bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
 {
-    auto& work = *session.work;
     auto told = *work.own.error;
     told.severity = "ERROR";
     if (!work.own.refused_setting.empty()) {
-        const auto lost = session.record.settings.give_up(work.own.refused_setting);
-        if (resets(session, lost)) {
-            if (lost.empty()) session.record.settings.forget_identity();
+        const auto lost = record.settings.give_up(work.own.refused_setting);
+        if (resets(work, lost)) {
+            if (lost.empty()) record.settings.forget_identity();
             return true;
         }
         told.hint = lost.empty() ? "The session can't be this user any more. RESET ROLE, RESET "
@@ -83,19 +83,19 @@ bool is_served_without_setting(session_state& session)
                                  : "The setting could not be made again on another server "
                                    "connection. It is at its default now.";
     }
-    session.client.send_refusal(told);
+    client.send_refusal(told);
     return false;
 }
 
 /// The link of `route` can't be had. Finds another way: false when there is none, and the client
 /// has been told.
-bool reroute(session_state& session, unit_route& route, const opening& outcome)
+bool reroute(connection_parts session, unit_route& route, const opening& outcome)
 {
-    auto& lease = session.lease;
-    auto& client = session.client;
+    auto& lease = session.lease();
+    auto& client = session.client();
     if (client.is_over()) return false;
     const bool is_reader = route.node != lease.main_node();
-    const bool has_transaction = session.status() != 'I';
+    const bool has_transaction = session.transaction().status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
     if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
     if (is_reader) {
@@ -107,7 +107,7 @@ bool reroute(session_state& session, unit_route& route, const opening& outcome)
         told = {.sqlstate = "08006",
                 .message = fmt::format("failed to create a backend {} connection", route.node)};
     }
-    if (has_transaction && !session.is_bound()) {
+    if (has_transaction && !is_bound(lease, session.pinning())) {
         client.send_error(rolled_back_error(route.node));
         lose_transaction(session);
         return false;
@@ -122,7 +122,7 @@ bool reroute(session_state& session, unit_route& route, const opening& outcome)
         // Until the control plane has seen it too, and perhaps found another. Nothing of a unit
         // that is being served can be on a primary that there is no link to.
         route.node = -1;
-        session.transaction.move_unit(-1);
+        session.transaction().move_unit(-1);
         return true;
     }
     told.severity = "ERROR";
@@ -131,17 +131,17 @@ bool reroute(session_state& session, unit_route& route, const opening& outcome)
 }
 
 /// Brings a new link to where the session's bare transaction stands.
-task<bool> repeat_transaction(session_state& session, server_link& link)
+task<bool> repeat_transaction(replay_parts session, server_link& link)
 {
-    auto& record = session.record;
+    auto& record = session.record();
     bool goes_on =
         co_await learn_defaults(session, link) && co_await replay_settings(session, link);
-    if (goes_on && lacks_name(session, link))
-        goes_on = co_await run_internal(session, link, name_statement(session));
+    if (goes_on && lacks_name(session.client(), link))
+        goes_on = co_await run_internal(session, link, name_statement(session.client()));
     if (goes_on) co_await replay_names(session, link);
     goes_on = goes_on &&
               co_await run_internal(session, link, record.tracker.modes().begin_statement(false));
-    if (goes_on && session.status() == 'E') {
+    if (goes_on && session.transaction().status() == 'E') {
         (void)co_await run_internal(
             session, link,
             "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
@@ -156,26 +156,27 @@ task<bool> repeat_transaction(session_state& session, server_link& link)
 
 /// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
 /// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
-task<server_link*> leave_names(session_state& session, server_link& link)
+task<server_link*> leave_names(connection_parts session, server_link& link)
 {
-    auto& lease = session.lease;
-    auto& client = session.client;
+    auto& lease = session.lease();
+    auto& client = session.client();
     const int node = link.node();
     // A reader has nothing of a transaction but the portals that were opened there.
     const bool is_spare =
         node != lease.main_node()
-            ? link.status == 'I' || !session.work->portals.has_away(lease.main_node())
-            : link.status == 'I' && session.status() == 'I' && !may_have_state(session, link);
+            ? link.status == 'I' || !session.work().portals.has_away(lease.main_node())
+            : link.status == 'I' && session.transaction().status() == 'I' &&
+                  !may_have_state(session.record(), lease, session.pinning(), link);
     if (is_spare) {
-        session.drop(link);
+        drop_link(client, lease, session.work(), link);
         co_return nullptr;
     }
     if (!is_bare_transaction(session, link)) {
-        session.record.custom_names.add_all(link.custom_names);
+        session.record().custom_names.add_all(link.custom_names);
         co_return &link;
     }
-    session.drop(link);
-    session.transaction.is_fixed = false;
+    drop_link(client, lease, session.work(), link);
+    session.transaction().is_fixed = false;
     const auto outcome = co_await lease.obtain(node, false, false);
     auto* const other = lease.link_to(node);
     const bool is_open = outcome.what == opening::outcome::ready && other;
@@ -197,61 +198,63 @@ struct link_search {
 };
 
 /// Waits for a server that can be the way's. False: there is none, and the client has been told.
-task<bool> find_server(session_state& session, unit_route& route, const link_search& search)
+task<bool> find_server(connection_parts session, unit_route& route, const link_search& search)
 {
     if (search.is_read && serve_elsewhere(session, route)) co_return true;
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client.send_refusal(search.why_not);
+        session.client().send_refusal(search.why_not);
         co_return false;
     }
     if (search.is_read && serve_elsewhere(session, route)) co_return true;
-    route.node = session.lease.main_node();
-    if (session.transaction.is_in_unit()) session.transaction.move_unit(route.node);
+    route.node = session.lease().main_node();
+    if (session.transaction().is_in_unit()) session.transaction().move_unit(route.node);
     co_return true;
 }
 
 /// The link of `route` doesn't serve the unit as it is. Finds another way: false when there is
 /// none, and the client has been told.
-bool leave_unfit(session_state& session, unit_route& route, server_link& link,
+bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
                  readiness_of_link state, link_search& search)
 {
     if (state == readiness_of_link::not_shareable) {
-        session.record.tracker.keep_transaction();
+        session.record().tracker.keep_transaction();
         route =
             resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
         return true;
     }
-    const bool is_main = route.node == session.lease.main_node();
-    if (is_main && has_refused_state(session, link)) {
+    const bool is_main = route.node == session.lease().main_node();
+    if (is_main &&
+        has_refused_state(session.transaction(), session.pinning(), session.work(), link)) {
         // What earlier sessions have left there may be the reason (of temp_buffers it is).
         search.must_be_unused = !search.must_be_unused && link.lease_count > 1;
-        session.drop(link);
-        return search.must_be_unused || is_served_without_setting(session);
+        drop_link(session.client(), session.lease(), session.work(), link);
+        return search.must_be_unused ||
+               is_served_without_setting(session.client(), session.record(), session.work());
     }
     // A prelude that fails is never shown as the client's error: the link goes, and the primary
     // serves.
     opening failed;
     failed.error = {.sqlstate = "08006",
                     .message = fmt::format("connection to server {} was lost", route.node)};
-    if (is_main && session.is_bound()) {
+    if (is_main && is_bound(session.lease(), session.pinning())) {
         // Temporary tables, locks and the like went with it: on another link the client would go on
         // without them and not know it.
-        if (session.work->lost_error) failed.error = *session.work->lost_error;
-        session.client.send_fatal(failed.error);
-        session.client.is_ending = true;
+        if (session.work().lost_error) failed.error = *session.work().lost_error;
+        session.client().send_fatal(failed.error);
+        session.client().is_ending = true;
         return false;
     }
-    session.drop(link);
+    drop_link(session.client(), session.lease(), session.work(), link);
     return reroute(session, route, failed);
 }
 
 }  // namespace
 
-bool has_taken_slot(session_state& session, lease::turn_outcome outcome)
+bool has_taken_slot(client& client, lease::turn_outcome outcome)
 {
     if (outcome == lease::turn_outcome::taken) return true;
-    const auto& settings = *session.client.settings;
-    session.client.send_refusal(
+    const auto& settings = *client.settings;
+    client.send_refusal(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
          .detail = outcome == lease::turn_outcome::refused
@@ -262,12 +265,12 @@ bool has_taken_slot(session_state& session, lease::turn_outcome outcome)
     return false;
 }
 
-task<server_link*> make_link_ready(session_state& session, unit_route& route)
+task<server_link*> make_link_ready(connection_parts session, unit_route& route)
 {
-    auto& lease = session.lease;
-    auto& client = session.client;
-    session.work->way.plain_read = nullptr;  // a view may change while it waits
-    if (!has_taken_slot(session, co_await lease.take_turn(true))) co_return nullptr;
+    auto& lease = session.lease();
+    auto& client = session.client();
+    session.work().way.plain_read = nullptr;  // a view may change while it waits
+    if (!has_taken_slot(client, co_await lease.take_turn(true))) co_return nullptr;
     // What came with the turn has most often all that is needed.
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
@@ -277,8 +280,9 @@ task<server_link*> make_link_ready(session_state& session, unit_route& route)
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
         auto* link = lease.link_to(route.node);
         if (!link) {
-            const auto outcome = co_await lease.obtain(route.node, search.must_be_unused,
-                                                       is_blind_to_names(session));
+            const auto outcome =
+                co_await lease.obtain(route.node, search.must_be_unused,
+                                      is_blind_to_names(session.transaction(), session.work()));
             link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty()) search.why_not = outcome.error;
@@ -293,7 +297,7 @@ task<server_link*> make_link_ready(session_state& session, unit_route& route)
         }
         const auto state = co_await replay_state(session, *link);
         if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
-            session.drop(*link);
+            drop_link(client, lease, session.work(), *link);
             continue;
         }
         if (state == readiness_of_link::ready) {
@@ -307,12 +311,14 @@ task<server_link*> make_link_ready(session_state& session, unit_route& route)
     co_return nullptr;
 }
 
-task<server_link*> check_out_link(session_state& session, unit_route& route)
+task<server_link*> check_out_link(connection_parts session, unit_route& route)
 {
     for (;;) {
         auto* link = route.node >= 0 ? ready_link(session, route.node) : nullptr;
         if (!link) link = co_await make_link_ready(session, route);
-        if (!link || session.client.is_over() || !has_moved(session, route, *link)) co_return link;
+        if (!link || session.client().is_over() ||
+            !has_moved(session.client(), session.transaction(), session.lease(), route, *link))
+            co_return link;
         route.node = -1;
     }
 }

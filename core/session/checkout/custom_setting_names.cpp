@@ -19,10 +19,9 @@ bool begins(const routing::query_facts_ptr& facts)
 }
 
 /// What the unit leaves is in a transaction that goes on: even what stands before its BEGIN.
-bool is_in_transaction(const session_state& session)
+bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
 {
-    const auto& work = *session.work;
-    return session.status() != 'I' || begins(work.facts) ||
+    return transaction.status() != 'I' || begins(work.facts) ||
            std::ranges::any_of(work.items, [](const unit_item& item) {
                return item.statement && begins(item.statement->facts);
            });
@@ -45,9 +44,9 @@ bool leaves_portal(const unit_at_work& work)
 }
 
 /// The unit at hand goes on with a portal that an earlier Bind has opened.
-bool needs_portal_of_before(const session_state& session)
+bool needs_portal_of_before(const unit_at_work& work)
 {
-    const auto& items = session.work->items;
+    const auto& items = work.items;
     const auto first = std::ranges::find_if(
         items, [](const unit_item& item) { return item.names_portal && item.type != 'C'; });
     return first != items.end() && first->type != 'B' && first->statement;
@@ -55,10 +54,9 @@ bool needs_portal_of_before(const session_state& session)
 
 }  // namespace
 
-bool is_blind_to_names(const session_state& session)
+bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
 {
-    auto& work = *session.work;
-    const bool has_begun = is_in_transaction(session);
+    const bool has_begun = is_in_transaction(transaction, work);
     if (has_begun && leaves_portal(work)) return false;
     const auto is_blind = [has_begun](const routing::query_facts_ptr& facts) {
         return facts && is_blind_to_custom_names(*facts, has_begun);
@@ -74,75 +72,77 @@ bool is_blind_to_names(const session_state& session)
     });
 }
 
-bool may_have_state(const session_state& session, const server_link& link)
+bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
+                    const server_link& link)
 {
-    const auto& pinning = session.pinning;
-    if (pinning.has_state() || session.record.tracker.is_pinned()) return true;
-    if (!session.lease.shares_links() && link.has_run_code) return true;
+    if (pinning.has_state() || record.tracker.is_pinned()) return true;
+    if (!lease.shares_links() && link.has_run_code) return true;
     return pinning.is_pinned() && !pinning.is_pinned_by_standbys_only();
 }
 
-bool is_bare_transaction(const session_state& session, const server_link& link)
+bool is_bare_transaction(inspect_parts session, const server_link& link)
 {
-    const auto& record = session.record;
-    return session.status() != 'I' && link.node() == session.lease.main_node() &&
-           link.node() == session.cluster().view->primary && !may_have_state(session, link) &&
-           !session.transaction.touches_data && !needs_portal_of_before(session) &&
+    const auto& record = session.record();
+    return session.transaction().status() != 'I' && link.node() == session.lease().main_node() &&
+           link.node() == session.cluster().view->primary &&
+           !may_have_state(record, session.lease(), session.pinning(), link) &&
+           !session.transaction().touches_data && !needs_portal_of_before(session.work()) &&
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
-bool shows_foreign_names(const session_state& session, const server_link& link)
+bool shows_foreign_names(inspect_parts session, const server_link& link)
 {
-    if (session.lease.is_exclusive || link.ledger.awaits_sync() ||
-        link.custom_names.are_within(session.record.custom_names)) {
+    if (session.lease().is_exclusive || link.ledger.awaits_sync() ||
+        link.custom_names.are_within(session.record().custom_names)) {
         return false;
     }
     // A request in a failed transaction may end it and go on, or pin the session to its link.
-    if (session.status() == 'E' && !is_bare_transaction(session, link)) return false;
-    return !is_blind_to_names(session);
+    if (session.transaction().status() == 'E' && !is_bare_transaction(session, link)) return false;
+    return !is_blind_to_names(session.transaction(), session.work());
 }
 
-bool suits_names(const session_state& session, const server_link& link)
+bool suits_names(inspect_parts session, const server_link& link)
 {
-    if (link.custom_names == session.record.custom_names || session.lease.is_exclusive) return true;
+    if (link.custom_names == session.record().custom_names || session.lease().is_exclusive)
+        return true;
     if (shows_foreign_names(session, link)) return false;
     return link.status != 'I' ||
-           link.custom_names.statement_for(session.record.custom_names).empty();
+           link.custom_names.statement_for(session.record().custom_names).empty();
 }
 
-task<> replay_names(session_state& session, server_link& link)
+task<> replay_names(replay_parts session, server_link& link)
 {
-    const auto sql = link.custom_names.statement_for(session.record.custom_names);
+    const auto sql = link.custom_names.statement_for(session.record().custom_names);
     if (sql.empty() || link.status != 'I') co_return;
     (void)co_await run_internal(session, link, sql);
-    link.custom_names.add_known(session.record.custom_names);
+    link.custom_names.add_known(session.record().custom_names);
 }
 
-task<const custom_settings::known*> ask_custom_settings(session_state& session, server_link& link)
+task<const custom_settings::known*> ask_custom_settings(query_parts session, server_link& link)
 {
     auto& home = session.home();
-    const std::string name{session.client.database()};
-    const std::uint64_t generation = session.catalog().generation;
+    const std::string name{session.client().database()};
+    const std::uint64_t generation = session.client().catalog().generation;
     const auto* const known = session.cluster().custom.find(name, generation, home.loop.now());
     if (known) co_return known;
     if (!co_await run_internal(session, link, custom_settings::question())) co_return nullptr;
     co_return &session.cluster().custom.learn(name, generation, home.loop.now(),
-                                              session.work->own.value);
+                                              session.work().own.value);
 }
 
-task<> learn_names(session_state& session, server_link& link)
+task<> learn_names(replay_parts session, server_link& link)
 {
     const bool has_run_code = std::exchange(link.has_run_code, false);
     if (!std::exchange(link.has_written_rows, false) && !has_run_code) co_return;
     const auto* const known = co_await ask_custom_settings(session, link);
     const std::string question = known ? known->names_sql : "";
     const auto add = [&](std::string_view name) {
-        session.record.custom_names.add(name, session.client.identity());
-        link.custom_names.add(name, session.client.identity());
+        session.record().custom_names.add(name, session.client().identity());
+        link.custom_names.add(name, session.client().identity());
     };
     if (!known || known->may_be_any) add({});
     if (question.empty() || !co_await run_internal(session, link, question)) co_return;
-    for (std::string_view rest = session.work->own.value; !rest.empty();) {
+    for (std::string_view rest = session.work().own.value; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
         add(name);
         rest.remove_prefix(std::min(name.size() + 1, rest.size()));

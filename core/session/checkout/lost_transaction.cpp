@@ -4,6 +4,7 @@
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
@@ -23,9 +24,8 @@ constexpr std::string_view failing_statement =
     "ROLLBACK TO SAVEPOINT \"pgtorii: the server that had this transaction was lost\"";
 
 /// It commits, and has more to do in the same unit: an error in the middle would be one too many.
-bool commits_and_goes_on(const session_state& session)
+bool commits_and_goes_on(const unit_at_work& work)
 {
-    auto& work = *session.work;
     const auto commits = [](const routing::statement_facts& facts) {
         return ends_transaction(facts) && facts.kind != statement_kind::rollback;
     };
@@ -44,27 +44,27 @@ bool commits_and_goes_on(const session_state& session)
 
 }  // namespace
 
-task<bool> replace_lost_transaction(session_state& session, unit& what)
+task<bool> replace_lost_transaction(connection_parts session, unit& what)
 {
-    auto& client = session.client;
-    auto& transaction = session.transaction;
+    auto& client = session.client();
+    auto& transaction = session.transaction();
     (void)analyze_and_route(session, what);
     const bool is_query = what.type == unit::kind::query && what.is_whole;
-    const auto* const end = is_query ? plain_end(session) : nullptr;
+    const auto* const end = is_query ? plain_end(session.work()) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
     // Whoever asks for a commit must not take the answer for one.
-    const bool must_tell =
-        transaction.has_untold_loss() && ((end && !is_rollback) || commits_and_goes_on(session));
+    const bool must_tell = transaction.has_untold_loss() &&
+                           ((end && !is_rollback) || commits_and_goes_on(session.work()));
     if (end || must_tell) {
         client.log_received(client.input.bytes().first(what.bytes));
         const auto lost = transaction.take_untold_loss();
         if (must_tell)
-            session.client.add_error(rolled_back_error(*lost));
+            client.add_error(rolled_back_error(*lost));
         else
             session.home().replies.command_complete("ROLLBACK");
         if (end) transaction.end_gone();
         client.send_replies();
-        if (is_query) end_unnamed(session);
+        if (is_query) end_unnamed(session.record(), session.work());
         skip_request(session, what);
         co_return false;
     }
@@ -74,19 +74,19 @@ task<bool> replace_lost_transaction(session_state& session, unit& what)
     bool is_made = false;
     if (link && !client.is_over()) {
         (void)co_await run_internal(session, *link,
-                                    session.record.tracker.modes().begin_statement(false));
+                                    session.record().tracker.modes().begin_statement(false));
         if (!link->is_spoiled) (void)co_await run_internal(session, *link, failing_statement);
         is_made = !link->is_spoiled && link->status == 'E';
     }
     if (client.is_over()) co_return false;
     if (is_made) {
-        session.record.tracker.ready('E');
+        session.record().tracker.ready('E');
         transaction.end_remaking(link->node(), untold);
         co_return true;
     }
     transaction.end_remaking({}, {});
     if (link) {
-        session.drop(*link);
+        drop_link(client, session.lease(), session.work(), *link);
         client.send_error(rolled_back_error(route.node));
     }
     skip_request(session, what);

@@ -2,6 +2,7 @@
 
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/parts/statement_log.hpp"
@@ -26,28 +27,26 @@ constexpr std::size_t drained_bytes_max = 256 * 1024;
 /// Whether child_max_connections sessions have used this link. At Pgpool-II it is a process that
 /// ends then, and its connections with it: a server's process doesn't grow for ever. Or it was
 /// opened before a reload that wants other links, or has reached server_lifetime.
-bool is_worn(const session_state& session, const server_link& link)
+bool is_worn(const client& client, const lease& lease, const server_link& link)
 {
-    if (link.is_for_one || session.cluster().links.is_outdated(link)) return true;
-    if (link.is_too_old(session.client.settings->server_lifetime, session.home().loop.now()))
-        return true;
-    const auto limit = static_cast<std::uint64_t>(session.client.settings->child_max_connections);
-    return limit > 0 &&
-           (session.lease.shares_links() ? link.sharer_count : link.lease_count) >= limit;
+    if (link.is_for_one || client.cluster().links.is_outdated(link)) return true;
+    if (link.is_too_old(client.settings->server_lifetime, client.home.loop.now())) return true;
+    const auto limit = static_cast<std::uint64_t>(client.settings->child_max_connections);
+    return limit > 0 && (lease.shares_links() ? link.sharer_count : link.lease_count) >= limit;
 }
 
 /// Nothing of the session is on its links that a record does not hold.
-bool may_share(const session_state& session)
+bool may_share(inspect_parts session)
 {
-    auto& lease = session.lease;
-    auto& record = session.record;
+    auto& lease = session.lease();
+    auto& record = session.record();
     return lease.shares_links() && lease.has_turn() && !lease.links.empty() &&
-           session.status() == 'I' && !session.transaction.is_in_unit() &&
-           !session.pinning.has_state() && !session.pinning.is_pinned() &&
-           !record.tracker.is_pinned() && !session.stream.drops_until_sync() &&
+           session.transaction().status() == 'I' && !session.transaction().is_in_unit() &&
+           !session.pinning().has_state() && !session.pinning().is_pinned() &&
+           !record.tracker.is_pinned() && !session.stream().drops_until_sync() &&
            record.settings.is_certain() && !record.settings.has_uncommitted() &&
-           session.client.settings->connection_cache &&
-           !is_template_database(session.client.database());
+           session.client().settings->connection_cache &&
+           !is_template_database(session.client().database());
 }
 
 bool may_share(const server_link& link)
@@ -57,14 +56,14 @@ bool may_share(const server_link& link)
 }
 
 /// Reads a link that the client has left in the middle of something, until it owes nothing.
-task<> drain(session_state& session, server_link& link)
+task<> drain(connection_parts session, server_link& link)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     // A message that was cut can't be ended. An extended unit without its Sync could: but a Sync
     // would commit what the client has not asked to be committed, where the server rolls back when
     // the connection closes.
-    bool goes_on = link.transport.is_open() && session.stream.passing_bytes() == 0 &&
+    bool goes_on = link.transport.is_open() && session.stream().passing_bytes() == 0 &&
                    !link.ledger.awaits_sync();
     work.now.stop_sending();
     bool has_ended_copy = false;
@@ -73,14 +72,14 @@ task<> drain(session_state& session, server_link& link)
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
             session.home().replies.copy_fail("the client has gone");
             link.ledger.copy_ended();
-            send_built(session, link);
+            send_built(session.home(), link);
         }
         goes_on = pump_internal(session, link) && !link.ledger.awaits_sync();
         // Rows for a client that has gone: without us the server would notice now, at its next
         // write.
         if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
             work.drained_bytes = 0;
-            session.lease.cancel(link);
+            session.lease().cancel(link);
         }
         if (!goes_on || (link.ledger.is_idle() && link.cancels_under_way == 0)) break;
         if (link.ledger.is_copying_in() && !has_ended_copy) continue;
@@ -92,25 +91,25 @@ task<> drain(session_state& session, server_link& link)
 
 /// A server does not notice that a connection was closed while it works: it would go on, and
 /// commit.
-task<> cancel_and_wait(session_state& session, server_link& link)
+task<> cancel_and_wait(client& client, lease& lease, server_link& link)
 {
-    if (link.cancels_under_way == 0) session.lease.cancel(link);
-    while (link.cancels_under_way > 0) session.client.note(co_await session.client.wait());
+    if (link.cancels_under_way == 0) lease.cancel(link);
+    while (link.cancels_under_way > 0) client.note(co_await client.wait());
 }
 
 /// Runs the reset queries. False: one has failed, or it took too long.
-task<bool> reset(session_state& session, server_link& link)
+task<bool> reset(replay_parts session, server_link& link)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     const scoped_timeout timeout{client, reset_limit};
     auto statements = client.settings->reset_query_list.items;
     // What it has shared its links for is told by their records: they must be true.
-    if (session.lease.shares_links()) statements.emplace_back("DISCARD ALL");
+    if (session.lease().shares_links()) statements.emplace_back("DISCARD ALL");
     bool is_clean = true;
     for (const auto& statement : statements) {
         const bool is_abort = statement == "ABORT" || statement == "abort";
         if (is_abort && link.status == 'I') continue;
-        log_node_statement(session, link, {}, statement);
+        log_node_statement(client, session.work(), link, {}, statement);
         session.cluster().counters.count(link.node(), routing::statement_class::other);
         is_clean = co_await run_internal(session, link, statement) && !client.is_timed_out();
         if (is_clean) continue;
@@ -119,7 +118,7 @@ task<bool> reset(session_state& session, server_link& link)
                        fmt::format("reset query \"{}\" failed on server {}: the connection is "
                                    "closed instead of being used again",
                                    statement, link.node()),
-                       session.work->own.value);
+                       session.work().own.value);
         }
         break;
     }
@@ -130,43 +129,45 @@ task<bool> reset(session_state& session, server_link& link)
 
 }  // namespace
 
-bool is_exchangeable(const session_state& session, const server_link& link)
+bool is_exchangeable(inspect_parts session, const server_link& link)
 {
     // Where links are not shared no pin tells of what code of users may have set there.
-    if (!session.lease.shares_links() && (link.has_run_code || session.record.tracker.is_pinned()))
+    if (!session.lease().shares_links() &&
+        (link.has_run_code || session.record().tracker.is_pinned()))
         return false;
-    return session.status() == 'I' && link.ledger.is_idle() && !session.pinning.has_state() &&
-           !session.pinning.is_pinned() && !session.lease.is_exclusive;
+    return session.transaction().status() == 'I' && link.ledger.is_idle() &&
+           !session.pinning().has_state() && !session.pinning().is_pinned() &&
+           !session.lease().is_exclusive;
 }
 
-bool must_leave(const session_state& session, const server_link& link)
+bool must_leave(inspect_parts session, const server_link& link)
 {
     const bool is_closed =
-        session.lease.lets_nobody_in(link.node()) && link.node() != session.lease.main_node();
+        session.lease().lets_nobody_in(link.node()) && link.node() != session.lease().main_node();
     const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
     // A standby at an old address is not watched any more: it is left as if it had been lost.
     const bool is_idle_standby = view.primary >= 0 && link.node() != view.primary &&
-                                 link.node() != session.pinning.state_node() &&
-                                 !session.lease.is_exclusive && session.status() == 'I' &&
-                                 link.ledger.is_idle();
+                                 link.node() != session.pinning().state_node() &&
+                                 !session.lease().is_exclusive &&
+                                 session.transaction().status() == 'I' && link.ledger.is_idle();
     return is_idle_standby || is_exchangeable(session, link);
 }
 
-bool has_link_to_leave(const session_state& session)
+bool has_link_to_leave(inspect_parts session)
 {
-    return std::ranges::any_of(session.lease.links,
+    return std::ranges::any_of(session.lease().links,
                                [&session](const auto& link) { return must_leave(session, *link); });
 }
 
-void release_links(session_state& session)
+void release_links(connection_parts session)
 {
-    auto& lease = session.lease;
+    auto& lease = session.lease();
     if (lease.links.empty() && lease.has_turn() && lease.shares_links() &&
-        session.status() == 'I' && !session.transaction.is_in_unit()) {
+        session.transaction().status() == 'I' && !session.transaction().is_in_unit()) {
         // It got no link, or has lost it, and what it was pinned for with it.
-        session.pinning.unpin();
+        session.pinning().unpin();
         lease.return_turn();
         return;
     }
@@ -176,39 +177,40 @@ void release_links(session_state& session)
     for (auto& link : lease.links) {
         if (!may_share(*link)) return;
         // A pin ends with a lost transaction, whatever the other links are in doubt of.
-        if (link->may_be_struck || is_worn(session, *link) || link->doubt != routing::doubt::none) {
+        if (link->may_be_struck || is_worn(session.client(), lease, *link) ||
+            link->doubt != routing::doubt::none) {
             if (link->has_login_trigger) return;  // the session keeps it to its end
-            session.drop(*link);
+            drop_link(session.client(), lease, session.work(), *link);
             return release_links(session);
         }
         if (link->statements.size() > statement_count_max) {
-            send_internal_query(session, *link, "DEALLOCATE ALL");
+            send_internal_query(session.home(), *link, "DEALLOCATE ALL");
             link->statements.clear();
             return;  // its answer comes, and this is tried again
         }
     }
-    const bool are_plans_private = std::exchange(session.doubts.of_literals, false);
+    const bool are_plans_private = std::exchange(session.doubts().of_literals, false);
     for (auto& link : lease.links) {
-        link->last_holder = session.client.identity();
+        link->last_holder = session.client().identity();
         link->has_private_plans |= are_plans_private;
         if (!link->watches_catalog()) [[unlikely]]
-            link->watch_catalog(session.catalog());
+            link->watch_catalog(session.client().catalog());
         link->names_to_close.clear();
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;
     }
-    lease.hand_on(session.work->now.node());
+    lease.hand_on(session.work().now.node());
 }
 
-task<> reset_and_release_links(session_state& session)
+task<> reset_and_release_links(connection_parts session)
 {
-    auto& lease = session.lease;
-    auto& client = session.client;
+    auto& lease = session.lease();
+    auto& client = session.client();
     auto& loop = session.home().loop;
     for (std::size_t i = 0; i < lease.links.size();) {
         auto& link = *lease.links[i];
         const bool is_reader_at_work =
-            !link.ledger.is_idle() && session.record.tracker.unit_is_read();
+            !link.ledger.is_idle() && session.record().tracker.unit_is_read();
         scoped_timeout timeout{client};
         if (is_reader_at_work) {
             // Nobody wants its rows. A write runs to its end, as without us.
@@ -216,13 +218,15 @@ task<> reset_and_release_links(session_state& session)
             timeout.start(reset_limit);
         }
         co_await drain(session, link);
-        if (client.is_stopped && !lease.is_dead(link)) co_await cancel_and_wait(session, link);
+        if (client.is_stopped && !lease.is_dead(link))
+            co_await cancel_and_wait(client, lease, link);
         if (!link.ledger.is_idle()) leave_writes(session, link);
         timeout.stop();
         const bool is_wanted = client.settings->connection_cache && !link.was_challenged &&
                                !is_template_database(client.database());
         bool is_clean = is_wanted && !link.is_spoiled && !link.may_be_struck &&
-                        !is_worn(session, link) && !client.is_ending && link.transport.is_open();
+                        !is_worn(client, lease, link) && !client.is_ending &&
+                        link.transport.is_open();
         if (is_clean) is_clean = co_await reset(session, link);
         if (!is_clean || !link.is_at_rest()) {
             ++i;

@@ -9,10 +9,10 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<unit_route> wait_to_route(session_state& session, unit& what)
+task<unit_route> wait_to_route(connection_parts session, unit& what)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     auto route = analyze_and_route(session, what);
     const auto start = session.home().loop.now();
     const auto catalog_until = start + client.settings->catalog_wait_timeout;
@@ -23,13 +23,13 @@ task<unit_route> wait_to_route(session_state& session, unit& what)
         } else if (work.question) {
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
         } else {
-            co_await session.causal.wait_for_sample(work.way.reader_node, replay_until);
+            co_await session.causal().wait_for_sample(work.way.reader_node, replay_until);
             work.way.has_waited = session.home().loop.now() >= replay_until;
         }
         route = analyze_and_route(session, what);
     }
     work.way.has_waited = true;
-    if (must_answer_locally(session, route)) route = analyze_and_route(session, what);
+    if (must_answer_locally(work, route)) route = analyze_and_route(session, what);
     co_return route;
 }
 

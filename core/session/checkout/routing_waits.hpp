@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -10,6 +10,6 @@ namespace pgtorii::core {
 
 /// Waits, bounded, for what the unit's way depends on, and routes it again. After that it takes
 /// what there is.
-runtime::task<unit_route> wait_to_route(session_state& session, unit& what);
+runtime::task<unit_route> wait_to_route(connection_parts session, unit& what);
 
 }  // namespace pgtorii::core

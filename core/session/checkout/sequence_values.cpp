@@ -19,17 +19,18 @@ struct sequence_use {
     bool is_unlikely = false;  ///< A read that only can't be proven to take none.
 };
 
-sequence_use sequence_use_of(session_state& session, const routing::query_facts_ptr& sent)
+sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_ptr& sent)
 {
     using routing::verdict;
     const auto found = verdict_now(session, routing::content_of(sent));
     sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything)};
     bool is_read = true;
     for (const auto& statement : sent->statements) {
-        for_each_part(session, statement, [&](const routing::statement_facts& each) {
-            use.tells |= each.tells_numbers;
-            is_read = is_read && each.is_read;
-        });
+        for_each_part(session.record(), session.work(), statement,
+                      [&](const routing::statement_facts& each) {
+                          use.tells |= each.tells_numbers;
+                          is_read = is_read && each.is_read;
+                      });
     }
     use.is_unlikely =
         is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
@@ -38,42 +39,43 @@ sequence_use sequence_use_of(session_state& session, const routing::query_facts_
 
 }  // namespace
 
-bool must_discard_sequences(session_state& session, server_link& link,
+bool must_discard_sequences(pin_parts session, server_link& link,
                             const routing::query_facts_ptr& sent)
 {
-    auto& lease = session.lease;
-    if (!lease.shares_links() || link.node() != lease.main_node() || session.status() == 'E')
+    auto& lease = session.lease();
+    if (!lease.shares_links() || link.node() != lease.main_node() ||
+        session.transaction().status() == 'E')
         return false;
     const auto use = sequence_use_of(session, sent);
     if (use.tells && lease.has_left_numbers() && !link.has_taken_numbers &&
-        !session.client.pool->keeps_numbers)
+        !session.client().pool->keeps_numbers)
         lease.note_numbers_missed();
     if (use.takes) {
         link.has_taken_numbers = true;
-        if (session.client.settings->pin_sequence_numbers && !use.is_unlikely)
+        if (session.client().settings->pin_sequence_numbers && !use.is_unlikely)
             pin(session, "numbers from sequences");
     }
     return (use.takes || use.tells) && std::exchange(link.has_foreign_numbers, false);
 }
 
-void discard_sequences_before(session_state& session, server_link& link)
+void discard_sequences_before(pin_parts session, server_link& link)
 {
-    if (session.work->way.is_single_read && session.work->way.plain_read) return;
-    const bool is_needed = std::ranges::any_of(session.work->items, [&](const unit_item& item) {
+    if (session.work().way.is_single_read && session.work().way.plain_read) return;
+    const bool is_needed = std::ranges::any_of(session.work().items, [&](const unit_item& item) {
         const bool prepares = item.type == 'P' || item.type == 'B';
-        const bool may_run = item.type == 'E' || (prepares && !session.work->way.has_end);
+        const bool may_run = item.type == 'E' || (prepares && !session.work().way.has_end);
         return may_run && item.statement && item.statement->facts &&
                must_discard_sequences(session, link, item.statement->facts);
     });
     if (!is_needed) return;
-    run_within(session, link, "DISCARD SEQUENCES", internal_tag);
-    send_internal_sync(session, link);
+    run_within(session.home(), link, "DISCARD SEQUENCES", internal_tag);
+    send_internal_sync(session.home(), link);
 }
 
-void discard_sequences_within(session_state& session, server_link& link)
+void discard_sequences_within(session_home& home, server_link& link)
 {
-    run_within(session, link, "DISCARD SEQUENCES", replay_tag);
-    send_built(session, link);
+    run_within(home, link, "DISCARD SEQUENCES", replay_tag);
+    send_built(home, link);
     link.note_sequences_discarded();
 }
 

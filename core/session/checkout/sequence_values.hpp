@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -10,12 +10,12 @@ namespace pgtorii::core {
 
 /// Before this text runs on the link, what others have left of sequences there has to go: it might
 /// be told, or what the text leaves be mixed with it.
-bool must_discard_sequences(session_state& session, server_link& link,
+bool must_discard_sequences(pin_parts session, server_link& link,
                             const routing::query_facts_ptr& sent);
 /// They go in front of a unit of the extended protocol: inside it a statement that must stand alone
 /// would be refused (25001). A unit whose end has not come may run later what it prepares here.
-void discard_sequences_before(session_state& session, server_link& link);
+void discard_sequences_before(pin_parts session, server_link& link);
 /// They go in the middle of a unit.
-void discard_sequences_within(session_state& session, server_link& link);
+void discard_sequences_within(session_home& home, server_link& link);
 
 }  // namespace pgtorii::core

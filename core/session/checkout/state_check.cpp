@@ -4,6 +4,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/state_replay.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/settings_check.hpp"
@@ -90,10 +91,10 @@ state_report parts_of(const std::string& value)
 }
 
 /// Under which looks of settings are known: they differ by what is looked at.
-std::string audited_identity(const session_state& session)
+std::string audited_identity(const client& client)
 {
-    return fmt::format("{}\n{}", session.client.pool->key,
-                       session.cluster().custom.id_of(std::string{session.client.database()}));
+    return fmt::format("{}\n{}", client.pool->key,
+                       client.cluster().custom.id_of(std::string{client.database()}));
 }
 
 /// Asks for the custom settings that the record holds: code may have changed or reset them.
@@ -110,7 +111,7 @@ std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
 /// How the record's settings look when nothing else is set. The link is brought to them from the
 /// defaults, in a transaction that is rolled back. Nullopt: the server refuses.
 task<std::optional<std::string>>
-learn_expected_settings(session_state& session, server_link& link,
+learn_expected_settings(query_parts session, server_link& link,
                         const session_settings::link_settings_ptr& settings,
                         const std::string& question)
 {
@@ -126,21 +127,21 @@ learn_expected_settings(session_state& session, server_link& link,
     }
     std::optional<std::string> look;
     if (goes_on && co_await run_internal(session, link, question))
-        look = parts_of(session.work->own.value).settings;
+        look = parts_of(session.work().own.value).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_spoiled || !co_await run_internal(session, link, end)) co_return std::nullopt;
-    if (look) session.cluster().audited.learn(audited_identity(session), *settings, *look);
+    if (look) session.cluster().audited.learn(audited_identity(session.client()), *settings, *look);
     co_return look;
 }
 
-task<std::optional<std::string>> expected_settings(session_state& session, server_link& link,
+task<std::optional<std::string>> expected_settings(replay_parts session, server_link& link,
                                                    const std::string& question)
 {
-    const auto settings = session.record.settings.link_settings();
-    if (!settings) co_return fmt::format("{0}\x01{0}", session.client.user());
+    const auto settings = session.record().settings.link_settings();
+    if (!settings) co_return fmt::format("{0}\x01{0}", session.client().user());
     if (const auto* const known =
-            session.cluster().audited.find(audited_identity(session), *settings))
+            session.cluster().audited.find(audited_identity(session.client()), *settings))
         co_return *known;
     co_return co_await learn_expected_settings(session, link, settings, question);
 }
@@ -163,22 +164,22 @@ enum class finding : std::uint8_t {
 };
 
 /// Asks a link that has been brought to the record for everything, and ends its doubt if it can.
-task<finding> check_all_state(session_state& session, server_link& link)
+task<finding> check_all_state(check_parts session, server_link& link)
 {
     const auto* const custom = co_await ask_custom_settings(session, link);
     if (!custom) co_return finding::no_answer;
     const bool is_standby = link.doubt != routing::doubt::none
                                 ? link.is_doubt_of_standby
-                                : link.node() != session.lease.main_node();
+                                : link.node() != session.lease().main_node();
     // Code that is seen to call set_config() goes to the primary.
     const bool may_hide_more =
         custom->may_be_any && !routing::is_unlikely(link.doubt) && !is_standby;
     const auto question = state_query(
-        pinning::anything, custom->sql + own_custom_sql(session.record.settings.link_settings()));
+        pinning::anything, custom->sql + own_custom_sql(session.record().settings.link_settings()));
     if (!co_await run_internal(session, link, question)) co_return finding::no_answer;
-    const auto answer = parts_of(session.work->own.value);
+    const auto answer = parts_of(session.work().own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
-    if (!is_standby) session.doubts.has_temporary = has_tables;
+    if (!is_standby) session.doubts().has_temporary = has_tables;
     const auto expected = co_await expected_settings(session, link, question);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
@@ -186,8 +187,8 @@ task<finding> check_all_state(session_state& session, server_link& link)
     if (answer.settings != *expected) {
         if (!is_standby || link.doubt == routing::doubt::none) co_return finding::state;
         for (const auto& each : settings_between(*expected, answer.settings))
-            session.record.settings.adopt(each);
-        if (!session.record.settings.is_certain() || !co_await replay_settings(session, link))
+            session.record().settings.adopt(each);
+        if (!session.record().settings.is_certain() || !co_await replay_settings(session, link))
             co_return finding::no_answer;
     }
     link.doubt = routing::doubt::none;
@@ -195,22 +196,22 @@ task<finding> check_all_state(session_state& session, server_link& link)
 }
 
 /// Asks only for the traces that pins have named.
-task<finding> check_pin_causes(session_state& session, server_link& link)
+task<finding> check_pin_causes(replay_parts session, server_link& link)
 {
-    if (!co_await run_internal(session, link, state_query(session.pinning.traces(), {})))
+    if (!co_await run_internal(session, link, state_query(session.pinning().traces(), {})))
         co_return finding::no_answer;
-    co_return parts_of(session.work->own.value).found.empty() ? finding::nothing : finding::state;
+    co_return parts_of(session.work().own.value).found.empty() ? finding::nothing : finding::state;
 }
 
 /// With no link in doubt, the record says what names resolve to.
-void end_doubts(session_state& session)
+void end_doubts(pin_parts session)
 {
-    if (is_in_doubt(session)) return;
-    session.doubts.of_links = session.doubts.of_namespace = false;
-    if (session.status() == 'I') session.record.settings.observe_namespace({});
+    if (is_in_doubt(session.lease(), session.doubts())) return;
+    session.doubts().of_links = session.doubts().of_namespace = false;
+    if (session.transaction().status() == 'I') session.record().settings.observe_namespace({});
 }
 
-task<> check_standby(session_state& session, server_link& link)
+task<> check_standby(check_parts session, server_link& link)
 {
     auto found = finding::no_answer;
     // Recovery may cancel any statement, and so may a late request of the client's.
@@ -220,50 +221,52 @@ task<> check_standby(session_state& session, server_link& link)
     }
     if (found < finding::state) {
         co_await learn_names(session, link);
-        co_return session.pinning.note_doubt();
+        co_return session.pinning().note_doubt();
     }
-    if (!routing::is_unlikely(link.doubt) && !session.client.is_over()) {
-        session.client.send_fatal(
+    if (!routing::is_unlikely(link.doubt) && !session.client().is_over()) {
+        session.client().send_fatal(
             {.sqlstate = "57P01",
              .message =
                  fmt::format("could not read the session's state from server {}", link.node()),
              .detail = "A function has run there that may have changed settings."});
-        session.client.is_ending = true;
+        session.client().is_ending = true;
     }
-    session.drop(link);
+    drop_link(session.client(), session.lease(), session.work(), link);
 }
 
-task<> check_primary(session_state& session, server_link& link)
+task<> check_primary(check_parts session, server_link& link)
 {
     auto found = finding::no_answer;
     if (co_await replay_state(session, link) == readiness_of_link::ready)
         found = co_await check_all_state(session, link);
-    if (found >= finding::state) co_return session.record.tracker.pin();
+    if (found >= finding::state) co_return session.record().tracker.pin();
     co_await learn_names(session, link);
-    if (session.lease.shares_links()) co_return;
-    session.record.tracker.unpin();
-    if (found == finding::nothing && session.status() == 'I') session.pinning.forget_state();
+    if (session.lease().shares_links()) co_return;
+    session.record().tracker.unpin();
+    if (found == finding::nothing && session.transaction().status() == 'I')
+        session.pinning().forget_state();
 }
 
 }  // namespace
 
-bool is_state_check_due(session_state& session)
+bool is_state_check_due(inspect_parts session)
 {
-    auto& lease = session.lease;
-    return session.pinning.must_be_asked_about() && lease.shares_links() && !lease.links.empty() &&
-           !session.is_open() && !session.stream.drops_until_sync() &&
+    auto& lease = session.lease();
+    return session.pinning().must_be_asked_about() && lease.shares_links() &&
+           !lease.links.empty() && !session.transaction().is_open() &&
+           !session.stream().drops_until_sync() &&
            std::ranges::all_of(lease.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
            });
 }
 
-task<> check_session_state(session_state& session)
+task<> check_session_state(check_parts session)
 {
-    auto& lease = session.lease;
-    auto& record = session.record;
-    session.pinning.note_asked();
+    auto& lease = session.lease();
+    auto& record = session.record();
+    session.pinning().note_asked();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    const bool asks_all = (session.pinning.traces() & pinning::anything) != 0;
+    const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
     auto worst = finding::nothing;
     for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
         auto& link = *lease.links[i];
@@ -279,16 +282,16 @@ task<> check_session_state(session_state& session)
     if (worst != finding::nothing) co_return;
     for (std::size_t i = 0; i < lease.links.size(); ++i)
         co_await learn_names(session, *lease.links[i]);
-    session.pinning.unpin();
-    session.pinning.forget_state();
-    session.doubts.has_temporary = false;
+    session.pinning().unpin();
+    session.pinning().forget_state();
+    session.doubts().has_temporary = false;
     record.tracker.unpin();
 }
 
-task<> check_standby_state(session_state& session)
+task<> check_standby_state(check_parts session)
 {
-    auto& lease = session.lease;
-    for (auto i = lease.links.size(); i > 0 && !session.is_open(); --i) {
+    auto& lease = session.lease();
+    for (auto i = lease.links.size(); i > 0 && !session.transaction().is_open(); --i) {
         auto& link = *lease.links[i - 1];
         if (link.doubt != routing::doubt::none && link.is_doubt_of_standby)
             co_await check_standby(session, link);
@@ -296,12 +299,12 @@ task<> check_standby_state(session_state& session)
     end_doubts(session);
 }
 
-task<> check_state_for_request(session_state& session, const unit_route& route)
+task<> check_state_for_request(check_parts session, const unit_route& route)
 {
-    auto& lease = session.lease;
-    session.work->way.has_audited = true;
+    auto& lease = session.lease();
+    session.work().way.has_audited = true;
     co_await check_standby_state(session);
-    if (session.client.is_over()) co_return;
+    if (session.client().is_over()) co_return;
     if (wants_primary_checked(session, route)) co_await check_primary(session, *lease.main_link());
     end_doubts(session);
 }

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -10,15 +10,15 @@ namespace pgtorii::core {
 // query cache. An answer of "nothing" ends the doubt, and a pin.
 
 /// The client pauses, and its servers may be asked.
-bool is_state_check_due(session_state& session);
+bool is_state_check_due(inspect_parts session);
 /// Asks the session's servers what they keep of it. When that is nothing but what the record holds,
 /// the pin ends.
-runtime::task<> check_session_state(session_state& session);
+runtime::task<> check_session_state(check_parts session);
 /// What is found set on a standby becomes part of the record. If that can't be found out, the
 /// session ends: it might go on as another tenant.
-runtime::task<> check_standby_state(session_state& session);
+runtime::task<> check_standby_state(check_parts session);
 /// That, and the primary if the unit at hand needs it. With what is found on the primary, that
 /// alone can answer reads.
-runtime::task<> check_state_for_request(session_state& session, const unit_route& route);
+runtime::task<> check_state_for_request(check_parts session, const unit_route& route);
 
 }  // namespace pgtorii::core

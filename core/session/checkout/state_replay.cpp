@@ -19,43 +19,44 @@ namespace {
 
 /// Our ROLLBACK of a reader's part was refused: recovery on a standby may cancel a statement at any
 /// moment, even that one.
-bool is_left_in_transaction(const session_state& session, const server_link& link)
+bool is_left_in_transaction(const transaction& transaction, const lease& lease,
+                            const server_link& link)
 {
     return link.status != 'I' && !link.in_shared_transaction &&
-           (session.status() == 'I' || link.node() != session.lease.main_node());
+           (transaction.status() == 'I' || link.node() != lease.main_node());
 }
 
 /// Whether a standby's link can serve the unit at hand as it is. A standby refuses serializable;
 /// with repeatable read a transaction, or a unit that may go on elsewhere, would see two snapshots.
-bool is_standby_ready(const session_state& session, const server_link& link)
+bool is_standby_ready(const session_record& record, const transaction& transaction,
+                      const unit_at_work& work, const server_link& link)
 {
-    if (session.status() != 'I') {
+    if (transaction.status() != 'I') {
         return link.in_shared_transaction &&
-               link.transaction_settings == session.record.settings.transaction_change_count();
+               link.transaction_settings == record.settings.transaction_change_count();
     }
-    if (link.isolation == link_isolation::repeatable_read) return session.work->way.has_end;
+    if (link.isolation == link_isolation::repeatable_read) return work.way.has_end;
     return link.isolation == link_isolation::read_committed;
 }
 
 /// A reader has run queries of this transaction, and the primary none: it would still let its
 /// characteristics be changed, which PostgreSQL refuses after the first query (25001).
-bool must_fix_transaction(const session_state& session)
+bool must_fix_transaction(const transaction& transaction, const unit_at_work& work)
 {
-    if (session.status() != 'T' || session.transaction.is_fixed || !session.work->facts)
-        return false;
-    const auto& first = session.work->facts->first();
+    if (transaction.status() != 'T' || transaction.is_fixed || !work.facts) return false;
+    const auto& first = work.facts->first();
     const bool changes_it =
         first.kind == routing::statement_kind::set_transaction ||
         first.kind == routing::statement_kind::begin ||
         (first.kind == routing::statement_kind::set && routing::is_transaction_setting(first.name));
-    return changes_it && session.transaction.reader_has_queried;
+    return changes_it && transaction.reader_has_queried;
 }
 
 /// Brings a reader the SETs of the transaction that it has joined. One that fails there keeps the
 /// rest of the transaction on the primary.
-task<> replay_transaction_settings(session_state& session, server_link& link)
+task<> replay_transaction_settings(replay_parts session, server_link& link)
 {
-    auto& record = session.record;
+    auto& record = session.record();
     const auto wanted = record.settings.transaction_change_count();
     for (const auto& each : record.settings.transaction_statements(link.transaction_settings)) {
         if (!co_await run_internal(session, link, each)) co_return;
@@ -66,42 +67,44 @@ task<> replay_transaction_settings(session_state& session, server_link& link)
 
 /// The isolation of transactions on a standby, asked once for each link and set of settings. False:
 /// it couldn't be asked.
-task<bool> learn_isolation(session_state& session, server_link& link)
+task<bool> learn_isolation(query_parts session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
     if (link.in_shared_transaction) co_return true;
     if (!co_await run_internal(session, link, "SHOW default_transaction_isolation"))
         co_return false;
-    link.isolation = session.work->own.value == "serializable" ? link_isolation::serializable
-                     : session.work->own.value == "repeatable read"
+    link.isolation = session.work().own.value == "serializable" ? link_isolation::serializable
+                     : session.work().own.value == "repeatable read"
                          ? link_isolation::repeatable_read
                          : link_isolation::read_committed;
     co_return true;
 }
 
-bool lacks_defaults(const session_state& session, const server_link& link)
+bool lacks_defaults(cluster_context& cluster, const server_link& link)
 {
-    return link.defaults == server_link::defaults_unknown && session.cluster().cache;
+    return link.defaults == server_link::defaults_unknown && cluster.cache;
 }
 
 /// Other sessions have left statements there that the unit at hand may mean. False: the link is
 /// lost.
-task<bool> close_foreign(session_state& session, server_link& link)
+task<bool> close_foreign(replay_parts session, server_link& link)
 {
-    if (!session.work->facts) co_return true;
-    const auto names = foreign_statements(session, link, *session.work->facts);
+    if (!session.work().facts) co_return true;
+    const auto names = foreign_statements(session.record(), session.lease(), session.work(), link,
+                                          *session.work().facts);
     if (names.empty()) co_return true;
-    for (const auto& name : names) close_on_link(session, link, name);
-    send_internal_sync(session, link);
+    for (const auto& name : names) close_on_link(session.home(), link, name);
+    send_internal_sync(session.home(), link);
     co_return co_await finish_internal(session, link);
 }
 
 /// A reader joins the session's transaction: a BEGIN with the same characteristics. Its isolation
 /// is one under which two servers may share a transaction.
-task<bool> join_transaction(session_state& session, server_link& link)
+task<bool> join_transaction(replay_parts session, server_link& link)
 {
     link.transaction_settings = 0;
-    if (!co_await run_internal(session, link, session.record.tracker.modes().begin_statement(true)))
+    if (!co_await run_internal(session, link,
+                               session.record().tracker.modes().begin_statement(true)))
         co_return false;
     link.in_shared_transaction = link.status == 'T';
     co_return link.in_shared_transaction;
@@ -109,9 +112,9 @@ task<bool> join_transaction(session_state& session, server_link& link)
 
 }  // namespace
 
-task<bool> learn_defaults(session_state& session, server_link& link)
+task<bool> learn_defaults(query_parts session, server_link& link)
 {
-    if (!lacks_defaults(session, link)) co_return true;
+    if (!lacks_defaults(session.cluster(), link)) co_return true;
     // Schema-qualified: the defaults themselves may have names resolve elsewhere.
     constexpr std::string_view question =
         "SELECT pg_catalog.substr(pg_catalog.md5(pg_catalog.string_agg("
@@ -119,7 +122,7 @@ task<bool> learn_defaults(session_state& session, server_link& link)
         "source OPERATOR(pg_catalog.=) ANY ('{global,database,user,database user}')";
     const bool is_told = co_await run_internal(session, link, question);
     if (link.is_spoiled) co_return false;
-    const auto& value = session.work->own.value;
+    const auto& value = session.work().own.value;
     std::uint64_t number = 0;
     std::from_chars(value.data(), value.data() + value.size(), number, 16);
     link.defaults =
@@ -127,42 +130,48 @@ task<bool> learn_defaults(session_state& session, server_link& link)
     co_return true;
 }
 
-std::string name_statement(const session_state& session)
+std::string name_statement(const client& client)
 {
     std::string text = "SET application_name TO E'";
-    for (const char each : session.client.application_name()) {
+    for (const char each : client.application_name()) {
         if (each == '\'' || each == '\\') text.push_back(each);
         text.push_back(each);
     }
     return text + "'";
 }
 
-server_link* ready_link(session_state& session, int node)
+server_link* ready_link(connection_parts session, int node)
 {
-    auto& work = *session.work;
-    auto& lease = session.lease;
+    auto& work = session.work();
+    auto& lease = session.lease();
     auto* const link = lease.link_to(node);
     if (!link || !link->ledger.is_idle() || link->cancels_under_way > 0 || link->may_be_struck)
         return nullptr;
-    if (!lease.is_exclusive && link->settings_version != session.record.settings.version()) {
+    if (!lease.is_exclusive && link->settings_version != session.record().settings.version()) {
         // The one that ran the SET has it already; on_ready keeps its version current.
         return nullptr;
     }
-    if (is_left_in_transaction(session, *link) || !suits_names(session, *link)) return nullptr;
-    if (lacks_defaults(session, *link)) return nullptr;
-    if (work.facts && !foreign_statements(session, *link, *work.facts).empty()) return nullptr;
+    if (is_left_in_transaction(session.transaction(), lease, *link) || !suits_names(session, *link))
+        return nullptr;
+    if (lacks_defaults(session.cluster(), *link)) return nullptr;
+    if (work.facts &&
+        !foreign_statements(session.record(), lease, work, *link, *work.facts).empty())
+        return nullptr;
     const bool is_away = link->node() != lease.main_node();
-    if (is_away ? !is_standby_ready(session, *link) : must_fix_transaction(session)) return nullptr;
+    if (is_away ? !is_standby_ready(session.record(), session.transaction(), work, *link)
+                : must_fix_transaction(session.transaction(), work))
+        return nullptr;
     if (!work.needed_statements.empty()) {
         // Telling the name ends the unnamed statement, which may be the one.
-        if (lacks_name(session, *link) || lacks_statements(session, *link)) return nullptr;
+        if (lacks_name(session.client(), *link) || lacks_statements(session.record(), work, *link))
+            return nullptr;
     }
     return link;
 }
 
-task<bool> replay_settings(session_state& session, server_link& link)
+task<bool> replay_settings(replay_parts session, server_link& link)
 {
-    auto& record = session.record;
+    auto& record = session.record();
     const auto wanted = record.settings.version();
     const auto settings = record.settings.link_settings();
     const bool is_others = link.settings_version == server_link::unknown_version ||
@@ -178,7 +187,7 @@ task<bool> replay_settings(session_state& session, server_link& link)
     }
     for (const auto& statement : statements) {
         if (!co_await run_internal(session, link, statement)) {
-            session.work->own.refused_setting = statement;
+            session.work().own.refused_setting = statement;
             co_return false;
         }
         if (statement == "DISCARD ALL") link.statements.clear();
@@ -191,15 +200,15 @@ task<bool> replay_settings(session_state& session, server_link& link)
     co_return true;
 }
 
-task<readiness_of_link> replay_state(session_state& session, server_link& link)
+task<readiness_of_link> replay_state(replay_parts session, server_link& link)
 {
-    auto& work = *session.work;
-    auto& lease = session.lease;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& lease = session.lease();
+    auto& client = session.client();
     work.own.error.reset();
     work.own.refused_setting.clear();
     // What is under way there is ours: the end of a transaction, a cancel request.
-    const bool is_of_unit = session.transaction.is_in_unit() && link.ledger.awaits_sync();
+    const bool is_of_unit = session.transaction().is_in_unit() && link.ledger.awaits_sync();
     const auto is_free = [&link, is_of_unit] {
         const bool has_answered = is_of_unit ? link.ledger.is_settled() : link.ledger.is_idle();
         return has_answered && link.cancels_under_way == 0;
@@ -213,22 +222,23 @@ task<readiness_of_link> replay_state(session_state& session, server_link& link)
     }
     // In the middle of the unit it has all that it had when it began.
     if (is_of_unit) co_return readiness_of_link::ready;
-    if (is_left_in_transaction(session, link)) {
+    if (is_left_in_transaction(session.transaction(), session.lease(), link)) {
         (void)co_await run_internal(session, link, "ROLLBACK");
         if (link.is_spoiled || link.status != 'I') co_return readiness_of_link::lost;
     }
     if (!co_await learn_defaults(session, link)) co_return readiness_of_link::lost;
-    if (!lease.is_exclusive && link.settings_version != session.record.settings.version() &&
+    if (!lease.is_exclusive && link.settings_version != session.record().settings.version() &&
         !co_await replay_settings(session, link)) {
         co_return readiness_of_link::lost;
     }
-    if (lacks_name(session, link) && !co_await run_internal(session, link, name_statement(session)))
+    if (lacks_name(session.client(), link) &&
+        !co_await run_internal(session, link, name_statement(session.client())))
         co_return readiness_of_link::lost;
     if (!lease.is_exclusive) co_await replay_names(session, link);
     if (!co_await close_foreign(session, link)) co_return readiness_of_link::lost;
     if (link.node() == lease.main_node()) {
-        if (must_fix_transaction(session)) {
-            session.transaction.is_fixed = co_await run_internal(session, link, "SELECT 1");
+        if (must_fix_transaction(session.transaction(), session.work())) {
+            session.transaction().is_fixed = co_await run_internal(session, link, "SELECT 1");
             if (link.is_spoiled) co_return readiness_of_link::lost;
         }
         co_return readiness_of_link::ready;
@@ -238,10 +248,11 @@ task<readiness_of_link> replay_state(session_state& session, server_link& link)
     if (!is_known || !is_sound)
         co_return is_sound ? readiness_of_link::not_shareable : readiness_of_link::lost;
     const bool may_join = link.isolation == link_isolation::read_committed;
-    if (session.status() != 'I' && !link.in_shared_transaction && may_join)
+    if (session.transaction().status() != 'I' && !link.in_shared_transaction && may_join)
         (void)co_await join_transaction(session, link);
     if (link.in_shared_transaction) co_await replay_transaction_settings(session, link);
-    if (is_standby_ready(session, link)) co_return readiness_of_link::ready;
+    if (is_standby_ready(session.record(), session.transaction(), session.work(), link))
+        co_return readiness_of_link::ready;
     co_return link.is_spoiled || !link.ledger.is_idle() ? readiness_of_link::lost
                                                         : readiness_of_link::not_shareable;
 }

@@ -2,6 +2,7 @@
 
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/state/loss.hpp"
@@ -19,9 +20,9 @@ namespace {
 using statement_numbers = std::vector<std::uint64_t>;
 
 /// Whether the client asks, in the unit that holds this Bind, for what it will get.
-bool is_described_in_request(const session_state& session, const unit_item& bind)
+bool is_described_in_request(const unit_at_work& work, const unit_item& bind)
 {
-    return std::ranges::any_of(session.work->items, [&bind](const unit_item& item) {
+    return std::ranges::any_of(work.items, [&bind](const unit_item& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
     });
 }
@@ -29,15 +30,15 @@ bool is_described_in_request(const session_state& session, const unit_item& bind
 /// A statement of the unit whose result may be another one than its client was told, as far as the
 /// link's record tells; null: there is none. `renewed`: those that were prepared there for this
 /// unit.
-const prepared_statement* other_shape(const session_state& session, const server_link& link,
+const prepared_statement* other_shape(const unit_at_work& work, const server_link& link,
                                       const statement_numbers& renewed)
 {
-    for (const auto& item : session.work->items) {
+    for (const auto& item : work.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
         const auto there = link.statements.find(item.statement->link_name());
         if (there == link.statements.end() || there->second.shape == item.statement->shape)
             continue;
-        const bool is_told_now = is_described_in_request(session, item);
+        const bool is_told_now = is_described_in_request(work, item);
         const bool is_own = item.statement->is_sql || item.statement->is_cut;
         if (there->second.shape == 0 && (is_told_now || is_own)) continue;
         const bool is_new = std::ranges::find(renewed, item.statement->id) != renewed.end();
@@ -48,108 +49,108 @@ const prepared_statement* other_shape(const session_state& session, const server
 
 /// A statement of the unit whose client was told of its result, and which has to be prepared anew,
 /// when that may be another one; or whose result is another one.
-const prepared_statement* unsure_shape(session_state& session, server_link& link,
-                                       const statement_numbers& renewed = {})
+const prepared_statement* unsure_shape(session_record& record, const unit_at_work& work,
+                                       server_link& link, const statement_numbers& renewed = {})
 {
-    for (const auto& item : session.work->items) {
+    for (const auto& item : work.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
         if (item.statement->is_sql || item.statement->is_cut ||
-            session.work->names.made(item.statement->name))
+            work.names.made(item.statement->name))
             continue;
-        if (lacks_statement(session, link, *item.statement, item.statement->link_name()) &&
-            !is_described_in_request(session, item)) {
+        if (lacks_statement(record, link, *item.statement, item.statement->link_name()) &&
+            !is_described_in_request(work, item)) {
             return item.statement.get();
         }
     }
-    return other_shape(session, link, renewed);
+    return other_shape(work, link, renewed);
 }
 
 /// Sends what prepares a statement under its client's name. `is_guarded`: a failure of it shall not
 /// fail the transaction that is open there.
-void prepare_by_name(session_state& session, server_link& link, const prepared_statement& wanted,
-                     bool is_guarded)
+void prepare_by_name(session_home& home, session_record& record, const transaction& transaction,
+                     server_link& link, const prepared_statement& wanted, bool is_guarded)
 {
-    const auto detour = detour_for(session, link, wanted);
-    if (is_guarded) run_within(session, link, "SAVEPOINT pgtorii", internal_tag);
-    for (const auto& sql : detour.there) run_within(session, link, sql, internal_tag);
+    const auto detour = detour_for(record, transaction, link, wanted);
+    if (is_guarded) run_within(home, link, "SAVEPOINT pgtorii", internal_tag);
+    for (const auto& sql : detour.there) run_within(home, link, sql, internal_tag);
     if (wanted.is_sql) {
-        run_within(session, link, wanted.text, internal_tag);
+        run_within(home, link, wanted.text, internal_tag);
     } else {
-        session.home().replies.parse(wanted.name, wanted.text, wanted.parameter_types);
+        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
         link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     }
-    for (const auto& sql : detour.back) run_within(session, link, sql, internal_tag);
-    if (is_guarded) run_within(session, link, "RELEASE pgtorii", internal_tag);
-    send_internal_sync(session, link);
+    for (const auto& sql : detour.back) run_within(home, link, sql, internal_tag);
+    if (is_guarded) run_within(home, link, "RELEASE pgtorii", internal_tag);
+    send_internal_sync(home, link);
 }
 
 /// Tells the client why a statement of its own can't be prepared again, which fails its transaction
 /// as one of a server would.
-task<> report_replay_failure(session_state& session)
+task<> report_replay_failure(loss_parts session)
 {
-    if (auto& failure = session.work->own.error) {
+    if (auto& failure = session.work().own.error) {
         failure->severity = "ERROR";
-        session.client.send_error(*failure);
+        session.client().send_error(*failure);
     }
     co_await fail_own_transaction(session);
 }
 
 /// Prepares a statement and asks what it gives.
-void prepare_and_describe(session_state& session, server_link& link,
+void prepare_and_describe(analysis_parts session, server_link& link,
                           const prepared_statement& wanted)
 {
     const auto& name = wanted.link_name();
-    if (!name.empty() && link.statements.contains(name)) close_on_link(session, link, name);
-    const auto detour = detour_for(session, link, wanted);
-    for (const auto& sql : detour.there) run_within(session, link, sql, internal_tag);
+    if (!name.empty() && link.statements.contains(name)) close_on_link(session.home(), link, name);
+    const auto detour = detour_for(session.record(), session.transaction(), link, wanted);
+    for (const auto& sql : detour.there) run_within(session.home(), link, sql, internal_tag);
     session.home()
         .replies.parse(name, wanted.text, wanted.parameter_types)
         .describe_statement(name);
     link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     link.ledger.expect(protocol::expected_kind::describe_statement, internal_tag, true);
-    for (const auto& sql : detour.back) run_within(session, link, sql, internal_tag);
-    send_internal_sync(session, link);
-    session.work->own.shape = 0;
+    for (const auto& sql : detour.back) run_within(session.home(), link, sql, internal_tag);
+    send_internal_sync(session.home(), link);
+    session.work().own.shape = 0;
 }
 
 /// The link is lost while nothing of the unit has been sent: tells the client what that means.
-void report_lost_link(session_state& session, server_link& link)
+void report_lost_link(loss_parts session, server_link& link)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     const int node = link.node();
     const protocol::pg_error lost{.sqlstate = "08006",
                                   .message = fmt::format("connection to server {} was lost", node)};
-    if (session.is_bound()) {
+    if (is_bound(session.lease(), session.pinning())) {
         client.send_fatal(lost);
         client.is_ending = true;
         return;
     }
-    const bool has_transaction = session.status() != 'I';
+    const bool has_transaction = session.transaction().status() != 'I';
     client.send_error(has_transaction ? rolled_back_error(node) : lost);
-    session.drop(link);
+    drop_link(client, session.lease(), session.work(), link);
     if (has_transaction) lose_transaction(session);
 }
 
 }  // namespace
 
-task<bool> replay_statements(session_state& session, server_link& link)
+task<bool> replay_statements(loss_parts session, server_link& link)
 {
-    auto& client = session.client;
-    const auto facts = session.work->facts;
+    auto& client = session.client();
+    const auto facts = session.work().facts;
     const bool is_single = facts && !facts->is_multi();
     const bool runs_it = is_single && facts->first().kind == statement_kind::execute;
     const bool only_names = is_single && only_names_one(*facts);
-    const auto needed = session.work->needed_statements;
+    const auto needed = session.work().needed_statements;
     const bool are_listed = is_single && facts->first().lists_statements;
-    const bool replays_all = must_replay_all(session, link, needed, are_listed);
+    const bool replays_all = must_replay_all(session.record(), link, needed, are_listed);
     for (const auto& each : needed) {
-        if (!replays_all && !lacks_statement(session, link, *each, each->name)) continue;
-        close_on_link(session, link, each->name);
+        if (!replays_all && !lacks_statement(session.record(), link, *each, each->name)) continue;
+        close_on_link(session.home(), link, each->name);
         if (only_names) {
             // Anything may take the name, whether its own statement is still possible or not.
             session.home().replies.parse(each->name, "ROLLBACK");
             link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
-            send_internal_sync(session, link);
+            send_internal_sync(session.home(), link);
             if (co_await finish_internal(session, link)) link.statements[each->name] = {};
             if (client.is_over() || link.is_spoiled) co_return true;
             continue;
@@ -158,7 +159,8 @@ task<bool> replay_statements(session_state& session, server_link& link)
         // transaction when it can't be prepared any more.
         const bool is_run = runs_it && each->name == facts->first().name;
         const bool is_guarded = link.status == 'T' && !is_run;
-        prepare_by_name(session, link, *each, is_guarded);
+        prepare_by_name(session.home(), session.record(), session.transaction(), link, *each,
+                        is_guarded);
         const bool is_there = co_await finish_internal(session, link);
         if (client.is_over() || link.is_spoiled) co_return true;
         if (is_there) {
@@ -166,7 +168,7 @@ task<bool> replay_statements(session_state& session, server_link& link)
         } else if (is_guarded) {
             (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
             if (client.is_over() || link.is_spoiled) co_return true;
-        } else if (is_run && session.status() != 'E' && session.work->own.error) {
+        } else if (is_run && session.transaction().status() != 'E' && session.work().own.error) {
             co_await report_replay_failure(session);
             co_return false;
         }
@@ -174,17 +176,19 @@ task<bool> replay_statements(session_state& session, server_link& link)
     co_return true;
 }
 
-bool must_check_result_type(session_state& session, const unit& what, server_link& link)
+bool must_check_result_type(analysis_parts session, const unit& what, server_link& link)
 {
-    return session.lease.shares_links() && what.type == unit::kind::extended &&
-           session.status() != 'E' && unsure_shape(session, link) != nullptr;
+    return session.lease().shares_links() && what.type == unit::kind::extended &&
+           session.transaction().status() != 'E' &&
+           unsure_shape(session.record(), session.work(), link) != nullptr;
 }
 
-task<bool> replay_and_describe(session_state& session, server_link& link)
+task<bool> replay_and_describe(loss_parts session, server_link& link)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     statement_numbers renewed;
-    while (const auto* const wanted = unsure_shape(session, link, renewed)) {
+    while (const auto* const wanted =
+               unsure_shape(session.record(), session.work(), link, renewed)) {
         // What another session has left there may be older than the table: its client has no part
         // in that.
         const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();
@@ -211,7 +215,7 @@ task<bool> replay_and_describe(session_state& session, server_link& link)
             co_return false;
         }
         link.statements[statement.link_name()] = {statement.id, statement.content,
-                                                  session.work->own.shape};
+                                                  session.work().own.shape};
     }
     co_return true;
 }

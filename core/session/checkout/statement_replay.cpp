@@ -30,7 +30,7 @@ bool may_run_alone(const routing::statement_facts& facts)
 /// For a server to refuse another statement of a name, or to forget it, anything may have the name;
 /// nobody will run it. The statement itself may not be possible there (any more), and a failed
 /// transaction lets nothing be prepared but its end.
-prepared_statement taken_name(session_state& session, const prepared_statement& named)
+prepared_statement taken_name(session_record& record, const prepared_statement& named)
 {
     prepared_statement taken = named;
     taken.text = "ROLLBACK";
@@ -38,34 +38,36 @@ prepared_statement taken_name(session_state& session, const prepared_statement& 
     taken.id = unknown_statement;
     taken.content = 0;
     taken.is_sql = false;
-    taken.text_settings = session.record.settings.text_settings_now();
-    taken.search_path = session.record.settings.search_path_now();
+    taken.text_settings = record.settings.text_settings_now();
+    taken.search_path = record.settings.search_path_now();
     taken.shared_name.clear();
     return taken;
 }
 
 /// Prepares what an item names in SQL on a link that lacks it, just before the item: its own
 /// message in the same unit, so that nothing has to be waited for. An error of it is the client's.
-void replay_named(session_state& session, server_link& link, const unit_item& item)
+void replay_named(session_home& home, session_record& record, const transaction& transaction,
+                  server_link& link, const unit_item& item)
 {
     if (!names_statements(item)) return;
     const bool are_listed =
         item.statement->facts && item.statement->facts->first().lists_statements;
     const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.more().named;
-    const bool replays_all = must_replay_all(session, link, needed, are_listed);
+    const bool replays_all = must_replay_all(record, link, needed, are_listed);
     const bool runs_them = item.statement->is_sql || !only_names_one(*item.statement->facts);
     for (const auto& each : needed) {
-        if (!replays_all && !lacks_statement(session, link, *each, each->name)) continue;
-        replay_within(session, link, runs_them ? *each : taken_name(session, *each));
+        if (!replays_all && !lacks_statement(record, link, *each, each->name)) continue;
+        replay_within(home, record, transaction, link,
+                      runs_them ? *each : taken_name(record, *each));
     }
 }
 
-bool needs_statement(session_state& session, server_link& link, const unit_item& item)
+bool needs_statement(session_record& record, server_link& link, const unit_item& item)
 {
     const auto* const wanted = item_statement(item);
     if (!wanted || wanted->is_cut) return false;
     if (wanted->is_sql && item.type != 'P') return false;  // replay_named has brought it
-    return lacks_statement(session, link, *wanted, item_name(item));
+    return lacks_statement(record, link, *wanted, item_name(item));
 }
 
 /// A name that is free in the session, on a link that still has an old statement under it: what the
@@ -86,7 +88,7 @@ const std::string* stale_name(const server_link& link, const unit_item& item)
 /// Prepares a statement of the session on a link that lacks it, just before the message that needs
 /// it. The replies are ours; an error of it (the table is gone) is the client's, as if its own
 /// Parse had found out.
-void replay_statement(session_state& session, server_link& link,
+void replay_statement(analysis_parts session, server_link& link,
                       const prepared_statement& statement)
 {
     auto& out = session.home().replies;
@@ -95,31 +97,31 @@ void replay_statement(session_state& session, server_link& link,
         out.close_statement(name);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     }
-    const auto detour = detour_for(session, link, statement);
-    for (const auto& each : detour.there) run_within(session, link, each, replay_tag);
+    const auto detour = detour_for(session.record(), session.transaction(), link, statement);
+    for (const auto& each : detour.there) run_within(session.home(), link, each, replay_tag);
     out.parse(name, statement.text, statement.parameter_types);
     link.ledger.expect(protocol::expected_kind::parse,
-                       session.work->parses.add(std::make_shared<prepared_statement>(statement)),
+                       session.work().parses.add(std::make_shared<prepared_statement>(statement)),
                        true);
-    for (const auto& each : detour.back) run_within(session, link, each, replay_tag);
-    send_built(session, link);
+    for (const auto& each : detour.back) run_within(session.home(), link, each, replay_tag);
+    send_built(session.home(), link);
     link.statements[name] = {statement.id, statement.content};
 }
 
 /// Brings a link to where the item finds just what the session has.
-void prepare_place(session_state& session, server_link& link, const unit_item& item)
+void prepare_place(analysis_parts session, server_link& link, const unit_item& item)
 {
     auto& home = session.home();
     if (item.is_lost_portal) {
         // A Query on another server has closed it for the client: PostgreSQL, protocol-flow,
         // Extended Query.
         home.replies.close_portal({});
-        send_built(session, link);
+        send_built(home, link);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     } else if (const auto* const name = stale_name(link, item)) {
-        close_on_link(session, link, *name);
+        close_on_link(home, link, *name);
     } else if (item.more().conflict) {
-        replay_statement(session, link, taken_name(session, *item.more().conflict));
+        replay_statement(session, link, taken_name(session.record(), *item.more().conflict));
     } else {
         replay_statement(session, link, *item.statement);
     }
@@ -154,14 +156,13 @@ settings_detour detour_with_saved_values(const session_settings::text_settings_p
 
 }  // namespace
 
-bool lacks_statement(session_state& session, server_link& link, const prepared_statement& wanted,
+bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
                      const std::string& name)
 {
     const auto there = link.statements.find(name);
     if (there == link.statements.end() || !there->second.serves_as(wanted)) return true;
     if (there->second.is_unread &&
-        !session_settings::are_equal(wanted.text_settings,
-                                     session.record.settings.text_settings_now())) {
+        !session_settings::are_equal(wanted.text_settings, record.settings.text_settings_now())) {
         return true;
     }
     // Of another session or another name, perhaps: from now on it is this one.
@@ -169,86 +170,86 @@ bool lacks_statement(session_state& session, server_link& link, const prepared_s
     return false;
 }
 
-bool lacks_statements(session_state& session, server_link& link)
+bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link)
 {
-    return std::ranges::any_of(session.work->needed_statements, [&](const prepared_ptr& each) {
-        return lacks_statement(session, link, *each, each->name);
+    return std::ranges::any_of(work.needed_statements, [&](const prepared_ptr& each) {
+        return lacks_statement(record, link, *each, each->name);
     });
 }
 
-bool must_replay_all(session_state& session, server_link& link,
+bool must_replay_all(session_record& record, server_link& link,
                      const std::vector<prepared_ptr>& wanted, bool are_listed)
 {
     return are_listed && std::ranges::any_of(wanted, [&](const prepared_ptr& each) {
-               return lacks_statement(session, link, *each, each->name);
+               return lacks_statement(record, link, *each, each->name);
            });
 }
 
-settings_detour detour_for(session_state& session, const server_link& link,
-                           const prepared_statement& wanted)
+settings_detour detour_for(session_record& record, const transaction& transaction,
+                           const server_link& link, const prepared_statement& wanted)
 {
-    auto& record = session.record;
     if (wanted.facts && !wanted.facts->is_multi() && may_run_alone(wanted.facts->first()))
         return {};
     const auto& now = record.settings.text_settings_now();
     // Under another search_path PostgreSQL reads the text anew, by the settings of then.
     if (wanted.search_path != record.settings.search_path_now()) return {};
     if (!routing::is_unlikely(link.doubt))
-        return detour_with_saved_values(now, wanted.text_settings, session.status() != 'I');
+        return detour_with_saved_values(now, wanted.text_settings, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
     return {.there = session_settings::statements_between(now, wanted.text_settings, until),
             .back = session_settings::statements_between(wanted.text_settings, now, until)};
 }
 
-void replay_within(session_state& session, server_link& link, const prepared_statement& wanted)
+void replay_within(session_home& home, session_record& record, const transaction& transaction,
+                   server_link& link, const prepared_statement& wanted)
 {
-    auto& home = session.home();
-    close_on_link(session, link, wanted.name);
-    const auto detour = detour_for(session, link, wanted);
-    for (const auto& each : detour.there) run_within(session, link, each, replay_tag);
+    close_on_link(home, link, wanted.name);
+    const auto detour = detour_for(record, transaction, link, wanted);
+    for (const auto& each : detour.there) run_within(home, link, each, replay_tag);
     if (wanted.is_sql) {
-        run_within(session, link, wanted.text, replay_tag);
+        run_within(home, link, wanted.text, replay_tag);
     } else {
         home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
         link.ledger.expect(protocol::expected_kind::parse, replay_tag, true);
     }
-    for (const auto& each : detour.back) run_within(session, link, each, replay_tag);
-    send_built(session, link);
+    for (const auto& each : detour.back) run_within(home, link, each, replay_tag);
+    send_built(home, link);
     link.statements[wanted.name] = {wanted.id, wanted.content};
     link.note_brought(wanted.name);
 }
 
-void close_stale_names(session_state& session, server_link& link)
+void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
+                       server_link& link)
 {
     bool is_closed = false;
-    for (const auto& each : session.work->facts->statements) {
+    for (const auto& each : work.facts->statements) {
         if (!names_one(each.kind)) continue;
-        if (session.record.prepared.find(each.name) || !link.statements.contains(each.name))
-            continue;
-        close_on_link(session, link, each.name);
+        if (record.prepared.find(each.name) || !link.statements.contains(each.name)) continue;
+        close_on_link(home, link, each.name);
         is_closed = true;
     }
     if (!is_closed) return;
-    send_internal_sync(session, link);
+    send_internal_sync(home, link);
 }
 
-void close_forgotten(session_state& session, server_link& link, bool needs_sync)
+void close_forgotten(session_home& home, const session_record& record, server_link& link,
+                     bool needs_sync)
 {
     bool is_closed = false;
     for (const auto& name : std::exchange(link.names_to_close, {})) {
         const auto there = link.statements.find(name);
         if (there == link.statements.end()) continue;
-        const auto now = session.record.prepared.find(name);
+        const auto now = record.prepared.find(name);
         if (now && now->id == there->second.id) continue;
-        close_on_link(session, link, name);
+        close_on_link(home, link, name);
         is_closed = true;
     }
     if (!is_closed || !needs_sync) return;
-    send_internal_sync(session, link);
+    send_internal_sync(home, link);
 }
 
-bool prepare_item(session_state& session, server_link& link, const unit_item& item,
+bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
                   std::span<const std::byte> before)
 {
     bool is_written = false;
@@ -262,24 +263,26 @@ bool prepare_item(session_state& session, server_link& link, const unit_item& it
         // A portal finds what was there for its Bind.
         const bool is_of_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
         if (!is_of_portal) {
-            for (const auto& name : foreign_statements(session, link, *facts)) {
+            for (const auto& name : foreign_statements(session.record(), session.lease(),
+                                                       session.work(), link, *facts)) {
                 write_before();
-                close_on_link(session, link, name);
+                close_on_link(session.home(), link, name);
             }
         }
         if (names_statements(item)) {
             write_before();
-            replay_named(session, link, item);
+            replay_named(session.home(), session.record(), session.transaction(), link, item);
         }
     }
-    if (needs_statement(session, link, item) || stale_name(link, item) || item.is_lost_portal) {
+    if (needs_statement(session.record(), link, item) || stale_name(link, item) ||
+        item.is_lost_portal) {
         write_before();
         prepare_place(session, link, item);
     }
     if (asks_more && item.type == 'E' &&
         must_discard_sequences(session, link, item.statement->facts)) {
         write_before();
-        discard_sequences_within(session, link);
+        discard_sequences_within(session.home(), link);
     }
     return is_written;
 }

@@ -2,6 +2,7 @@
 
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/state/loss.hpp"
@@ -16,27 +17,27 @@ using runtime::task;
 namespace {
 
 /// Nothing of it is anywhere any more.
-void forget_transaction(session_state& session)
+void forget_transaction(loss_parts session)
 {
-    session.record.tracker.lost_transaction();
-    session.record.settings.rolled_back();
-    session.work->portals.close_all();
-    for (const auto& each : session.lease.links) {
-        if (each->in_shared_transaction) leave_shared_transaction(session, *each);
+    session.record().tracker.lost_transaction();
+    session.record().settings.rolled_back();
+    session.work().portals.close_all();
+    for (const auto& each : session.lease().links) {
+        if (each->in_shared_transaction) leave_shared_transaction(session.home(), *each);
     }
-    session.transaction.forget();
-    end_writes(session);
-    if (!session.pinning.is_lasting()) session.pinning.unpin();
+    session.transaction().forget();
+    end_writes(session.client(), session.doubts(), session.caching());
+    if (!session.pinning().is_lasting()) session.pinning().unpin();
 }
 
 /// Fails the primary's part of the transaction, after a reader's part has failed: then the primary
 /// itself refuses what follows and answers COMMIT with ROLLBACK, and nothing is committed that the
 /// client was told has failed.
-task<bool> fail_transaction(session_state& session)
+task<bool> fail_transaction(replay_parts session)
 {
-    auto* const primary = session.lease.main_link();
+    auto* const primary = session.lease().main_link();
     if (!primary) co_return true;
-    if (session.work->now.take_failure_on_main() && session.status() == 'I') {
+    if (session.work().now.take_failure_on_main() && session.transaction().status() == 'I') {
         // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
         (void)co_await finish_internal(session, *primary);
         co_return !primary->is_spoiled;
@@ -50,50 +51,49 @@ task<bool> fail_transaction(session_state& session)
 
 /// The client has all answers that it has asked for, and looks for none: an error would reach it
 /// unasked.
-bool is_answered_already(session_state& session, const server_link& link)
+bool is_answered_already(const client& client, const client_stream& stream,
+                         const unit_at_work& work, const server_link& link)
 {
-    return session.work->now.is_open_ended() && session.stream.passing_bytes() == 0 &&
+    return work.now.is_open_ended() && stream.passing_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
-           session.client.input.bytes().empty() && !session.client.socket.is_readable();
+           client.input.bytes().empty() && !client.socket.is_readable();
 }
 
 /// The client is told of the end of its unit, or at least of its failure.
-void end_lost_request(session_state& session, const loss_situation& now,
+void end_lost_request(refusal_parts session, const loss_situation& now,
                       const protocol::pg_error& told)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     const bool may_be_done = work.now.is_query() && loss_of(now) == loss::rolled_back;
-    const auto* const end = may_be_done ? plain_end(session) : nullptr;
+    const auto* const end = may_be_done ? plain_end(work) : nullptr;
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
     else if (!work.now.has_failed())
-        session.client.add_error(told);
-    session.client.send_replies();
+        session.client().add_error(told);
+    session.client().send_replies();
     work.now.fail();
     drop_unended_parts(session);
 }
 
 /// What the client has still to send of its unit is dropped, and the unit ends.
-void drop_lost_rest(session_state& session)
+void drop_lost_rest(read_parts session)
 {
-    auto& work = *session.work;
-    session.stream.drop_rest();
+    auto& work = session.work();
+    session.stream().drop_rest();
     const bool has_rest = work.now.stop_sending();
-    if (has_rest && !work.now.is_query()) return session.stream.drop_until_sync();
-    session.home().replies.ready_for_query(session.status());
-    session.client.send_replies();
+    if (has_rest && !work.now.is_query()) return session.stream().drop_until_sync();
+    session.home().replies.ready_for_query(session.transaction().status());
+    session.client().send_replies();
 }
 
 }  // namespace
 
-task<bool> is_gone(session_state& session, int node)
+task<bool> is_gone(client& client, lease& lease, int node)
 {
-    auto& lease = session.lease;
-    auto& client = session.client;
-    auto& home = session.home();
-    session.cluster().report_trouble(node);
+    auto& home = client.home;
+    client.cluster().report_trouble(node);
     const auto is_away = [&, node] {
-        return !session.cluster().view->is_valid(node) || lease.lets_nobody_in(node);
+        return !client.cluster().view->is_valid(node) || lease.lets_nobody_in(node);
     };
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
@@ -105,62 +105,61 @@ task<bool> is_gone(session_state& session, int node)
     co_return is_away();
 }
 
-protocol::pg_error state_lost_error(const session_state& session, int node)
+protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
 {
     return {.sqlstate = "57P01",
             .message = fmt::format("connection to server {} was lost", node),
-            .detail = session.lease.is_exclusive
-                          ? "The client had proven himself to that server."
-                          : fmt::format("What the session had there is gone: {}.",
-                                        session.pinning.words())};
+            .detail = lease.is_exclusive ? "The client had proven himself to that server."
+                                         : fmt::format("What the session had there is gone: {}.",
+                                                       pinning.words())};
 }
 
-void lose_transaction(session_state& session, std::optional<int> untold)
+void lose_transaction(loss_parts session, std::optional<int> untold)
 {
-    session.transaction.lose(untold);
+    session.transaction().lose(untold);
     forget_transaction(session);
 }
 
-task<bool> fail_for_certain(session_state& session)
+task<bool> fail_for_certain(loss_parts session)
 {
     if (co_await fail_transaction(session)) co_return true;
-    auto* const primary = session.lease.main_link();
-    if (session.client.is_over() || session.status() == 'I' || session.is_bound() || !primary ||
-        !primary->is_spoiled)
+    auto* const primary = session.lease().main_link();
+    if (session.client().is_over() || session.transaction().status() == 'I' ||
+        is_bound(session.lease(), session.pinning()) || !primary || !primary->is_spoiled)
         co_return false;
-    session.drop(*primary);
+    drop_link(session.client(), session.lease(), session.work(), *primary);
     lose_transaction(session);
     co_return true;
 }
 
-task<> fail_own_transaction(session_state& session)
+task<> fail_own_transaction(loss_parts session)
 {
-    if (session.status() != 'T') co_return;
+    if (session.transaction().status() != 'T') co_return;
     if (co_await fail_for_certain(session)) {
-        if (!session.transaction.is_gone()) session.record.tracker.ready('E');
+        if (!session.transaction().is_gone()) session.record().tracker.ready('E');
     } else {
-        session.client.is_gone = true;  // how it stands can't be told: when in doubt, close
+        session.client().is_gone = true;  // how it stands can't be told: when in doubt, close
     }
 }
 
-const routing::statement_facts* plain_end(const session_state& session)
+const routing::statement_facts* plain_end(const unit_at_work& work)
 {
-    const auto& facts = session.work->facts;
+    const auto& facts = work.facts;
     if (!facts || !facts->is_parsed || facts->is_multi()) return nullptr;
     const auto& first = facts->first();
     return ends_transaction(first) && !first.chain ? &first : nullptr;
 }
 
-task<bool> lose_link(session_state& session, server_link& link)
+task<bool> lose_link(connection_parts session, server_link& link)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
-    auto& tracker = session.record.tracker;
-    auto& transaction = session.transaction;
+    auto& work = session.work();
+    auto& client = session.client();
+    auto& tracker = session.record().tracker;
+    auto& transaction = session.transaction();
     const int node = link.node();
     // By what it was when the unit began: the view may know already that it is down.
     const int main = transaction.writing_node();
-    const bool is_main = session.lease.is_exclusive || node == main;
+    const bool is_main = session.lease().is_exclusive || node == main;
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
     const bool was_joined = link.in_shared_transaction && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
@@ -170,23 +169,23 @@ task<bool> lose_link(session_state& session, server_link& link)
     if (!said) {
         session.cluster().report_trouble(node);
     } else if (is_main) {
-        is_by_hand = !co_await is_gone(session, node);
+        is_by_hand = !co_await is_gone(client, session.lease(), node);
         if (client.is_over()) co_return false;
     }
     const loss_situation now{.is_main = is_main,
-                             .is_bound = session.is_bound(),
+                             .is_bound = is_bound(session.lease(), session.pinning()),
                              .is_by_hand = is_by_hand,
-                             .in_transaction = session.status() != 'I' || is_open,
+                             .in_transaction = transaction.status() != 'I' || is_open,
                              .may_be_committed = tracker.unit_may_commit()};
     const bool ends = loss_of(now) == loss::session_ends;
     // Its last statement may have been committed: the session's reads have to see it.
-    if (is_main && std::exchange(transaction.touches_data, false)) session.causal.note_touched();
-    const auto state_lost = state_lost_error(session, node);
-    if (!ends && is_answered_already(session, link)) {
+    if (is_main && std::exchange(transaction.touches_data, false)) session.causal().note_touched();
+    const auto state_lost = state_lost_error(session.lease(), session.pinning(), node);
+    if (!ends && is_answered_already(client, session.stream(), work, link)) {
         // With its next statement it hears of an open transaction. What was done without one is
         // undone, and that must be told before anything more is done.
         if (is_open || !tracker.unit_is_at_work()) {
-            session.drop(link);
+            drop_link(client, session.lease(), work, link);
             work.now.stop_sending();
             if (is_open)
                 lose_transaction(session, node);
@@ -194,11 +193,11 @@ task<bool> lose_link(session_state& session, server_link& link)
                 forget_transaction(session);
             co_return true;
         }
-        while (is_answered_already(session, link) && !client.is_over())
+        while (is_answered_already(client, session.stream(), work, link) && !client.is_over())
             client.note(co_await client.wait());
         if (client.is_over()) co_return false;
     }
-    session.drop(link);
+    drop_link(client, session.lease(), work, link);
     if (is_cut) co_return false;  // in the middle of a message nothing else can be said
     const auto told = error_of_loss(now, node);
     if (ends) {
@@ -209,7 +208,7 @@ task<bool> lose_link(session_state& session, server_link& link)
     end_lost_request(session, now, told);
     if (was_joined) {
         work.now.hold_ready_for_abort();
-        if (work.now.stop_sending()) session.stream.drop_until_sync();
+        if (work.now.stop_sending()) session.stream().drop_until_sync();
         co_return true;
     }
     if (is_open)

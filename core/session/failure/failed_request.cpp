@@ -19,10 +19,10 @@ const protocol::pg_error shutting_down_in_doubt{
 
 }  // namespace
 
-void skip_request(session_state& session, const unit& what)
+void skip_request(read_parts session, const unit& what)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     const auto total = what.type == unit::kind::query
                            ? protocol::peek_header(client.input.bytes())->total()
                            : what.bytes;
@@ -32,74 +32,77 @@ void skip_request(session_state& session, const unit& what)
     const bool ends_by_call =
         what.type == unit::kind::extended && !work.items.empty() && work.items.back().type == 'F';
     if (what.type != unit::kind::query && (!what.has_end || ends_by_call)) {
-        session.stream.drop_until_sync();
+        session.stream().drop_until_sync();
         return;
     }
-    session.stream.drop(total - what.bytes);
-    session.home().replies.ready_for_query(session.status());
+    session.stream().drop(total - what.bytes);
+    session.home().replies.ready_for_query(session.transaction().status());
     client.send_replies();
 }
 
-void end_request_elsewhere(session_state& session, const server_link* at)
+void end_request_elsewhere(read_parts session, const server_link* at)
 {
     auto& home = session.home();
-    for (const auto& each : session.lease.links) {
+    for (const auto& each : session.lease().links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
-        if (session.work->now.has_failed() && !each->ledger.is_skipping()) {
-            if (at && each.get() == session.lease.main_link() && session.status() == 'I')
-                session.work->now.fail_on_main();
+        if (session.work().now.has_failed() && !each->ledger.is_skipping()) {
+            if (at && each.get() == session.lease().main_link() &&
+                session.transaction().status() == 'I')
+                session.work().now.fail_on_main();
             home.replies.parse({}, "pgtorii: another part of this unit has failed");
             each->ledger.expect(protocol::expected_kind::parse, internal_tag, true);
             each->statements.erase(std::string{});
         }
         home.replies.sync();
         each->ledger.expect(protocol::expected_kind::sync, internal_tag, true);
-        send_built(session, *each);
+        send_built(home, *each);
     }
 }
 
-void drop_unended_parts(session_state& session)
+void drop_unended_parts(refusal_parts session)
 {
-    if (session.status() != 'I') {
+    if (session.transaction().status() != 'I') {
         end_request_elsewhere(session, nullptr);
         return;
     }
-    std::erase_if(session.lease.links, [](const auto& each) { return each->ledger.awaits_sync(); });
-    session.record.settings.rolled_back();
-    session.record.tracker.lost_transaction();
-    session.work->portals.close_all();
+    std::erase_if(session.lease().links,
+                  [](const auto& each) { return each->ledger.awaits_sync(); });
+    session.record().settings.rolled_back();
+    session.record().tracker.lost_transaction();
+    session.work().portals.close_all();
 }
 
-void abandon_request(session_state& session)
+void abandon_request(refusal_parts session)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     work.now.fail();
     drop_unended_parts(session);
     work.now.stop_sending();
-    session.stream.drop_until_sync();
+    session.stream().drop_until_sync();
 }
 
-void report_shutdown(session_state& session)
+void report_shutdown(refusal_parts session)
 {
-    if (session.lease.is_message_under_way()) return;
-    const bool is_in_doubt = session.record.tracker.unit_may_commit();
-    session.client.send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
+    if (session.lease().is_message_under_way()) return;
+    const bool is_in_doubt = session.record().tracker.unit_may_commit();
+    session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
 }
 
-request_outcome refuse_if_canceled(session_state& session, const unit& what)
+request_outcome refuse_if_canceled(refusal_parts session, const unit& what)
 {
     if (is_session_over(session)) return request_outcome::session_ended;
-    if (!session.client.wants_cancel) return request_outcome::pending;
-    session.client.log_received(session.client.input.bytes().first(what.bytes));
-    session.client.send_refusal({});
+    if (!session.client().wants_cancel) return request_outcome::pending;
+    session.client().log_received(session.client().input.bytes().first(what.bytes));
+    session.client().send_refusal({});
     skip_request(session, what);
     return request_outcome::refused;
 }
 
-request_outcome refuse_request(session_state& session, const unit& what)
+request_outcome refuse_request(refusal_parts session, const unit& what)
 {
     if (is_session_over(session)) return request_outcome::session_ended;
-    if (session.status() == 'I') end_writes(session);  // that were announced
+    if (session.transaction().status() == 'I')
+        end_writes(session.client(), session.doubts(), session.caching());  // that were announced
     skip_request(session, what);
     return unless_over(session, request_outcome::refused);
 }

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -10,6 +10,6 @@ namespace pgtorii::core {
 // does then, or has others do, is judged by the new catalog.
 
 /// Asks, ends the transaction's writes, and sends the ReadyForQuery. `link`: null if it is lost.
-runtime::task<> check_catalog(session_state& session, server_link* link);
+runtime::task<> check_catalog(loss_parts session, server_link* link);
 
 }  // namespace pgtorii::core

@@ -15,53 +15,49 @@ using runtime::task;
 namespace {
 
 /// pool_mode = statement has no transactions of several statements. True: the client has been told.
-bool refuses_transaction(session_state& session)
+bool refuses_transaction(client& client, const transaction& transaction)
 {
-    if (session.client.mode != config::pool_mode::statement || session.status() == 'I')
-        return false;
-    session.client.send_fatal(
-        {.sqlstate = "0A000",
-         .message = "transaction blocks are not allowed in statement pooling mode"});
+    if (client.mode != config::pool_mode::statement || transaction.status() == 'I') return false;
+    client.send_fatal({.sqlstate = "0A000",
+                       .message = "transaction blocks are not allowed in statement pooling mode"});
     return true;
 }
 
 /// Servers don't bound what a client prepares; here one client's statements could take the memory
 /// of all. True: the client has been told.
-bool refuses_statements(session_state& session)
+bool refuses_statements(client& client, const session_record& record)
 {
-    const auto limit =
-        static_cast<std::size_t>(session.client.settings->prepared_statement_size_max);
+    const auto limit = static_cast<std::size_t>(client.settings->prepared_statement_size_max);
     constexpr std::size_t fair_part = 100;  // who has less is not the one
-    if (prepared_statements::total_size() <= limit ||
-        session.record.prepared.size() <= limit / fair_part)
+    if (prepared_statements::total_size() <= limit || record.prepared.size() <= limit / fair_part)
         return false;
-    session.client.send_fatal(
+    client.send_fatal(
         {.sqlstate = "53200",
          .message = "out of memory",
          .detail = fmt::format("The prepared statements of all clients take more than "
                                "prepared_statement_size_max, and this one's {} kB of it.",
-                               session.record.prepared.size() / 1024)});
+                               record.prepared.size() / 1024)});
     return true;
 }
 
 /// A reader's part of the transaction has failed, and the client has its error: now the primary's
 /// part fails, and the unit ends. False: the session is over.
-task<bool> abort_on_primary(session_state& session)
+task<bool> abort_on_primary(connection_parts session)
 {
-    auto& transaction = session.transaction;
-    session.work->now.begin_abort();
+    auto& transaction = session.transaction();
+    session.work().now.begin_abort();
     // When it can't be told how the primary's part stands: when in doubt, close.
-    if (!co_await fail_for_certain(session) || session.client.is_over()) co_return false;
-    const auto* const primary = session.lease.main_link();
+    if (!co_await fail_for_certain(session) || session.client().is_over()) co_return false;
+    const auto* const primary = session.lease().main_link();
     if (!primary && !transaction.is_gone()) co_return false;
     if (primary) {
-        if (session.status() == 'I') transaction.is_at(primary->node());
-        session.record.tracker.ready(primary->status);
+        if (transaction.status() == 'I') transaction.is_at(primary->node());
+        session.record().tracker.ready(primary->status);
     }
-    if (session.status() == 'I') session.work->portals.close_all();
-    if (!session.stream.drops_until_sync()) {
-        session.home().replies.ready_for_query(session.status());
-        session.client.send_replies();
+    if (transaction.status() == 'I') session.work().portals.close_all();
+    if (!session.stream().drops_until_sync()) {
+        session.home().replies.ready_for_query(transaction.status());
+        session.client().send_replies();
     }
     co_return true;
 }
@@ -71,8 +67,11 @@ bool leave_request(session_state& session)
 {
     session.idle_time.end();
     session.transaction.end_unit();
-    if (refuses_transaction(session) || refuses_statements(session)) return false;
-    if (session.work->repair.has_shown_write()) remember_refusal(session);
+    if (refuses_transaction(session.client, session.transaction) ||
+        refuses_statements(session.client, session.record))
+        return false;
+    if (session.work->repair.has_shown_write())
+        remember_refusal(session.client, session.record, *session.work);
     session.work->repair.forget();
     return !is_session_over(session) && !session.client.has_said_goodbye;
 }
@@ -84,16 +83,17 @@ std::uint64_t microseconds_of(clock::duration length)
 }
 
 /// Counts for SHOW STATS and the metrics of databases.
-void count_query(session_state& session, clock::time_point began, bool was_in_transaction)
+void count_query(const client& client, const transaction& transaction, unit_at_work& work,
+                 clock::time_point began, bool was_in_transaction)
 {
-    auto& figures = *session.client.figures;
-    const auto now = session.home().loop.now();
+    auto& figures = *client.figures;
+    const auto now = client.home.loop.now();
     figures.queries.add();
     figures.query_time.add(microseconds_of(now - began));
-    if (!was_in_transaction) session.work->transaction_began = began;
-    if (session.status() != 'I') return;
+    if (!was_in_transaction) work.transaction_began = began;
+    if (transaction.status() != 'I') return;
     figures.transactions.add();
-    figures.transaction_time.add(microseconds_of(now - session.work->transaction_began));
+    figures.transaction_time.add(microseconds_of(now - work.transaction_began));
 }
 
 constexpr auto result_level = config::message_level::debug3;
@@ -140,27 +140,30 @@ request_outcome close_request(session_state& session, server_link* link)
 {
     if (!leave_request(session)) return request_outcome::session_ended;
     if (!link) return request_outcome::answered;
-    if (session.recorded) keep_recorded(session, *link);
-    if (!session.lease.shares_links() || session.status() != 'I' || session.pinning.is_pinned())
+    if (session.caching.recorded)
+        keep_recorded(session.client, session.caching, *session.work, *link);
+    if (!session.lease.shares_links() || session.transaction.status() != 'I' ||
+        session.pinning.is_pinned())
         link->last_statement = session.work->running_statement();
     else
         link->last_statement.clear();
     return request_outcome::answered;
 }
 
-bool finish_request(session_state& session, request_result& result)
+bool finish_request(const client& client, const transaction& transaction, unit_at_work& work,
+                    request_result& result)
 {
     using enum request_outcome;
     always_assert(!result.is_pending());
-    const auto now = session.home().loop.now();
+    const auto now = client.home.loop.now();
     if (result.outcome == answered) {
         result.watch->finish(now);
-        count_query(session, result.watch->began(), result.was_in_transaction);
+        count_query(client, transaction, work, result.watch->began(), result.was_in_transaction);
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
-        count_query(session, now, session.status() != 'I');
+        count_query(client, transaction, work, now, transaction.status() != 'I');
     }
-    if (session.client.settings->log_min_messages <= result_level) [[unlikely]]
-        log_result(session.client, result, now);
+    if (client.settings->log_min_messages <= result_level) [[unlikely]]
+        log_result(client, result, now);
     return result.outcome != session_ended;
 }
 

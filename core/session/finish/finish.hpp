@@ -22,6 +22,7 @@ runtime::task<request_outcome> settle_request(session_state& session, relay_stat
 request_outcome close_request(session_state& session, server_link* link);
 
 /// Every request ends here, once: counts and logs it. Returns false if the session is over.
-bool finish_request(session_state& session, request_result& result);
+bool finish_request(const client& client, const transaction& transaction, unit_at_work& work,
+                    request_result& result);
 
 }  // namespace pgtorii::core

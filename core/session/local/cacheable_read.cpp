@@ -22,13 +22,13 @@ using routing::statement_kind;
 namespace {
 
 /// The only read of an extended unit. Nothing: there is more in it, or less, or a row limit.
-std::optional<cacheable_read> read_of_items(const session_state& session)
+std::optional<cacheable_read> read_of_items(const client& client, const unit_at_work& work)
 {
     cacheable_read found;
     found.wants_description = false;
     int execute_count = 0;
     const prepared_statement* parsed = nullptr;
-    for (const auto& item : session.work->items) {
+    for (const auto& item : work.items) {
         const bool is_plain = !item.is_broken && !item.more().conflict && !item.is_lost_portal;
         if (!is_plain) return std::nullopt;
         switch (item.type) {
@@ -42,7 +42,7 @@ std::optional<cacheable_read> read_of_items(const session_state& session)
             if (found.statement || !item.statement || item.statement->is_sql) return std::nullopt;
             if (parsed && parsed != item.statement.get()) return std::nullopt;
             found.statement = item.statement.get();
-            const auto input = session.client.unread().subspan(item.offset, item.total);
+            const auto input = client.unread().subspan(item.offset, item.total);
             const std::string_view message{reinterpret_cast<const char*>(input.data()),
                                            input.size()};
             const auto portal_end = message.find('\0', protocol::frame_header::size);
@@ -70,36 +70,38 @@ std::optional<cacheable_read> read_of_items(const session_state& session)
 }
 
 /// The one read that the unit is.
-std::optional<cacheable_read> read_of(const session_state& session, const unit& what)
+std::optional<cacheable_read> read_of(const client& client, const unit_at_work& work,
+                                      const unit& what)
 {
     if (!what.is_whole || !what.has_end) return std::nullopt;
-    if (what.type == unit::kind::extended) return read_of_items(session);
+    if (what.type == unit::kind::extended) return read_of_items(client, work);
     if (what.type != unit::kind::query) return std::nullopt;
-    const auto bytes = session.client.unread().first(what.bytes);
+    const auto bytes = client.unread().first(what.bytes);
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
-    return cacheable_read{.facts = &session.work->facts, .sql = body.substr(0, body.find('\0'))};
+    return cacheable_read{.facts = &work.facts, .sql = body.substr(0, body.find('\0'))};
 }
 
 /// Another statement of a transaction sees what was committed before it.
-bool is_read_committed(const session_state& session)
+bool is_read_committed(const session_record& record, const lease& lease)
 {
-    const auto known = session.record.tracker.traits();
+    const auto known = record.tracker.traits();
     const auto level = known.transaction_isolation != routing::isolation::unspecified
                            ? known.transaction_isolation
                            : known.default_isolation;
     if (level != routing::isolation::unspecified)
         return level == routing::isolation::read_committed;
     // The default of the role, as a reader has been asked for it.
-    return std::ranges::any_of(session.lease.links, [&session](const auto& link) {
+    return std::ranges::any_of(lease.links, [&](const auto& link) {
         return link->isolation == link_isolation::read_committed &&
-               link->settings_version == session.record.settings.version();
+               link->settings_version == record.settings.version();
     });
 }
 
 /// Appends the replies that a server would have sent.
-void add_answer(session_state& session, const cacheable_read& read, const cached_result& known)
+void add_answer(session_home& home, session_record& record, const unit_at_work& work,
+                const cacheable_read& read, const cached_result& known)
 {
-    auto& out = session.home().replies;
+    auto& out = home.replies;
     const auto add = [&out](std::string_view messages) {
         out.raw(std::as_bytes(std::span{messages}));
     };
@@ -108,15 +110,15 @@ void add_answer(session_state& session, const cacheable_read& read, const cached
         add(known.rows);
         return;
     }
-    for (const auto& item : session.work->items) {
+    for (const auto& item : work.items) {
         switch (item.type) {
         case 'P':
             out.parse_complete();
-            session.record.prepared.add(item.statement);
+            record.prepared.add(item.statement);
             break;
         case 'B':
             out.bind_complete();
-            session.record.prepared.note_reading(item.statement);
+            record.prepared.note_reading(item.statement);
             break;
         case 'D': add(known.description); break;
         case 'E': add(known.rows); break;
@@ -127,25 +129,28 @@ void add_answer(session_state& session, const cacheable_read& read, const cached
 
 }  // namespace
 
-std::optional<cacheable_read> cacheable_read_of(const session_state& session, const unit& what)
+std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
+                                                const unit& what)
 {
-    auto read = read_of(session, what);
+    auto read = read_of(client, work, what);
     const bool is_read = read && *read->facts && !(*read->facts)->is_multi() &&
                          (*read->facts)->first().kind == statement_kind::select;
     return is_read ? read : std::nullopt;
 }
 
-cache_refusal judge_session(session_state& session, const cacheable_read& read)
+cache_refusal judge_session(local_parts session, const cacheable_read& read)
 {
-    auto& record = session.record;
-    if (session.status() != 'I') {
-        const bool is_free = session.status() == 'T' && !session.transaction.touches_data &&
+    auto& record = session.record();
+    if (session.transaction().status() != 'I') {
+        const bool is_free = session.transaction().status() == 'T' &&
+                             !session.transaction().touches_data &&
                              !record.tracker.traits().transaction_written && !read.statement;
-        if (!is_free || !is_read_committed(session)) return cache_refusal::in_transaction;
+        if (!is_free || !is_read_committed(record, session.lease()))
+            return cache_refusal::in_transaction;
     }
-    if (record.tracker.is_pinned() || session.pinning.has_state() ||
+    if (record.tracker.is_pinned() || session.pinning().has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
-        session.doubts.void_facts() || is_in_doubt(session))
+        session.doubts().void_facts() || is_in_doubt(session.lease(), session.doubts()))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
         return cache_refusal::catalog_unknown;
@@ -158,10 +163,10 @@ cache_refusal judge_session(session_state& session, const cacheable_read& read)
                                                         : cache_refusal::session_state;
 }
 
-std::uint64_t defaults_at(const session_state& session, int node)
+std::uint64_t defaults_at(const client& client, const lease& lease, int node)
 {
-    const auto& links = session.lease.links;
-    if (links.empty()) return session.client.pool->defaults.load();
+    const auto& links = lease.links;
+    if (links.empty()) return client.pool->defaults.load();
     auto found = server_link::defaults_unknown;
     for (const auto& link : links) {
         if (link->node() == node || found == server_link::defaults_unknown) found = link->defaults;
@@ -169,19 +174,20 @@ std::uint64_t defaults_at(const session_state& session, int node)
     return found;
 }
 
-std::string_view key_of(session_state& session, const cacheable_read& read, std::uint64_t defaults)
+std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
+                        std::uint64_t defaults)
 {
-    const auto& pool = *session.client.pool;
-    cache_key key{session.home().cache_key, pool.database, pool.user, read.sql};
+    const auto& pool = *client.pool;
+    cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key).add(defaults);
     // Any change of the schema may mean another answer, or other types in it. Those who share a
     // memcached count other changes, and one may have made a result before another first looked.
-    const auto& catalog = session.catalog();
-    if (!session.cluster().cache->shared)
+    const auto& catalog = client.catalog();
+    if (!client.cluster().cache->shared)
         key.add(catalog.generation.load());
     else if (!routing::is_nameless(**read.facts))
         key.add(catalog.stamp_hash.load());
-    if (const auto& settings = session.record.settings.link_settings()) {
+    if (const auto& settings = record.settings.link_settings()) {
         for (const auto& each : *settings) key.add(each.sql);
     }
     if (read.statement) {
@@ -191,25 +197,23 @@ std::string_view key_of(session_state& session, const cacheable_read& read, std:
     return key.text();
 }
 
-bool build_cached_reply(session_state& session, const cacheable_read& read,
-                        const cached_result& known)
+bool build_cached_reply(local_parts session, const cacheable_read& read, const cached_result& known)
 {
     if (read.wants_description && known.description.empty()) return false;
     auto& home = session.home();
-    add_answer(session, read, known);
+    add_answer(home, session.record(), session.work(), read, known);
     session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
-    if (!read.statement) end_unnamed(session);
-    if (session.status() == 'I')
-        session.work->portals.close_all();
+    if (!read.statement) end_unnamed(session.record(), session.work());
+    if (session.transaction().status() == 'I')
+        session.work().portals.close_all();
     else
-        session.transaction.reader_has_queried = true;  // for its characteristics
-    home.replies.ready_for_query(session.status());
+        session.transaction().reader_has_queried = true;  // for its characteristics
+    home.replies.ready_for_query(session.transaction().status());
     return true;
 }
 
-void send_cached_reply(session_state& session, const unit& what, const cacheable_read& read)
+void send_cached_reply(client& client, const unit& what, const cacheable_read& read)
 {
-    auto& client = session.client;
     client.send_replies();
     if (client.settings->log_per_node_statement)
         client.log_asked(fmt::format("query result fetched from cache. statement: {}", read.sql));

@@ -20,12 +20,12 @@ namespace {
 constexpr std::size_t other_reply_bytes = 64;
 
 /// The tables as they are now. Nothing: one of them is being written.
-std::optional<std::vector<seen_table>> read_table_versions(session_state& session,
+std::optional<std::vector<seen_table>> read_table_versions(const client& client,
                                                            const routing::catalog_facts& catalog)
 {
     std::vector<seen_table> seen;
-    auto& tables = session.cluster().cache->tables;
-    const auto& database = session.client.database();
+    auto& tables = client.cluster().cache->tables;
+    const auto& database = client.database();
     const auto add = [&](std::string_view where, std::string_view name) {
         auto version = tables.of(where, name);
         const auto state = version->now();
@@ -40,15 +40,15 @@ std::optional<std::vector<seen_table>> read_table_versions(session_state& sessio
 }
 
 /// Whether a node shows everything that was written to these tables until now.
-bool shows_last_writes(session_state& session, int node, const std::vector<seen_table>& seen)
+bool shows_last_writes(cluster_context& cluster, int node, const std::vector<seen_table>& seen)
 {
-    const auto& view = *session.cluster().view;
+    const auto& view = *cluster.view;
     if (node == view.primary) return true;
     if (!view.is_valid(node) || view.nodes[static_cast<std::size_t>(node)].may_be_several)
         return false;
     std::uint64_t last = 0;
     for (const auto& each : seen) last = std::max(last, each.version->ticket());
-    auto& board = session.cluster().causal;
+    auto& board = cluster.causal;
     const auto floor = board.floor_for(last);
     const bool is_shown = floor && board.has_replayed(node, *floor);
     if (!is_shown) board.want();
@@ -57,9 +57,9 @@ bool shows_last_writes(session_state& session, int node, const std::vector<seen_
 
 }  // namespace
 
-judged_read judge_read(session_state& session, const cacheable_read& read)
+judged_read judge_read(analysis_parts session, const cacheable_read& read)
 {
-    const auto& settings = *session.client.settings;
+    const auto& settings = *session.client().settings;
     const auto content = routing::content_of(*read.facts);
     const auto* const catalog = content ? find_or_request_facts(session, content) : nullptr;
     const routing::cache_lists lists{settings.cache_safe_memqcache_table_list.get(),
@@ -71,34 +71,35 @@ judged_read judge_read(session_state& session, const cacheable_read& read)
     return {why, catalog};
 }
 
-cache_refusal begin_recording(session_state& session, wanted_read what,
+cache_refusal begin_recording(const client& client, cache_state& caching, wanted_read what,
                               const routing::catalog_facts& catalog)
 {
-    const auto& settings = *session.client.settings;
+    const auto& settings = *client.settings;
     cached_result begun;
-    begun.ticket = session.cluster().causal.last_ticket();
-    begun.made_at = session.home().loop.now();
+    begun.ticket = client.cluster().causal.last_ticket();
+    begun.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
-        auto seen = read_table_versions(session, catalog);
+        auto seen = read_table_versions(client, catalog);
         if (!seen) return cache_refusal::being_written;
-        if (!shows_last_writes(session, what.node, *seen)) return cache_refusal::not_replayed;
+        if (!shows_last_writes(client.cluster(), what.node, *seen))
+            return cache_refusal::not_replayed;
         begun.made_from = std::move(*seen);
     }
-    session.recorded = std::make_unique<recording>(
+    caching.recorded = std::make_unique<recording>(
         std::move(what.key), what.node, what.defaults, std::move(begun),
         static_cast<std::size_t>(settings.memqcache_maxcache) + other_reply_bytes);
     return cache_refusal::none;
 }
 
-bool answer_from_cache(session_state& session, const unit& what, const unit_route& route)
+bool answer_from_cache(local_parts session, const unit& what, const unit_route& route)
 {
-    session.recorded = nullptr;
-    const auto read = cacheable_read_of(session, what);
+    session.caching().recorded = nullptr;
+    const auto read = cacheable_read_of(session.client(), session.work(), what);
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
-    const auto defaults = defaults_at(session, route.node);
-    const auto key = key_of(session, *read, defaults);
+    const auto defaults = defaults_at(session.client(), session.lease(), route.node);
+    const auto key = key_of(session.client(), session.record(), *read, defaults);
     const auto hash = cache.results.hash_of(key);
     // Most texts come once: to keep them would cost more than it saves.
     const bool has_met = cache.has_met(home.loop.index(), hash);
@@ -111,7 +112,7 @@ bool answer_from_cache(session_state& session, const unit& what, const unit_rout
         why = cache_refusal::forbidden;
     if (why == cache_refusal::none) {
         // What nothing invalidates may be older than what this session has to see.
-        const auto oldest = session.causal.is_on() ? session.causal.ticket() : 0;
+        const auto oldest = session.causal().is_on() ? session.causal().ticket() : 0;
         const bool is_told =
             cache.results.find(static_cast<std::size_t>(home.loop.index()), key, hash,
                                home.loop.now(), [&](const cached_result& known) {
@@ -119,15 +120,15 @@ bool answer_from_cache(session_state& session, const unit& what, const unit_rout
                                           build_cached_reply(session, *read, known);
                                });
         if (is_told) {
-            send_cached_reply(session, what, *read);
+            send_cached_reply(session.client(), what, *read);
             return true;
         }
         if (has_met) {
             const auto judged = judge_read(session, *read);
             why = judged.why;
             if (why == cache_refusal::none) {
-                why = begin_recording(session, {std::string{key}, defaults, route.node},
-                                      *judged.catalog);
+                why = begin_recording(session.client(), session.caching(),
+                                      {std::string{key}, defaults, route.node}, *judged.catalog);
             }
         }
     }
@@ -135,7 +136,7 @@ bool answer_from_cache(session_state& session, const unit& what, const unit_rout
     return false;
 }
 
-std::string explain_caching(session_state& session, const routing::query_facts_ptr& facts,
+std::string explain_caching(local_parts session, const routing::query_facts_ptr& facts,
                             std::string_view sql)
 {
     auto* const cache = session.cluster().cache;
@@ -145,7 +146,8 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     if (why == cache_refusal::none) {
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()),
-            key_of(session, read, defaults_at(session, session.lease.main_node())),
+            key_of(session.client(), session.record(), read,
+                   defaults_at(session.client(), session.lease(), session.lease().main_node())),
             session.home().loop.now(), [](const cached_result&) { return true; });
         if (is_known) return "its result is in the cache";
         why = judge_read(session, read).why;
@@ -153,15 +155,16 @@ std::string explain_caching(session_state& session, const routing::query_facts_p
     return std::string{routing::text_of(why)};
 }
 
-void keep_recorded(session_state& session, const server_link& link)
+void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
+                   const server_link& link)
 {
-    const auto recorded = std::exchange(session.recorded, nullptr);
+    const auto recorded = std::exchange(caching.recorded, nullptr);
     const bool is_judged = recorded && recorded->is_by(link.node(), link.defaults) &&
                            link.defaults > server_link::defaults_untold;
-    if (!is_judged || session.work->now.has_failed()) return;
-    auto& cache = *session.cluster().cache;
+    if (!is_judged || work.now.has_failed()) return;
+    auto& cache = *client.cluster().cache;
     if (recorded->is_too_large())
-        return cache.count_miss(session.home().loop.index(), cache_refusal::too_large);
+        return cache.count_miss(client.home.loop.index(), cache_refusal::too_large);
     // Somebody has written meanwhile: it would never be given out.
     auto result = recorded->finish();
     if (!result || !result->holds()) return;

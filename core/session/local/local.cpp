@@ -9,10 +9,11 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<request_outcome> answer_command(session_state& session, const unit& what)
+task<request_outcome> answer_command(local_parts session, const unit& what)
 {
-    if (shows_unsettled_nodes(session, what)) co_await wait_for_node_status(session);
-    if (needs_census(session, what)) {
+    if (shows_unsettled_nodes(session.cluster(), session.work(), what))
+        co_await wait_for_node_status(session.client(), session.lease());
+    if (needs_census(session.home(), session.transaction(), session.work(), what)) {
         co_await answer_after_census(session, what);
         co_return unless_over(session, request_outcome::answered_locally);
     }
@@ -20,7 +21,7 @@ task<request_outcome> answer_command(session_state& session, const unit& what)
     co_return request_outcome::answered_locally;
 }
 
-task<request_outcome> answer_with_memcached(session_state& session, const unit& what,
+task<request_outcome> answer_with_memcached(local_parts session, const unit& what,
                                             const unit_route& route)
 {
     if (co_await answer_from_memcached(session, what, route))

@@ -2,16 +2,16 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 // The fourth stage: answers a request without a server, if that is possible.
 
 namespace pgtorii::core {
 
 /// Answers SHOW POOL_*, PGPOOL ..., EXPLAIN (ROUTE), and requests that ask nothing of a server.
-runtime::task<request_outcome> answer_command(session_state& session, const unit& what);
+runtime::task<request_outcome> answer_command(local_parts session, const unit& what);
 /// Answers from memcached. Otherwise announces there what the request may write.
-runtime::task<request_outcome> answer_with_memcached(session_state& session, const unit& what,
+runtime::task<request_outcome> answer_with_memcached(local_parts session, const unit& what,
                                                      const unit_route& route);
 
 }  // namespace pgtorii::core

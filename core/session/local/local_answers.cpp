@@ -18,12 +18,12 @@ namespace {
 
 /// Asks the admin side. PGPOOL SET takes effect from the next statement on, whatever becomes of the
 /// transaction.
-std::optional<protocol::pg_error> ask_admin(session_state& session, protocol::message_buffer& out,
+std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
+                                            const unit_at_work& work, protocol::message_buffer& out,
                                             const census* everybody)
 {
-    auto& client = session.client;
-    auto& home = session.home();
-    const auto& statement = session.work->facts->first();
+    auto& home = client.home;
+    const auto& statement = work.facts->first();
     const bool is_change = statement.kind == statement_kind::pgpool_set ||
                            statement.kind == statement_kind::pgpool_reset;
     if (is_change && !client.changed) client.changed = std::make_unique<own_settings>();
@@ -32,10 +32,10 @@ std::optional<protocol::pg_error> ask_admin(session_state& session, protocol::me
                                          .settings = *client.settings,
                                          .configured = *home.settings,
                                          .changes = client.changed ? client.changed->changes : none,
-                                         .view = session.cluster().view,
-                                         .balanced_node = session.balanced_node,
+                                         .view = client.cluster().view,
+                                         .balanced_node = lease.balanced_node,
                                          .everybody = everybody,
-                                         .cache = session.cluster().cache,
+                                         .cache = client.cluster().cache,
                                          .user = client.pool->user,
                                          .database = client.pool->database,
                                          .login_user = client.login_user(),
@@ -53,17 +53,17 @@ std::optional<protocol::pg_error> ask_admin(session_state& session, protocol::me
 
 }  // namespace
 
-void answer_locally(session_state& session, const unit& what, const census* everybody)
+void answer_locally(local_parts session, const unit& what, const census* everybody)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     auto& out = session.home().replies;
     if (what.type == unit::kind::query) {
-        end_unnamed(session);
-        if (session.status() == 'E') {
-            session.client.add_error({.sqlstate = "25P02",
-                                      .message =
-                                          "current transaction is aborted, commands ignored until "
-                                          "end of transaction block"});
+        end_unnamed(session.record(), work);
+        if (session.transaction().status() == 'E') {
+            session.client().add_error(
+                {.sqlstate = "25P02",
+                 .message = "current transaction is aborted, commands ignored until "
+                            "end of transaction block"});
         } else if (work.facts->first().kind == statement_kind::explain_route) {
             out.row_description({"QUERY PLAN"});
             auto lines = explain_route(session);
@@ -73,40 +73,42 @@ void answer_locally(session_state& session, const unit& what, const census* ever
             for (const auto& line : lines) out.data_row(std::span<const std::string>{&line, 1});
             out.command_complete("EXPLAIN");
         } else if (work.facts->first().kind == statement_kind::deallocate) {
-            session.record.prepared.remove(work.facts->first().name);
-            close_everywhere(session, work.facts->first().name);
+            session.record().prepared.remove(work.facts->first().name);
+            close_everywhere(session.lease(), work.facts->first().name);
             out.command_complete("DEALLOCATE");
         } else {
             // The session's load balance node, as Pgpool-II has chosen it when the session began.
-            if (session.balanced_node < 0)
+            if (session.lease().balanced_node < 0)
                 (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-            if (const auto refused = ask_admin(session, out, everybody))
-                session.client.add_error(*refused);
+            if (const auto refused =
+                    ask_admin(session.client(), session.lease(), work, out, everybody))
+                session.client().add_error(*refused);
         }
     } else {
         for (const auto& item : work.items) {
             if (item.type != 'C') continue;
             if (!item.names_portal && item.statement) {
-                session.record.prepared.remove(item.statement->name);
-                close_everywhere(session, item.statement->name);
+                session.record().prepared.remove(item.statement->name);
+                close_everywhere(session.lease(), item.statement->name);
             }
             out.close_complete();
         }
     }
-    out.ready_for_query(session.status());
-    session.client.send_replies();
-    session.client.input.consume(what.bytes);
+    out.ready_for_query(session.transaction().status());
+    session.client().send_replies();
+    session.client().input.consume(what.bytes);
 }
 
-bool needs_census(const session_state& session, const unit& what)
+bool needs_census(session_home& home, const transaction& transaction, const unit_at_work& work,
+                  const unit& what)
 {
-    return what.type == unit::kind::query && session.status() != 'E' &&
-           session.home().services.commands.needs_census(session.work->facts->first());
+    return what.type == unit::kind::query && transaction.status() != 'E' &&
+           home.services.commands.needs_census(work.facts->first());
 }
 
-task<> answer_after_census(session_state& session, const unit& what)
+task<> answer_after_census(local_parts session, const unit& what)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     auto& home = session.home();
     const auto& services = home.services;
     const auto taking =
@@ -132,26 +134,24 @@ task<> answer_after_census(session_state& session, const unit& what)
     answer_locally(session, what, &seen);
 }
 
-bool shows_unsettled_nodes(const session_state& session, const unit& what)
+bool shows_unsettled_nodes(cluster_context& cluster, const unit_at_work& work, const unit& what)
 {
     return what.type == unit::kind::query &&
-           session.work->facts->first().kind == statement_kind::pool_show &&
-           !session.cluster().view->is_settled();
+           work.facts->first().kind == statement_kind::pool_show && !cluster.view->is_settled();
 }
 
-task<> wait_for_node_status(session_state& session)
+task<> wait_for_node_status(client& client, lease& lease)
 {
-    auto& client = session.client;
-    auto& home = session.home();
-    for (const auto& node : session.cluster().view->nodes) {
-        if (node.is_doubtful) session.cluster().report_trouble(node.id);
+    auto& home = client.home;
+    for (const auto& node : client.cluster().view->nodes) {
+        if (node.is_doubtful) client.cluster().report_trouble(node.id);
     }
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
-    session.lease.waits_for_view = true;
-    while (!session.cluster().view->is_settled() && !client.is_over() && !pause.has_passed())
+    lease.waits_for_view = true;
+    while (!client.cluster().view->is_settled() && !client.is_over() && !pause.has_passed())
         client.note(co_await client.wait());
-    session.lease.waits_for_view = false;
+    lease.waits_for_view = false;
 }
 
 }  // namespace pgtorii::core

@@ -18,11 +18,11 @@ using runtime::task;
 namespace {
 
 /// What memcached knows of the read and its tables.
-task<shared_results::sight> look(session_state& session, const routing::catalog_facts& catalog,
+task<shared_results::sight> look(cache_parts session, const routing::catalog_facts& catalog,
                                  std::string item)
 {
     auto& cache = *session.cluster().cache;
-    const auto& database = session.client.database();
+    const auto& database = session.client().database();
     std::vector<std::string> tables;
     std::vector known{cache.tables.of({}, {})};
     const auto add = [&](std::string_view where, std::string_view name) {
@@ -41,58 +41,61 @@ task<shared_results::sight> look(session_state& session, const routing::catalog_
 }
 
 /// `none`: it has been answered, or its answer is recorded.
-task<cache_refusal> answer(session_state& session, const unit& what, const unit_route& route,
+task<cache_refusal> answer(local_parts session, const unit& what, const unit_route& route,
                            bool& is_told)
 {
     auto& cache = *session.cluster().cache;
-    auto read = *cacheable_read_of(session, what);
+    auto read = *cacheable_read_of(session.client(), session.work(), what);
     const auto judged = judge_read(session, read);
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
     const auto catalog = *judged.catalog;  // it may be forgotten meanwhile
-    const std::uint64_t generation = session.catalog().generation;
-    const auto defaults = defaults_at(session, route.node);
-    std::string key{key_of(session, read, defaults)};
+    const std::uint64_t generation = session.client().catalog().generation;
+    const auto defaults = defaults_at(session.client(), session.lease(), route.node);
+    std::string key{key_of(session.client(), session.record(), read, defaults)};
     const auto item = short_name(key);
     auto seen = co_await look(session, catalog, item);
-    if (session.client.is_over()) co_return cache_refusal::none;
+    if (session.client().is_over()) co_return cache_refusal::none;
     if (seen.what == shared_results::sight::kind::unreachable) co_return cache_refusal::unreachable;
     if (seen.what == shared_results::sight::kind::being_written)
         co_return cache_refusal::being_written;
     const bool are_facts_old =
-        generation != session.catalog().generation || !is_catalog_confirmed(session);
-    if (are_facts_old && !routing::is_nameless(**cacheable_read_of(session, what)->facts))
+        generation != session.client().catalog().generation || !is_catalog_confirmed(session);
+    if (are_facts_old &&
+        !routing::is_nameless(**cacheable_read_of(session.client(), session.work(), what)->facts))
         co_return cache_refusal::catalog_unknown;
-    read = *cacheable_read_of(session, what);  // the client's input may be elsewhere
+    read = *cacheable_read_of(session.client(), session.work(),
+                              what);  // the client's input may be elsewhere
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
     is_told = known && build_cached_reply(session, read, *known);
     if (is_told) {
-        send_cached_reply(session, what, read);
+        send_cached_reply(session.client(), what, read);
         co_return cache_refusal::none;
     }
-    const auto why = begin_recording(session, {std::move(key), defaults, route.node}, catalog);
-    if (session.recorded) session.recorded->versions = std::move(seen.versions);
+    const auto why = begin_recording(session.client(), session.caching(),
+                                     {std::move(key), defaults, route.node}, catalog);
+    if (session.caching().recorded) session.caching().recorded->versions = std::move(seen.versions);
     co_return why;
 }
 
 }  // namespace
 
-task<bool> answer_from_memcached(session_state& session, const unit& what, const unit_route& route)
+task<bool> answer_from_memcached(local_parts session, const unit& what, const unit_route& route)
 {
-    session.recorded = nullptr;
-    const auto read = cacheable_read_of(session, what);
+    session.caching().recorded = nullptr;
+    const auto read = cacheable_read_of(session.client(), session.work(), what);
     if (!read) co_return false;
     auto why = judge_session(session, *read);
     bool is_told = false;
     if (why == cache_refusal::none) why = co_await answer(session, what, route, is_told);
-    if (why == cache_refusal::catalog_unknown && session.work->way.has_looked_at_shared) {
+    if (why == cache_refusal::catalog_unknown && session.work().way.has_looked_at_shared) {
         // memcached has told of DDL through another pgtorii.
-        const auto text = *cacheable_read_of(session, what)->facts;
+        const auto text = *cacheable_read_of(session.client(), session.work(), what)->facts;
         const auto until =
-            session.home().loop.now() + session.client.settings->catalog_wait_timeout;
+            session.home().loop.now() + session.client().settings->catalog_wait_timeout;
         while (lacks_facts(session, text) && co_await wait_for_facts(session, text, until)) {
         }
-        if (!session.client.is_over()) why = co_await answer(session, what, route, is_told);
+        if (!session.client().is_over()) why = co_await answer(session, what, route, is_told);
     }
     if (!is_told) session.cluster().cache->count_miss(session.home().loop.index(), why);
     co_return is_told;

@@ -19,6 +19,7 @@
 #include "protocol/message.hpp"
 #include "protocol/pg_error.hpp"
 #include "routing/fact_cache.hpp"
+#include "core/session/worker/cluster_context.hpp"
 
 #include <array>
 #include <cstdint>
@@ -29,8 +30,6 @@
 #include <string_view>
 
 namespace pgtorii::core {
-
-class cluster_context;
 
 /// A client as its session knows it: the connection to it, who it is, what it wants, and what is
 /// written of it to the log. Home worker only. Small things stand together: an idle client costs
@@ -51,6 +50,13 @@ public:
     session_home& home;
     /// The cluster that the startup message has selected. Requires select_cluster().
     cluster_context& cluster() const { return *cluster_; }
+    /// The catalog of the client's database.
+    database_catalog& catalog() const
+    {
+        if (!catalog_) [[unlikely]]
+            catalog_ = cluster_->generations.of(database()).get();
+        return *catalog_;
+    }
     void select_cluster(cluster_context& selected) { cluster_ = &selected; }
     bool is_in(const cluster_context& which) const { return cluster_ == &which; }
     runtime::event_set events;
@@ -230,6 +236,7 @@ private:
     cluster_context* cluster_ = nullptr;         // null before the startup message
     std::unique_ptr<application_names> names_;   // null: both are the pool's
     std::unique_ptr<std::string> held_notices_;  // null: none
+    mutable database_catalog* catalog_ = nullptr;  // see catalog()
     runtime::deadline timeout_;
 };
 

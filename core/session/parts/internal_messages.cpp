@@ -12,33 +12,33 @@ constexpr std::string_view internal_name = "pgtorii: brings a statement";
 
 }  // namespace
 
-void send_built(session_state& session, server_link& link)
+void send_built(session_home& home, server_link& link)
 {
-    auto& built = session.home().replies;
+    auto& built = home.replies;
     link.send(built.bytes());
     built.clear();
 }
 
-void send_internal_query(session_state& session, server_link& link, std::string_view sql)
+void send_internal_query(session_home& home, server_link& link, std::string_view sql)
 {
-    always_assert(session.home().replies.is_empty());
-    session.home().replies.query(sql);
-    send_built(session, link);
+    always_assert(home.replies.is_empty());
+    home.replies.query(sql);
+    send_built(home, link);
     link.statements.erase(std::string{});
     link.ledger.expect(protocol::expected_kind::query, internal_tag, true);
 }
 
-void send_internal_sync(session_state& session, server_link& link)
+void send_internal_sync(session_home& home, server_link& link)
 {
-    session.home().replies.sync();
-    send_built(session, link);
+    home.replies.sync();
+    send_built(home, link);
     link.ledger.expect(protocol::expected_kind::sync, internal_tag, true);
 }
 
-void run_within(session_state& session, server_link& link, std::string_view sql, std::uint32_t tag)
+void run_within(session_home& home, server_link& link, std::string_view sql, std::uint32_t tag)
 {
     using protocol::expected_kind;
-    auto& out = session.home().replies;
+    auto& out = home.replies;
     // One that has failed has left it there.
     out.close_statement(internal_name);
     out.parse(internal_name, sql).bind(internal_name, internal_name).execute(internal_name);
@@ -48,37 +48,36 @@ void run_within(session_state& session, server_link& link, std::string_view sql,
         link.ledger.expect(kind, tag, true);
 }
 
-void parse_within(session_state& session, server_link& link, std::string_view sql)
+void parse_within(session_home& home, server_link& link, std::string_view sql)
 {
     using protocol::expected_kind;
-    session.home()
-        .replies.close_statement(internal_name)
+    home.replies.close_statement(internal_name)
         .parse(internal_name, sql)
         .close_statement(internal_name);
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::close})
         link.ledger.expect(kind, internal_tag, true);
 }
 
-void close_on_link(session_state& session, server_link& link, const std::string& name)
+void close_on_link(session_home& home, server_link& link, const std::string& name)
 {
-    session.home().replies.close_statement(name);
-    send_built(session, link);
+    home.replies.close_statement(name);
+    send_built(home, link);
     link.note_close_sent(name);
     link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
 }
 
-void ask_for_replies(session_state& session, server_link& link)
+void ask_for_replies(session_home& home, unit_at_work& work, server_link& link)
 {
-    if (!session.work->now.take_flush()) return;
-    session.home().replies.flush();
-    send_built(session, link);
+    if (!work.now.take_flush()) return;
+    home.replies.flush();
+    send_built(home, link);
 }
 
-void leave_shared_transaction(session_state& session, server_link& link)
+void leave_shared_transaction(session_home& home, server_link& link)
 {
     link.in_shared_transaction = false;
     link.transaction_settings = 0;
-    send_internal_query(session, link, "ROLLBACK");
+    send_internal_query(home, link, "ROLLBACK");
 }
 
 }  // namespace pgtorii::core

@@ -81,6 +81,8 @@ public:
     link_list links;
     /// The client proved itself to one server: that link is all it has.
     bool is_exclusive = false;
+    int balanced_node = -1;  ///< The session's load balance node, or -1.
+
     bool shares_links() const
     {
         return client_.mode != config::pool_mode::session && !is_exclusive;

@@ -20,8 +20,15 @@
 
 namespace pgtorii::core {
 
-/// What a client's session knows and holds. The files of this room are functions on it, each file
-/// with one job, and each knows only those below it (test/layering.py).
+/// What a session has for the query cache. Both are null if there is nothing.
+struct cache_state {
+    std::unique_ptr<recording> recorded;     ///< The current answer, which may be cached.
+    std::unique_ptr<pending_writes> writes;  ///< The tables that the transaction has written.
+};
+
+/// All parts of a client's session. Only the request loop and the entries of stages that drive
+/// other stages name this type (test/layering.py). Other functions take the parts that they use,
+/// one by one or as a view of stage_parts.hpp.
 ///
 /// Invariants:
 /// - Only one link owes replies to the client at a time; what other links owe is ours and
@@ -45,40 +52,14 @@ struct session_state {
     causal_reads causal{client, lease};
     core::idle_time idle_time{client};
     client_stream stream;
-    int balanced_node = -1;  ///< Its load balance node.
     core::doubts doubts;
-    database_catalog* known_catalog = nullptr;  ///< See catalog().
     /// Of the unit at hand; null only while the session waits for one.
     std::unique_ptr<unit_at_work> work;
-    // For the query cache; null: nothing.
-    std::unique_ptr<recording> recorded;     ///< The answer at hand, which may be kept.
-    std::unique_ptr<pending_writes> writes;  ///< Of the transaction.
+    cache_state caching;
 
     session_home& home() const { return client.home; }
     /// Requires that the login has read the startup message.
     cluster_context& cluster() const { return client.cluster(); }
-    /// Of its database.
-    database_catalog& catalog()
-    {
-        if (!known_catalog) [[unlikely]]
-            known_catalog = cluster().generations.of(client.database()).get();
-        return *known_catalog;
-    }
-    /// As the last ReadyForQuery told it: I, T or E.
-    char status() const { return transaction.status(); }
-    /// The client keeps something open.
-    bool is_open() const { return status() != 'I' || transaction.is_in_unit(); }
-    /// What it has on the primary can't be made again elsewhere. What code of users may have left
-    /// there, and an audit would look for, does not count.
-    bool is_bound() const { return lease.is_exclusive || pinning.is_certain(); }
-    /// A link is of no use any more.
-    void drop(server_link& link)
-    {
-        work->lost_error = nullptr;
-        work->portals.forget(link.node());
-        lease.drop(link);
-        client.is_in_message = lease.is_message_under_way();
-    }
 };
 
 }  // namespace pgtorii::core

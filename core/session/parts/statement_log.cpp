@@ -6,11 +6,11 @@
 
 namespace pgtorii::core {
 
-void log_replies(session_state& session, server_link& link, std::span<const std::byte> bytes)
+void log_replies(client& client, const unit_at_work& work, server_link& link,
+                 std::span<const std::byte> bytes)
 {
-    auto& client = session.client;
     const auto how = client.settings->log_backend_messages;
-    if (how == config::message_detail::none || session.work->own.is_at_work) return;
+    if (how == config::message_detail::none || work.own.is_at_work) return;
     const auto name_of = [](char type) {
         return protocol::name_of(protocol::direction::from_server, type);
     };
@@ -30,14 +30,13 @@ void log_replies(session_state& session, server_link& link, std::span<const std:
     }
 }
 
-void write_node_statement(session_state& session, const server_link& link, std::string_view prefix,
-                          std::string_view text)
+void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
+                          std::string_view prefix, std::string_view text)
 {
-    auto& client = session.client;
     if (client.settings->log_per_node_statement) {
         client.log_asked(fmt::format("DB node id: {} backend pid: {} statement: {}{}", link.node(),
                                      link.backend_pid, prefix, text),
-                         fmt::format("route: {}", routing::text_of(session.work->way.reason)));
+                         fmt::format("route: {}", routing::text_of(work.way.reason)));
     }
     if (client.settings->notice_per_node_statement) {
         const auto message =

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -8,16 +8,17 @@ namespace pgtorii::core {
 
 /// What log_backend_messages writes of a server's messages. Those that answer our own queries are
 /// left out.
-void log_replies(session_state& session, server_link& link, std::span<const std::byte> bytes);
+void log_replies(client& client, const unit_at_work& work, server_link& link,
+                 std::span<const std::byte> bytes);
 /// For log_per_node_statement and notice_per_node_statement.
-void write_node_statement(session_state& session, const server_link& link, std::string_view prefix,
-                          std::string_view text);
-inline void log_node_statement(session_state& session, const server_link& link,
+void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
+                          std::string_view prefix, std::string_view text);
+inline void log_node_statement(client& client, const unit_at_work& work, const server_link& link,
                                std::string_view prefix, std::string_view text)
 {
-    const auto& settings = *session.client.settings;
+    const auto& settings = *client.settings;
     if (settings.log_per_node_statement || settings.notice_per_node_statement)
-        write_node_statement(session, link, prefix, text);
+        write_node_statement(client, work, link, prefix, text);
 }
 
 }  // namespace pgtorii::core

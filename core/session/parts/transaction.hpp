@@ -45,6 +45,8 @@ public:
         is_in_unit_ = false;
     }
     bool is_in_unit() const { return is_in_unit_; }
+    /// A transaction block or a request is open.
+    bool is_open() const { return status() != 'I' || is_in_unit_; }
     /// Nothing of it is on the node where it began; -1: nor is it known where it will be.
     void move_unit(int node) { unit_node_ = node; }
     /// The node that had the writes of the last unit, or of this one.

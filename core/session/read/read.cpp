@@ -16,16 +16,16 @@ constexpr std::chrono::milliseconds rest_wait{5};
 
 }  // namespace
 
-unit read_request(session_state& session)
+unit read_request(read_parts session)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     // A reply that the client has not taken yet comes before more work, so that what waits is
     // bounded.
-    if (!client.output.is_empty() || session.lease.is_message_under_way()) return {};
+    if (!client.output.is_empty() || session.lease().is_message_under_way()) return {};
     for (;;) {
         const auto present = client.input.bytes();
         const auto next =
-            session.stream.next(present, *client.settings, session.transaction.is_in_unit());
+            session.stream().next(present, *client.settings, session.transaction().is_in_unit());
         using enum client_stream::step::kind;
         switch (next.what) {
         case serve: return next.found;
@@ -35,7 +35,7 @@ unit read_request(session_state& session)
         case drop: client.input.consume(next.bytes); break;
         case answer:
             client.input.consume(next.bytes);
-            session.home().replies.ready_for_query(session.status());
+            session.home().replies.ready_for_query(session.transaction().status());
             client.send_replies();
             if (!client.output.is_empty()) return {};
             break;
@@ -46,12 +46,12 @@ unit read_request(session_state& session)
     }
 }
 
-unit next_segment(session_state& session, server_link& link)
+unit next_segment(read_parts session, server_link& link)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     for (;;) {
         const auto present = client.input.bytes();
-        if (const auto count = session.stream.take_dropped(present.size())) {
+        if (const auto count = session.stream().take_dropped(present.size())) {
             client.input.consume(count);
             continue;
         }
@@ -68,16 +68,16 @@ unit next_segment(session_state& session, server_link& link)
             // Data that was sent before the server has asked for it waits for that. A standby never
             // asks.
             const bool may_copy =
-                link.node() == session.lease.main_node() && !link.ledger.is_skipping();
+                link.node() == session.lease().main_node() && !link.ledger.is_skipping();
             if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
-                ask_for_replies(session, link);
+                ask_for_replies(session.home(), session.work(), link);
                 return {};
             }
             if (is_copy_rest || (link.ledger.is_skipping() && header->type != 'S')) {
-                session.stream.drop(header->total());
+                session.stream().drop(header->total());
                 continue;
             }
-            const auto found = session.stream.next_extended(present, *client.settings, true);
+            const auto found = session.stream().next_extended(present, *client.settings, true);
             if (found.type != unit::kind::none) return found;
             wanted = client_stream::wanted_bytes(present.size(), *client.settings);
         }
@@ -85,29 +85,28 @@ unit next_segment(session_state& session, server_link& link)
     }
 }
 
-void note_rare_events(session_state& session, std::uint32_t events)
+void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::uint32_t events)
 {
-    auto& lease = session.lease;
     if (events & event_cancel_sent) lease.forget_cancels();
     // Who comes later has them released himself: see idle_leases.
-    if (events & event_keeping && lease.links.empty() && session.cluster().links.has_waiters())
+    if (events & event_keeping && lease.links.empty() && client.cluster().links.has_waiters())
         lease.forget_numbers();
-    if (events & event_evicted && session.idle_time.is_now()) session.idle_time.evict();
-    if (events & event_limits && session.idle_time.is_now()) {
-        session.idle_time.end();
-        session.client.take_settings();
+    if (events & event_evicted && idle_time.is_now()) idle_time.evict();
+    if (events & event_limits && idle_time.is_now()) {
+        idle_time.end();
+        client.take_settings();
     }
 }
 
-task<> wait_for_rest(session_state& session)
+task<> wait_for_rest(idle_parts session)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     runtime::deadline pause{client.events, event_pause};
     session.home().loop.arm(pause, rest_wait);
     const auto events = co_await client.wait();
     client.note(events);
-    note_idle(session, events);
-    session.stream.note_pause(pause.has_passed() && (events & event_client_in) == 0);
+    note_idle(client, session.lease(), session.idle_time(), events);
+    session.stream().note_pause(pause.has_passed() && (events & event_client_in) == 0);
 }
 
 }  // namespace pgtorii::core

@@ -17,50 +17,53 @@ namespace {
 
 /// In the middle of a unit all that has come was sent on, and what comes next is the client's.
 /// COPY data is not waited for with a limit, as Pgpool-II does not.
-bool is_waiting_for_client(const session_state& session, const server_link& link)
+bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work,
+                           const server_link& link)
 {
-    return session.work->now.is_open_ended() && session.stream.passing_bytes() == 0 &&
+    return work.now.is_open_ended() && stream.passing_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.output.is_empty();
 }
 
 /// Before a wait for more of a unit, or for its answer.
-void note_waiting(session_state& session, server_link& link)
+void note_waiting(idle_parts session, server_link& link)
 {
     // A segment that ends without a Flush, since its client has paused: the server keeps the end of
     // a long row, and the next segment waits for that.
-    if (session.work->now.is_segmented() && link.skip_bytes > 0) ask_for_replies(session, link);
-    if (!is_waiting_for_client(session, link)) return;
+    if (session.work().now.is_segmented() && link.skip_bytes > 0)
+        ask_for_replies(session.home(), session.work(), link);
+    if (!is_waiting_for_client(session.stream(), session.work(), link)) return;
     if (link.ledger.is_settled()) {
-        session.idle_time.begin(session.is_open());
-    } else if (session.idle_time.is_limited(session.is_open())) {
-        ask_for_replies(session, link);  // else a statement that is done looks like one at work
+        session.idle_time().begin(session.transaction().is_open());
+    } else if (session.idle_time().is_limited(session.transaction().is_open())) {
+        ask_for_replies(session.home(), session.work(),
+                        link);  // else a statement that is done looks like one at work
     }
 }
 
 /// Moves what can be moved of a unit. False: the link is lost.
-bool pump_request(session_state& session, server_link& link)
+bool pump_request(connection_parts session, server_link& link)
 {
-    const auto& now = session.work->now;
+    const auto& now = session.work().now;
     // What the server says may open the unit again: it takes COPY data, or skips what is to come.
     if (!now.is_open_ended() && !pump_replies(session, link)) return false;
     return !now.is_open_ended() || pump(session, link);
 }
 
 /// Returns whether the client has sent a cancel request.
-bool forward_cancel(session_state& session, server_link& link)
+bool forward_cancel(client& client, lease& lease, server_link& link)
 {
-    if (!session.client.wants_cancel) return false;
-    session.client.wants_cancel = false;
-    session.lease.cancel(link);
+    if (!client.wants_cancel) return false;
+    client.wants_cancel = false;
+    lease.cancel(link);
     return true;
 }
 
-void end_wait(session_state& session, relay_state& state)
+void end_wait(idle_parts session, relay_state& state)
 {
-    if (session.idle_time.is_too_long(session.is_open()))
+    if (session.idle_time().is_too_long(session.transaction().is_open()))
         state.now = relay_state::status::timed_out;
     else
-        (void)forward_cancel(session, *state.link);
+        (void)forward_cancel(session.client(), session.lease(), *state.link);
 }
 
 /// Goes on at `link`, or ends the relay if that is null.
@@ -71,17 +74,18 @@ void continue_at(relay_state& state, server_link* link)
 }
 
 /// A standby has refused the request, or is down, before the client received any of the answer.
-task<> retry(session_state& session, relay_state& state, const unit& what)
+task<> retry(connection_parts session, relay_state& state, const unit& what)
 {
-    if (session.client.is_over())
+    if (session.client().is_over())
         state.now = relay_state::status::done;
     else
         continue_at(state, co_await retry_on_primary(session, what));
 }
 
-task<> retry_after_loss(session_state& session, relay_state& state, const unit& what)
+task<> retry_after_loss(connection_parts session, relay_state& state, const unit& what)
 {
-    if (co_await may_retry_after_loss(session, *state.link))
+    if (co_await may_retry_after_loss(session.client(), session.lease(), session.work(),
+                                      *state.link))
         co_await retry(session, state, what);
     else
         state.now = relay_state::status::link_lost;
@@ -92,7 +96,7 @@ task<> relay_segment(session_state& session, relay_state& state)
 {
     auto& client = session.client;
     auto& link = *state.link;
-    if (may_take_segment(session, link)) {
+    if (may_take_segment(client, link)) {
         const auto segment = co_await serve_segment(session, link);
         if (segment.link != &link || segment.was_there) co_return continue_at(state, segment.link);
         if (client.is_over()) {
@@ -101,9 +105,9 @@ task<> relay_segment(session_state& session, relay_state& state)
         }
     }
     note_waiting(session, link);
-    if (forward_cancel(session, link)) co_return;
+    if (forward_cancel(client, session.lease, link)) co_return;
     if (session.work->now.is_segmented() && session.stream.has_begun_unit(client.input.size()) &&
-        may_take_segment(session, link)) {
+        may_take_segment(client, link)) {
         co_await wait_for_rest(session);
         end_wait(session, state);
     } else {
@@ -128,14 +132,14 @@ task<> relay(session_state& session, relay_state& state, const unit& what)
         }
         if (work.now.is_segmented()) return relay_segment(session, state);
         note_waiting(session, link);
-    } while (forward_cancel(session, link));
+    } while (forward_cancel(session.client, session.lease, link));
     return {};
 }
 
 void take_relay_events(session_state& session, relay_state& state, std::uint32_t events)
 {
     session.client.note(events);
-    note_idle(session, events);
+    note_idle(session.client, session.lease, session.idle_time, events);
     end_wait(session, state);
 }
 

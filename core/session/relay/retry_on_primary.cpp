@@ -4,6 +4,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
@@ -17,9 +18,8 @@ using runtime::task;
 
 namespace {
 
-std::string_view text_of_retried(const session_state& session)
+std::string_view text_of_retried(const unit_at_work& work)
 {
-    auto& work = *session.work;
     if (work.now.is_query()) {
         const auto body = work.repair.messages().substr(protocol::frame_header::size);
         return body.substr(0, body.find('\0'));
@@ -31,27 +31,27 @@ std::string_view text_of_retried(const session_state& session)
 
 }  // namespace
 
-task<bool> may_retry_after_loss(session_state& session, server_link& link)
+task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
-    auto& work = *session.work;
-    const bool is_down = work.repair.may_run_again() && co_await is_gone(session, link.node());
-    if (session.client.is_over() || (!is_down && !work.repair.is_due())) co_return false;
+    const bool is_down =
+        work.repair.may_run_again() && co_await is_gone(client, lease, link.node());
+    if (client.is_over() || (!is_down && !work.repair.is_due())) co_return false;
     work.repair.be_due();
-    session.drop(link);
+    drop_link(client, lease, work, link);
     co_return true;
 }
 
-task<server_link*> retry_on_primary(session_state& session, const unit& what)
+task<server_link*> retry_on_primary(connection_parts session, const unit& what)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     const auto messages = work.repair.begin_again();
-    session.recorded = nullptr;
+    session.caching().recorded = nullptr;
     work.way.plain_read = nullptr;  // if it was thought to be one
     client.log(config::message_level::debug1,
-               "a read that a standby could not serve is run again on the primary");
+               "retrying a read on the primary because a standby could not serve it");
     // Nothing of it is on the primary that there was when it began, and another one may be there.
-    session.transaction.move_unit(-1);
+    session.transaction().move_unit(-1);
     unit_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
@@ -59,14 +59,14 @@ task<server_link*> retry_on_primary(session_state& session, const unit& what)
     auto* const link = co_await check_out_link(session, route);
     if (client.is_over()) co_return nullptr;
     if (!link) {
-        end_writes(session);  // that were announced
-        session.home().replies.ready_for_query(session.status());
+        end_writes(client, session.doubts(), session.caching());  // that were announced
+        session.home().replies.ready_for_query(session.transaction().status());
         client.send_replies();
         co_return nullptr;
     }
-    begin_unit(session);
+    begin_unit(work);
     work.now.send_to(link->node());
-    session.transaction.move_unit(link->node());
+    session.transaction().move_unit(link->node());
     if (what.type == unit::kind::query) {
         send_query(session, *link, what, messages);
     } else {
@@ -75,10 +75,10 @@ task<server_link*> retry_on_primary(session_state& session, const unit& what)
     co_return link;
 }
 
-void remember_refusal(session_state& session)
+void remember_refusal(const client& client, const session_record& record, const unit_at_work& work)
 {
-    if (!session.work->now.has_failed() && !session.client.is_over())
-        remember_write(session, text_of_retried(session));
+    if (!work.now.has_failed() && !client.is_over())
+        remember_write(client, record, text_of_retried(work));
 }
 
 }  // namespace pgtorii::core

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -11,10 +11,11 @@ namespace pgtorii::core {
 /// The link was lost before it had answered anything that the client has seen: to a server that is
 /// down, or after its refusal. Where only this connection has ended, the statement itself may be
 /// the cause, or somebody's wish. True: the unit is to be run again, and the link is gone.
-runtime::task<bool> may_retry_after_loss(session_state& session, server_link& link);
+runtime::task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work,
+                                         server_link& link);
 /// Runs the unit again on the primary. Null: that can't be, and the client has been told.
-runtime::task<server_link*> retry_on_primary(session_state& session, const unit& what);
+runtime::task<server_link*> retry_on_primary(connection_parts session, const unit& what);
 /// The primary has run what a standby has refused since it writes: that is remembered.
-void remember_refusal(session_state& session);
+void remember_refusal(const client& client, const session_record& record, const unit_at_work& work);
 
 }  // namespace pgtorii::core

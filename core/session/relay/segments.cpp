@@ -24,17 +24,17 @@ namespace {
 
 /// Waits until a link has answered all that was sent of a unit that goes on elsewhere. False: it is
 /// lost, or has refused something, or the session is over.
-task<bool> settle(session_state& session, server_link& link)
+task<bool> settle(connection_parts session, server_link& link)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
-    ask_for_replies(session, link);
+    ask_for_replies(session.home(), session.work(), link);
     bool goes_on = true;
     for (;;) {
         goes_on = pump_replies(session, link) && !client.is_over();
         if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
         client.note(co_await client.wait());
-        if (std::exchange(client.wants_cancel, false)) session.lease.cancel(link);
+        if (std::exchange(client.wants_cancel, false)) session.lease().cancel(link);
     }
     // Found again by the caller's next pump.
     if (!goes_on && !client.is_over()) link.is_lost = true;
@@ -43,9 +43,9 @@ task<bool> settle(session_state& session, server_link& link)
 
 /// The link for a segment that `link` can't serve. Null: there is none, and the client has been
 /// told (or is gone).
-task<server_link*> link_elsewhere(session_state& session, unit_route& route)
+task<server_link*> link_elsewhere(connection_parts session, unit_route& route)
 {
-    auto* there = session.lease.link_to(route.node);
+    auto* there = session.lease().link_to(route.node);
     const bool is_of_unit = there && there->ledger.awaits_sync() && there->ledger.is_settled();
     if (!is_of_unit) there = ready_link(session, route.node);
     if (!there) there = co_await make_link_ready(session, route);
@@ -54,19 +54,20 @@ task<server_link*> link_elsewhere(session_state& session, unit_route& route)
 
 }  // namespace
 
-bool may_take_segment(const session_state& session, const server_link& link)
+bool may_take_segment(const client& client, const server_link& link)
 {
-    return session.client.output.is_empty() && link.output.size() < server_link::output_bytes_max &&
+    return client.output.is_empty() && link.output.size() < server_link::output_bytes_max &&
            link.ledger.size() < ledger_size_max && link.skip_bytes == 0;
 }
 
-task<served_segment> serve_segment(session_state& session, server_link& link)
+task<served_segment> serve_segment(connection_parts session, server_link& link)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     const served_segment nothing{&link, false};
     const served_segment stopped{&link, true};
-    session.work->way.has_waited = false;
-    if (is_record_behind(session, link) && !co_await settle(session, link)) co_return stopped;
+    session.work().way.has_waited = false;
+    if (is_record_behind(session.work(), link) && !co_await settle(session, link))
+        co_return stopped;
     auto more = next_segment(session, link);
     switch (more.type) {
     case unit::kind::none: co_return nothing;
@@ -97,7 +98,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
     if (route.node != link.node()) {
         // After an error the segment is dropped with the rest.
         if (!co_await settle(session, link)) co_return stopped;
-        if (more.bytes == 0) need_statements_of_query(session);
+        if (more.bytes == 0) need_statements_of_query(client, session.record(), session.work());
         there = co_await link_elsewhere(session, route);
         if (client.is_over()) co_return nothing;
         if (!there) {
@@ -105,7 +106,7 @@ task<served_segment> serve_segment(session_state& session, server_link& link)
             co_return served_segment{};
         }
     }
-    session.work->way.reason = route.choice.reason;
+    session.work().way.reason = route.choice.reason;
     send_request(session, *there, more);
     co_return served_segment{there, true};
 }

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -16,8 +16,8 @@ struct served_segment {
 };
 
 /// More of a unit may be sent to its link: what it owes, and what waits to be sent, is bounded.
-bool may_take_segment(const session_state& session, const server_link& link);
+bool may_take_segment(const client& client, const server_link& link);
 /// Serves the next segment of the unit at work, when it is there.
-runtime::task<served_segment> serve_segment(session_state& session, server_link& link);
+runtime::task<served_segment> serve_segment(connection_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -22,34 +22,38 @@ namespace {
 
 /// A Query that came inside an extended unit: `bytes` hold what is there of it. Before it goes to
 /// the server, the statements that it may name are made those of this session.
-void prepare_query_within(session_state& session, server_link& link,
-                          std::span<const std::byte> bytes, bool is_whole)
+void prepare_query_within(pin_parts session, server_link& link, std::span<const std::byte> bytes,
+                          bool is_whole)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
     if (is_whole) {
-        analyze(session, body.substr(0, body.find('\0')));
+        analyze(session.client(), work, body.substr(0, body.find('\0')));
     } else {
         work.facts = session.home().unreadable_facts;
     }
-    if (link.ledger.is_skipping() || session.status() == 'E') return;
-    for (const auto& name : foreign_statements(session, link, *work.facts))
-        close_on_link(session, link, name);
-    if (must_discard_sequences(session, link, work.facts)) discard_sequences_within(session, link);
+    if (link.ledger.is_skipping() || session.transaction().status() == 'E') return;
+    for (const auto& name :
+         foreign_statements(session.record(), session.lease(), work, link, *work.facts))
+        close_on_link(session.home(), link, name);
+    if (must_discard_sequences(session, link, work.facts))
+        discard_sequences_within(session.home(), link);
     work.needed_statements.clear();
-    for (const auto& each : work.facts->statements) need_statement(session, each);
+    for (const auto& each : work.facts->statements)
+        need_statement(session.client(), session.record(), work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
-        if (lacks_statement(session, link, *each, each->name)) replay_within(session, link, *each);
+        if (lacks_statement(session.record(), link, *each, each->name))
+            replay_within(session.home(), session.record(), session.transaction(), link, *each);
     }
 }
 
-void note_query_within(session_state& session, server_link& link, std::span<const std::byte> bytes,
+void note_query_within(send_parts session, server_link& link, std::span<const std::byte> bytes,
                        bool is_whole)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
     if (!is_whole) {
-        session.record.tracker.pin();
+        session.record().tracker.pin();
         pin(session, "a text longer than analyze_bytes_max");
     }
     note_sent(session, link, work.facts);
@@ -62,18 +66,18 @@ void note_query_within(session_state& session, server_link& link, std::span<cons
 }
 
 /// How much of a message must be there before it can be passed on: all of it when we look into it.
-std::size_t needed_bytes(const session_state& session, protocol::frame_header header)
+std::size_t needed_bytes(const client& client, protocol::frame_header header)
 {
     if (header.type == 'd' || header.type == 'f') return protocol::frame_header::size;
-    if (header.total() <= whole_bytes_max(*session.client.settings)) return header.total();
+    if (header.total() <= whole_bytes_max(*client.settings)) return header.total();
     // A Bind or Parse that is too long to be kept is known by the names at its head.
     return std::min(header.total(), head_bytes_max);
 }
 
 /// All the COPY data that is there at once.
-void forward_copy_data(session_state& session, server_link& link, protocol::frame_header first)
+void forward_copy_data(client& client, client_stream& stream, server_link& link,
+                       protocol::frame_header first)
 {
-    auto& client = session.client;
     const auto present = client.input.bytes();
     auto run = first.total();
     ++client.copy_data_count;
@@ -86,15 +90,15 @@ void forward_copy_data(session_state& session, server_link& link, protocol::fram
     const auto there = std::min(run, present.size());
     link.is_corked = false;
     link.send(present.first(there));
-    session.stream.begin_passing(run - there);
+    stream.begin_passing(run - there);
     client.input.consume(there);
 }
 
 /// One message of an open-ended unit. False: it ends the session.
-bool forward_message(session_state& session, server_link& link, protocol::frame_header header)
+bool forward_message(send_parts session, server_link& link, protocol::frame_header header)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     const auto present = client.input.bytes();
     const auto there = std::min(present.size(), header.total());
     const bool is_whole = there == header.total();
@@ -104,7 +108,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         client.log_received(present.first(there));
         client.is_gone = true;
         return false;
-    case 'd': forward_copy_data(session, link, header); return true;
+    case 'd': forward_copy_data(client, session.stream(), link, header); return true;
     case 'c':
     case 'f':
         client.log_received(present.first(there));
@@ -114,7 +118,7 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
     case 'Q':
         client.log_received(present.first(there));
         // A Query inside an extended unit ends it.
-        if (session.lease.links.size() > 1) end_request_elsewhere(session, &link);
+        if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
         prepare_query_within(session, link, present.first(there), is_whole);
         link.ledger.expect(protocol::expected_kind::query);
         note_query_within(session, link, present.first(there), is_whole);
@@ -133,32 +137,33 @@ bool forward_message(session_state& session, server_link& link, protocol::frame_
         if (is_whole) {
             read_item(session, header, 0, item);
         } else {
-            item = read_item_head(session, header);
+            item = read_item_head(client, session.record(), work, header);
         }
-        apply_item(session, item);
+        apply_item(work, item);
         work.portals.place(link.node());
         prepare_item(session, link, item, {});
-        expect_item(session, link, item, link.node() != session.lease.main_node());
+        expect_item(session, link, item, link.node() != session.lease().main_node());
         is_written = is_renamed(item);
-        if (is_written) write_renamed(session, link, item, client.input.bytes().first(there));
+        if (is_written)
+            write_renamed(session.home(), link, item, client.input.bytes().first(there));
         // Behind the last byte of a function call only its answer is to come, as behind a Query.
         if (header.type == 'F' && !is_whole) work.now.sent_query(true);
         break;
     }
     }
     if (!is_written) link.send(client.input.bytes().first(there));
-    session.stream.begin_passing(header.total() - there);
+    session.stream().begin_passing(header.total() - there);
     client.input.consume(there);
     return true;
 }
 
 /// Passes on the client's messages of a unit that is not over: the rest of a long statement, an
 /// extended unit served as it comes, COPY data. Whether anything was moved.
-bool forward_client(session_state& session, server_link& link)
+bool forward_client(send_parts session, server_link& link)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
-    auto& stream = session.stream;
+    auto& work = session.work();
+    auto& client = session.client();
+    auto& stream = session.stream();
     bool has_moved = false;
     while (work.now.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
            link.ledger.size() < ledger_size_max && !client.is_gone) {
@@ -181,7 +186,7 @@ bool forward_client(session_state& session, server_link& link)
         }
         const auto header = protocol::peek_header(present);
         if (header && (client.check_message(*header) || header->type == 'p')) {
-            if (!session.lease.is_message_under_way()) client.refuse_message(*header);
+            if (!session.lease().is_message_under_way()) client.refuse_message(*header);
             client.is_ending = true;
             break;
         }
@@ -191,11 +196,11 @@ bool forward_client(session_state& session, server_link& link)
             stream.drop(header->total());
             continue;
         }
-        if (header && depends_on_record(header->type) && is_record_behind(session, link)) {
-            ask_for_replies(session, link);
+        if (header && depends_on_record(header->type) && is_record_behind(work, link)) {
+            ask_for_replies(session.home(), work, link);
             break;
         }
-        const auto needed = header ? needed_bytes(session, *header) : protocol::frame_header::size;
+        const auto needed = header ? needed_bytes(client, *header) : protocol::frame_header::size;
         if (present.size() < needed) {
             if (!client.read_more(needed)) break;
             continue;
@@ -209,15 +214,15 @@ bool forward_client(session_state& session, server_link& link)
     }
     // What does not fit is found again by pump. A Sync has gone to other links of the unit, too,
     // and nothing else would send it off.
-    for (const auto& each : session.lease.links) (void)each->flush();
+    for (const auto& each : session.lease().links) (void)each->flush();
     return has_moved;
 }
 
 }  // namespace
 
-bool pump(session_state& session, server_link& link)
+bool pump(connection_parts session, server_link& link)
 {
-    const auto& now = session.work->now;
+    const auto& now = session.work().now;
     return pump_link(session, link, [&] {
         return now.is_streaming() && link.output.size() < server_link::output_bytes_max &&
                forward_client(session, link);

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
@@ -11,6 +11,6 @@ inline constexpr std::size_t ledger_size_max = 50'000;
 
 /// Moves what can be moved between the client and `link` now, in both directions. False: the link
 /// is lost.
-bool pump(session_state& session, server_link& link);
+bool pump(connection_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -7,10 +7,10 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<bool> finish_internal(session_state& session, server_link& link)
+task<bool> finish_internal(query_parts session, server_link& link)
 {
-    auto& client = session.client;
-    auto& own = session.work->own;
+    auto& client = session.client();
+    auto& own = session.work().own;
     own.has_failed = false;
     own.value.clear();
     own.error.reset();
@@ -25,9 +25,9 @@ task<bool> finish_internal(session_state& session, server_link& link)
     co_return goes_on && !own.has_failed;
 }
 
-task<bool> run_internal(session_state& session, server_link& link, std::string_view sql)
+task<bool> run_internal(query_parts session, server_link& link, std::string_view sql)
 {
-    send_internal_query(session, link, sql);
+    send_internal_query(session.home(), link, sql);
     co_return co_await finish_internal(session, link);
 }
 

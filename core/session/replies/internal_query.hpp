@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/task.hpp"
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 #include <string_view>
 
@@ -12,8 +12,8 @@ namespace pgtorii::core {
 
 /// Waits until all that was sent for ourselves has been answered. False: it failed, or the link is
 /// lost.
-runtime::task<bool> finish_internal(session_state& session, server_link& link);
+runtime::task<bool> finish_internal(query_parts session, server_link& link);
 /// Runs a query and waits for its end.
-runtime::task<bool> run_internal(session_state& session, server_link& link, std::string_view sql);
+runtime::task<bool> run_internal(query_parts session, server_link& link, std::string_view sql);
 
 }  // namespace pgtorii::core

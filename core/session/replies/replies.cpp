@@ -69,19 +69,18 @@ constexpr bool is_inspected(char type)
 }
 
 /// The first column of a row of our own query.
-void note_internal_value(session_state& session, std::span<const std::byte> body)
+void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
 {
     if (body.size() < 6) return;
     const auto length = protocol::read_uint32(body.data() + 2);
     if (length > body.size() - 6) return;  // NULL has all bits set
-    session.work->own.value.assign(reinterpret_cast<const char*>(body.data()) + 6, length);
+    work.own.value.assign(reinterpret_cast<const char*>(body.data()) + 6, length);
 }
 
 /// A server has told what a statement gives.
-void note_described(session_state& session, server_link& link, char type,
+void note_described(unit_at_work& work, server_link& link, char type,
                     std::span<const std::byte> body, const protocol::step& what)
 {
-    auto& work = *session.work;
     using protocol::expected_kind;
     if (what.kind != expected_kind::describe_statement &&
         what.kind != expected_kind::describe_portal) {
@@ -105,10 +104,9 @@ void note_described(session_state& session, server_link& link, char type,
 
 /// Whether the report of application_name that has come is that of a RESET. PostgreSQL 13 reports
 /// while the statement runs, later versions at the end of the unit.
-bool reports_reset(session_state& session, const protocol::step& reply)
+bool reports_reset(unit_at_work& work, const protocol::step& reply)
 {
     using routing::setting_change;
-    auto& work = *session.work;
     const routing::statement_facts* running = nullptr;
     if (reply.kind == protocol::expected_kind::execute) {
         const auto* const statement = work.executes.find(reply.tag);
@@ -125,14 +123,12 @@ bool reports_reset(session_state& session, const protocol::step& reply)
 
 /// It is no part of session_settings: where links are shared, RESET leads a server to the name of
 /// whoever has opened the link, and its reports tell at any time what it has.
-bool on_application_name(session_state& session, server_link& link, std::string_view value,
-                         const protocol::step& reply)
+bool on_application_name(client& client, const lease& lease, unit_at_work& work, server_link& link,
+                         std::string_view value, const protocol::step& reply)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
     link.application_name = value;
-    if (work.own.is_at_work || &link != session.lease.main_link()) return false;
-    const bool is_reset = reports_reset(session, reply) && client.pool->shares_names;
+    if (work.own.is_at_work || &link != lease.main_link()) return false;
+    const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto now = is_reset ? client.start_name() : value;
     if (now == client.application_name()) return false;
     if (is_reset) {
@@ -146,51 +142,52 @@ bool on_application_name(session_state& session, server_link& link, std::string_
 }
 
 /// A session that has sent a notification itself knows it by the process id that it was told.
-bool on_notification(session_state& session, const server_link& link,
+bool on_notification(const client& client, unit_at_work& work, const server_link& link,
                      std::span<const std::byte> body)
 {
     if (body.size() < sizeof link.backend_pid) return true;
     const auto sender = protocol::read_uint32(body.data());
-    if (sender != link.backend_pid && sender != session.client.pid) return true;
+    if (sender != link.backend_pid && sender != client.pid) return true;
     // Somebody else who has the client's number by chance gets another.
-    const auto shown = sender == link.backend_pid ? session.client.pid : link.backend_pid;
+    const auto shown = sender == link.backend_pid ? client.pid : link.backend_pid;
     const std::array number{std::byte(shown >> 24), std::byte(shown >> 16), std::byte(shown >> 8),
                             std::byte(shown)};
     protocol::message_buffer told;
     told.head('A', static_cast<std::uint32_t>(body.size() + 4));
     told.raw(number).raw(body.subspan(number.size()));
-    session.work->told_instead.assign(reinterpret_cast<const char*>(told.bytes().data()),
-                                      told.bytes().size());
+    work.told_instead.assign(reinterpret_cast<const char*>(told.bytes().data()),
+                             told.bytes().size());
     return false;
 }
 
 /// ParameterStatus: told to the client, but for what only says that this server is a standby, or
 /// what our own work does.
-bool on_parameter(session_state& session, server_link& link, std::span<const std::byte> body,
+bool on_parameter(reply_parts session, server_link& link, std::span<const std::byte> body,
                   const protocol::step& reply)
 {
     const auto told = protocol::read_parameter_status(body);
     if (!told) return false;
     if (told->name == "application_name")
-        return on_application_name(session, link, told->value, reply);
-    session.lease.note_role(link.node(), told->name, told->value);
+        return on_application_name(session.client(), session.lease(), session.work(), link,
+                                   told->value, reply);
+    session.lease().note_role(link.node(), told->name, told->value);
     // Before a Sync, also one of ours, servers report what the client's statements have changed.
     const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
-    if (session.work->own.is_at_work || is_ours) return false;
-    session.client.note_parameter(told->name, told->value);
+    if (session.work().own.is_at_work || is_ours) return false;
+    session.client().note_parameter(told->name, told->value);
     if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
-        note_text_setting_changed(session);
-    const bool is_main = &link == session.lease.main_link();
+        note_text_setting_changed(session.record(), session.lease());
+    const bool is_main = &link == session.lease().main_link();
     const bool tells_role =
         told->name == "in_hot_standby" || told->name == "default_transaction_read_only";
     return is_main || !tells_role;
 }
 
 /// A statement has been completed by its server: its effects on the session hold.
-void on_completed(session_state& session, server_link& link, const protocol::step& what,
+void on_completed(reply_parts session, server_link& link, const protocol::step& what,
                   std::span<const std::byte> body)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     const auto apply = [&](const routing::statement_facts& facts, std::string_view text) {
         const auto tag = protocol::read_command_complete(body);  // none: an empty statement
         apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
@@ -214,12 +211,12 @@ void on_completed(session_state& session, server_link& link, const protocol::ste
 /// The end of the unit (or of a statement's implicit transaction). Whether the client is told now:
 /// not when a reader has failed inside a transaction, whose part on the primary has to be failed
 /// first, nor when the server has to be asked about the catalog.
-bool on_ready(session_state& session, server_link& link, char status)
+bool on_ready(reply_parts session, server_link& link, char status)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
-    auto& record = session.record;
-    auto& transaction = session.transaction;
+    auto& work = session.work();
+    auto& client = session.client();
+    auto& record = session.record();
+    auto& transaction = session.transaction();
     // What was sent but never confirmed is not there.
     work.parses.for_each([&link](const prepared_ptr& each) {
         if (!each) return;
@@ -232,7 +229,7 @@ bool on_ready(session_state& session, server_link& link, char status)
     work.parses.clear();
     if (status == 'E') work.portals.bring_back();
     work.portals.forget_journal();
-    const bool is_main = &link == session.lease.main_link();
+    const bool is_main = &link == session.lease().main_link();
     if (work.now.has_failed_on_main() && !is_main) {
         work.now.hold_ready_for_abort();
         return false;
@@ -262,23 +259,24 @@ bool on_ready(session_state& session, server_link& link, char status)
     }
     // Before the client is told: another session may be told by it.
     const bool has_ended = status == 'I' || work.now.has_ended_transaction;
-    const bool is_held =
-        has_ended && is_main && session.doubts.are_open() && close_verdicts(session, link, status);
+    const bool is_held = has_ended && is_main && session.doubts().are_open() &&
+                         close_verdicts(session, link, status);
     if (record.tracker.unit_changes_schema()) {
-        session.catalog().changed();
-        if (has_ended && std::exchange(session.doubts.of_defaults, false))
+        session.client().catalog().changed();
+        if (has_ended && std::exchange(session.doubts().of_defaults, false))
             session.cluster().links.forget_welcomes();
     }
-    if (session.writes && has_ended && !is_held) end_writes(session);
+    if (session.caching().writes && has_ended && !is_held)
+        end_writes(session.client(), session.doubts(), session.caching());
     if (has_ended && transaction.touches_data) {
-        session.causal.note_touched();
+        session.causal().note_touched();
         // Behind AND CHAIN, what else the unit held may be in the new transaction.
         transaction.touches_data = status != 'I' && !record.tracker.unit_is_single();
     }
     // The server has had the name already that RESET leads to there.
     if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
         client.set_application_name(client.start_name());
-    if (!record.tracker.published().is_empty()) note_published(session);
+    if (!record.tracker.published().is_empty()) note_published(session.client(), session.record());
     if (is_main && (link.settings_version == version_before || work.now.settings_changed) &&
         link.settings_version != record.settings.version()) {
         link.settings_version = record.settings.version();
@@ -288,23 +286,23 @@ bool on_ready(session_state& session, server_link& link, char status)
     if (before != 'I' && (status == 'I' || work.now.has_ended_transaction)) {
         transaction.is_fixed = false;
         transaction.reader_has_queried = false;
-        for (const auto& each : session.lease.links) {
+        for (const auto& each : session.lease().links) {
             if (each->in_shared_transaction && each.get() != &link)
-                leave_shared_transaction(session, *each);
+                leave_shared_transaction(session.home(), *each);
         }
     }
     return !is_held;
 }
 
 /// Takes note of a reply. Whether it is for the client.
-bool on_reply(session_state& session, server_link& link, char type, std::span<const std::byte> body,
+bool on_reply(reply_parts session, server_link& link, char type, std::span<const std::byte> body,
               const protocol::step& reply)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     const bool is_ours = reply.what == protocol::verdict::swallow || work.repair.is_due();
     switch (type) {
     case 'D':
-        if (is_ours) note_internal_value(session, body);
+        if (is_ours) note_internal_value(work, body);
         return !is_ours;
     case 'Z': {
         const auto status = protocol::read_ready_for_query(body);
@@ -312,7 +310,7 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         link.status = *status;
         link.note_unit_end(work.now.has_failed());
         if (work.now.has_failed())
-            link.custom_names.doubt(link.names_before, session.record.custom_names);
+            link.custom_names.doubt(link.names_before, session.record().custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_ours) return false;
         return on_ready(session, link, *status);
@@ -324,29 +322,29 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
         if (!is_ours) on_completed(session, link, reply, {});
         return !is_ours;
     case 'T':
-    case 'n': note_described(session, link, type, body, reply); return !is_ours;
+    case 'n': note_described(work, link, type, body, reply); return !is_ours;
     case '1':
         work.parses.answered(reply.tag, [&](const prepared_ptr& made) {
-            if (!is_ours && made) session.record.prepared.add(made);
+            if (!is_ours && made) session.record().prepared.add(made);
         });
         return !is_ours;
     case '2':
         work.bound.answered(reply.tag, [&](const prepared_ptr& bound) {
             work.portals.note_answered('B', reply.tag);
-            if (!is_ours && bound) session.record.prepared.note_reading(bound);
+            if (!is_ours && bound) session.record().prepared.note_reading(bound);
         });
         return !is_ours;
     case '3':
         work.closes.answered(reply.tag, [&](const prepared_ptr& closed) {
             work.portals.note_answered('C', reply.tag);
-            if (!is_ours && closed) note_closed(session, *closed);
+            if (!is_ours && closed) note_closed(session.record(), session.lease(), *closed);
         });
         return !is_ours;
     case 's': work.executes.answered(reply.tag); return !is_ours;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
     case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(body);
-    case 'A': return on_notification(session, link, body);
+    case 'A': return on_notification(session.client(), work, link, body);
     case 'G':
         // COPY ... FROM STDIN: the client's data belongs to this unit; an extended one still needs
         // a Sync behind it.
@@ -358,32 +356,31 @@ bool on_reply(session_state& session, server_link& link, char type, std::span<co
 
 /// For log_backend_messages. What the client is told of the log comes before its ReadyForQuery:
 /// behind that, it reads no more until its next request.
-void pass_and_log(session_state& session, server_link& link, std::span<const std::byte> passed,
-                  std::span<const std::byte> logged)
+void pass_and_log(client& client, cache_state& caching, unit_at_work& work, server_link& link,
+                  std::span<const std::byte> passed, std::span<const std::byte> logged)
 {
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
     constexpr std::size_t ready_bytes = ready_header.size() + 1;
     const bool ends_ready = link.ledger.is_idle() && link.skip_bytes == 0 &&
                             passed.size() >= ready_bytes &&
                             protocol::as_text(passed.last(ready_bytes)).starts_with(ready_header);
-    pass(session, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
-    log_replies(session, link, logged);
+    pass(client, caching, work, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
+    log_replies(client, work, link, logged);
     if (!ends_ready) return;
-    auto& client = session.client;
     client.is_in_message = false;
     client.release_notices();
     client.is_in_message = true;
-    pass(session, passed.last(ready_bytes));
+    pass(client, caching, work, passed.last(ready_bytes));
 }
 
 /// Walks over a run of the link's replies, forwards what is the client's, and tells how far it
 /// came; the rest (less than a message that must be seen whole) is to be presented again. Nullopt:
 /// a misfit.
-std::optional<std::size_t> scan_replies(session_state& session, server_link& link,
+std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
                                         std::span<const std::byte> bytes)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     std::size_t at = 0;
     std::size_t run = 0;  // [run, at) is the client's
     if (link.skip_bytes > 0) {
@@ -391,7 +388,7 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
         link.skip_bytes -= at;
         if (!link.skip_is_forwarded) run = at;
         if (link.skip_bytes == 0 && client.has_held_notices()) {
-            pass(session, bytes.subspan(run, at - run));
+            pass(client, session.caching(), work, bytes.subspan(run, at - run));
             run = at;
             client.is_in_message = false;
             client.release_notices();
@@ -411,8 +408,8 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
             bytes.subspan(at + protocol::frame_header::size, there - protocol::frame_header::size);
         const auto reply = link.ledger.on_message(header->type, body);
         if (reply.what == protocol::verdict::misfit) {
-            pass(session, bytes.subspan(run, at - run));
-            log_replies(session, link,
+            pass(client, session.caching(), work, bytes.subspan(run, at - run));
+            log_replies(client, work, link,
                         bytes.subspan(first, at + protocol::frame_header::size - first));
             client.log(
                 config::message_level::error,
@@ -420,15 +417,15 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
                             protocol::name_of(protocol::direction::from_server, header->type)));
             return std::nullopt;
         }
-        if (work.repair.may_run_again() && ends_hold(header->type)) release_held(session);
+        if (work.repair.may_run_again() && ends_hold(header->type)) release_held(client, work);
         const bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
                                     ? true
                                     : on_reply(session, link, header->type, body, reply);
         if (!is_clients) {
-            pass(session, bytes.subspan(run, at - run));
+            pass(client, session.caching(), work, bytes.subspan(run, at - run));
             run = at + there;
             if (!work.told_instead.empty()) {
-                pass(session, std::as_bytes(std::span{work.told_instead}));
+                pass(client, session.caching(), work, std::as_bytes(std::span{work.told_instead}));
                 work.told_instead.clear();
             }
         }
@@ -441,16 +438,18 @@ std::optional<std::size_t> scan_replies(session_state& session, server_link& lin
     }
     // Not in the loop: it is the way of every row.
     if (client.settings->log_backend_messages == config::message_detail::none)
-        pass(session, bytes.subspan(run, at - run));
+        pass(client, session.caching(), work, bytes.subspan(run, at - run));
     else
-        pass_and_log(session, link, bytes.subspan(run, at - run), bytes.subspan(first, at - first));
+        pass_and_log(client, session.caching(), work, link, bytes.subspan(run, at - run),
+                     bytes.subspan(first, at - first));
     return at;
 }
 
 }  // namespace
 
-bool read_replies(session_state& session, server_link& link)
+bool reply_reader::read(server_link& link) const
 {
+    auto& session = *session_;
     auto& client = session.client;
     const auto scratch = session.home().loop.scratch();
     const auto carried = link.carry.size();
@@ -470,16 +469,16 @@ bool read_replies(session_state& session, server_link& link)
     return true;
 }
 
-bool pump_replies(session_state& session, server_link& link)
+bool pump_replies(query_parts session, server_link& link)
 {
     return pump_link(session, link, [] { return false; });
 }
 
-bool pump_internal(session_state& session, server_link& link)
+bool pump_internal(query_parts session, server_link& link)
 {
-    session.work->own.is_at_work = true;
+    session.work().own.is_at_work = true;
     const bool goes_on = pump_replies(session, link);
-    session.work->own.is_at_work = false;
+    session.work().own.is_at_work = false;
     return goes_on;
 }
 

@@ -30,60 +30,60 @@ std::string with_own_name(std::span<const std::byte> error, const prepared_state
 /// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
 /// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
 /// Its query goes to the primary from now on, and the client is told that it may try again.
-void report_cursor_on_standby(session_state& session, const server_link& link,
-                              const protocol::error_fields& said)
+void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
+                              const server_link& link, const protocol::error_fields& said)
 {
-    const auto away = session.work->portals.statements_away(link.node());
-    if (away.empty() || session.client.settings->repair_memory_size == 0) return;
+    const auto away = work.portals.statements_away(link.node());
+    if (away.empty() || client.settings->repair_memory_size == 0) return;
     for (const auto& each : away) {
-        if (each) remember_write(session, each->text);
+        if (each) remember_write(client, record, each->text);
     }
     auto told = said.to_error();
     told.sqlstate = "40001";
     told.detail = "A cursor that was opened by the protocol is on a standby.";
     told.hint = "Run the transaction again: its cursor will be on the primary.";
-    session.work->tell_instead(told);
-    session.client.note_error(told.sqlstate);
+    work.tell_instead(told);
+    client.note_error(told.sqlstate);
 }
 
 /// A server ends the connection. Whether the client hears it in the server's words.
-bool on_end(session_state& session, server_link& link, const protocol::error_fields& said)
+bool on_end(reply_parts session, server_link& link, const protocol::error_fields& said)
 {
     link.is_message_cut = true;  // no Terminate: nobody is there to read it
-    const bool is_main = &link == session.lease.main_link();
+    const bool is_main = &link == session.lease().main_link();
     // The server may end, or only this connection: see lose_link.
     const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
     if (is_unclear) session.cluster().report_shutdown(link.node());
     // The session's transaction_timeout ends it on any server. A standby's idle timeouts do not:
     // the session may have been at work on another server.
     const bool ends_session =
-        is_main ? !is_unclear : said.sqlstate == "25P04" && !session.work->repair.is_due();
-    if (ends_session && !session.work->own.is_at_work && session.transaction.is_in_unit()) {
-        if (session.work->repair.may_run_again()) release_held(session);
-        session.client.has_said_goodbye = true;
-        session.client.note_error(said.sqlstate.value_or(""));
+        is_main ? !is_unclear : said.sqlstate == "25P04" && !session.work().repair.is_due();
+    if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_unit()) {
+        if (session.work().repair.may_run_again()) release_held(session.client(), session.work());
+        session.client().has_said_goodbye = true;
+        session.client().note_error(said.sqlstate.value_or(""));
         return true;
     }
     // The session can do without this link, or says so itself.
-    session.work->lost_error = std::make_unique<protocol::pg_error>(said.to_error());
+    session.work().lost_error = std::make_unique<protocol::pg_error>(said.to_error());
     return false;
 }
 
-void on_refusal_of_primary(session_state& session, const server_link& link,
-                           const protocol::error_fields& said)
+void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
+                           const server_link& link, const protocol::error_fields& said)
 {
     // It is in recovery, and so not what the view says; or the statement writes in a way that the
     // text does not show.
-    if (said.sqlstate == "25006") session.cluster().report_trouble(link.node());
-    if (said.sqlstate == "34000") report_cursor_on_standby(session, link, said);
+    if (said.sqlstate == "25006") client.cluster().report_trouble(link.node());
+    if (said.sqlstate == "34000") report_cursor_on_standby(client, record, work, link, said);
 }
 
 }  // namespace
 
-bool on_error(session_state& session, server_link& link, std::span<const std::byte> body,
+bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
               const protocol::step& reply)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     const bool is_ours = reply.what == protocol::verdict::swallow;
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
@@ -99,30 +99,31 @@ bool on_error(session_state& session, server_link& link, std::span<const std::by
     }
     if (reply.is_fatal) return on_end(session, link, fields);
     if (work.repair.is_due_by(code)) return false;
-    if (work.repair.may_run_again()) release_held(session);
+    if (work.repair.may_run_again()) release_held(session.client(), work);
     if (reply.kind == protocol::expected_kind::parse && !is_ours) {
         const auto* const refused = work.parses.find(reply.tag);
         if (refused && *refused && (*refused)->name.empty())
-            session.record.prepared.remove(std::string{});
+            session.record().prepared.remove(std::string{});
     }
     work.now.fail();
-    session.client.note_error(code);
-    session.record.tracker.failed();
+    session.client().note_error(code);
+    session.record().tracker.failed();
     if (link.ledger.is_skipping()) {
         // The server drops everything up to a Sync that the client has not sent yet, a Query inside
         // the unit too.
         work.now.await_sync();
-    } else if (work.now.is_query() && session.stream.passing_bytes() == 0) {
+    } else if (work.now.is_query() && session.stream().passing_bytes() == 0) {
         work.now.end_query();  // a COPY that failed takes no more
     }
-    if (&link == session.lease.main_link()) on_refusal_of_primary(session, link, fields);
+    if (&link == session.lease().main_link())
+        on_refusal_of_primary(session.client(), session.record(), work, link, fields);
     // The schema has changed behind our back: what is prepared from now on is another statement.
     if (code == "0A000" && fields.routine == "RevalidateCachedQuery")
-        session.cluster().forget_catalog(session.client.database());
+        session.cluster().forget_catalog(session.client().database());
     if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
-        const auto lost = code == "25P02" ? session.transaction.take_untold_loss()
-                                          : session.transaction.tell_loss();
-        if (lost) report_rollback(session, *lost);
+        const auto lost = code == "25P02" ? session.transaction().take_untold_loss()
+                                          : session.transaction().tell_loss();
+        if (lost) report_rollback(session.client(), work, *lost);
     }
     if (reply.kind == protocol::expected_kind::bind) {
         const auto* const refused = work.bound.find(reply.tag);

@@ -16,23 +16,24 @@ using routing::statement_kind;
 namespace {
 
 /// FETCH, MOVE or CLOSE has been completed. No name: of all cursors.
-void note_cursor(session_state& session, std::string_view name, std::string_view tag)
+void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std::string_view name,
+                 std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
-    if (!name.empty()) return session.work->portals.close(significant_part(name));
+    if (!name.empty()) return work.portals.close(significant_part(name));
     // What is on a standby must not keep its name from another one.
-    for (const auto& link : session.lease.links) {
+    for (const auto& link : lease.links) {
         if (link->in_shared_transaction && link->ledger.is_idle())
-            send_internal_query(session, *link, "CLOSE ALL");
+            send_internal_query(home, *link, "CLOSE ALL");
     }
-    session.work->portals.close_all();
+    work.portals.close_all();
 }
 
 /// SET or RESET. What RESET leads application_name to, each server tells by itself.
-void note_setting(session_state& session, const routing::statement_facts& facts)
+void note_setting(unit_at_work& work, const routing::statement_facts& facts)
 {
     using routing::setting_change;
-    auto& now = session.work->now;
+    auto& now = work.now;
     now.settings_changed = true;
     const bool is_name = facts.name == "application_name";
     if (facts.change == setting_change::set || facts.change == setting_change::set_local) {
@@ -44,27 +45,28 @@ void note_setting(session_state& session, const routing::statement_facts& facts)
 
 }  // namespace
 
-void note_published(session_state& session)
+void note_published(const client& client, const session_record& record)
 {
-    const bool is_wanted = session.client.rules()->parameters().disable_load_balance_on_write ==
+    const bool is_wanted = client.rules()->parameters().disable_load_balance_on_write ==
                            config::write_effect::dml_adaptive_global;
     if (is_wanted)
-        session.cluster().tables.note(session.client.database(), session.record.tracker.published(),
-                                      session.home().loop.now());
+        client.cluster().tables.note(client.database(), record.tracker.published(),
+                                     client.home.loop.now());
 }
 
-void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,
+void apply_effects(reply_parts session, server_link& link, const routing::statement_facts& facts,
                    std::string_view text, std::string_view tag)
 {
-    auto& work = *session.work;
-    auto& record = session.record;
+    auto& work = session.work();
+    auto& record = session.record();
     bool makes_state = false;  // that only this server has
     switch (facts.kind) {
     case statement_kind::commit:
     case statement_kind::prepare_transaction:
         if (tag == "ROLLBACK") {
             // No driver looks at the tag of its COMMIT.
-            if (const auto lost = session.transaction.take_end()) report_rollback(session, *lost);
+            if (const auto lost = session.transaction().take_end())
+                report_rollback(session.client(), work, *lost);
             record.settings.rolled_back();
         } else {
             record.settings.committed();
@@ -74,7 +76,7 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
         work.portals.forget_elsewhere(link.node());
         break;
     case statement_kind::rollback:
-        (void)session.transaction.take_end();
+        (void)session.transaction().take_end();
         record.settings.rolled_back();
         work.now.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());
@@ -82,18 +84,24 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     // Portals may be gone here: what isn't known is the primary's, and may be anything. Those of a
     // standby are older than all savepoints, behind which no standby reads.
     case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
-    case statement_kind::cursor: note_cursor(session, facts.name, tag); break;
+    case statement_kind::cursor:
+        note_cursor(session.home(), session.lease(), work, facts.name, tag);
+        break;
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
-    case statement_kind::prepare: note_prepared(session, link, facts.name, text); break;
+    case statement_kind::prepare:
+        note_prepared(session.client(), record, link, facts.name, text);
+        break;
     case statement_kind::execute:
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
-            record.prepared.note_reading(as_read_now(session, run));
+            record.prepared.note_reading(as_read_now(session.client(), record, run));
         break;
     case statement_kind::ddl:
-        session.doubts.of_defaults |= tag == "ALTER ROLE" || tag == "ALTER DATABASE";
+        session.doubts().of_defaults |= tag == "ALTER ROLE" || tag == "ALTER DATABASE";
         break;
-    case statement_kind::deallocate: forget_statements(session, link, facts.name); break;
+    case statement_kind::deallocate:
+        forget_statements(record, session.lease(), work, link, facts.name);
+        break;
     case statement_kind::discard:
         if (facts.name != "plans") break;
         link.note_plans_discarded();
@@ -102,27 +110,27 @@ void apply_effects(session_state& session, server_link& link, const routing::sta
     default: break;
     }
     if (facts.change == routing::setting_change::discard_all) {
-        forget_statements(session, link, {});
-        session.lease.forget_numbers();
-        session.pinning.forget_state();
+        forget_statements(record, session.lease(), work, link, {});
+        session.lease().forget_numbers();
+        session.pinning().forget_state();
         // What was sent behind it in the same unit may have pinned anew.
-        if (!work.now.pins) session.pinning.unpin();
+        if (!work.now.pins) session.pinning().unpin();
         if (record.tracker.unit_is_single()) {
             link.doubt = routing::doubt::none;
-            session.doubts.of_namespace = session.doubts.has_temporary = false;
+            session.doubts().of_namespace = session.doubts().has_temporary = false;
         }
     }
     const bool may_tell_names = facts.change != routing::setting_change::none ||
                                 facts.calls_set_config || facts.effects_unknown ||
                                 facts.kind == statement_kind::execute;
     if (may_tell_names) {
-        for_each_part(session, facts, [&](const auto& each) {
-            record.custom_names.add(each, session.client.identity());
+        for_each_part(record, work, facts, [&](const auto& each) {
+            record.custom_names.add(each, session.client().identity());
         });
     }
     record.tracker.completed(facts, tag);
     pin_for_completed(session, link, facts, makes_state);
-    if (facts.change != routing::setting_change::none) note_setting(session, facts);
+    if (facts.change != routing::setting_change::none) note_setting(work, facts);
     const bool is_select = facts.kind == statement_kind::select;
     record.settings.completed(facts, is_select ? std::string_view{facts.value} : text, true);
 }

@@ -1,15 +1,15 @@
 #pragma once
 
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {
 
 // What statements that servers have completed have changed for the session.
 
 /// Tables that are written and committed, for readers of other sessions (dml_adaptive_global).
-void note_published(session_state& session);
+void note_published(const client& client, const session_record& record);
 /// A statement has been completed.
-void apply_effects(session_state& session, server_link& link, const routing::statement_facts& facts,
+void apply_effects(reply_parts session, server_link& link, const routing::statement_facts& facts,
                    std::string_view text, std::string_view tag);
 
 }  // namespace pgtorii::core

@@ -16,21 +16,21 @@ using routing::target;
 namespace {
 
 /// A part of this unit has gone to the primary outside of an explicit transaction, or inside one.
-bool has_begun_on_main(session_state& session)
+bool has_begun_on_main(const transaction& transaction, const lease& lease)
 {
-    if (!session.transaction.is_in_unit()) return false;
-    const auto* const primary = session.lease.main_link();
+    if (!transaction.is_in_unit()) return false;
+    const auto* const primary = lease.main_link();
     return primary && primary->ledger.awaits_sync();
 }
 
-place place_of(session_state& session, const prepared_ptr& statement)
+place place_of(route_parts session, const prepared_ptr& statement)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     if (!statement || !statement->facts) {
         return {.what = place::kind::main, .why = {target::primary, reason::unparsed}};
     }
     if (statement == work.judged) return work.judged_place;
-    if (const int node = node_of_cursor(session, *statement->facts); node >= 0) {
+    if (const int node = node_of_cursor(session.lease(), work, *statement->facts); node >= 0) {
         return {.what = place::kind::at_node,
                 .node = node,
                 .why = {target::primary, reason::portal_place}};
@@ -48,7 +48,7 @@ place place_of(session_state& session, const prepared_ptr& statement)
 }
 
 /// Where one message of a unit has to be served.
-place place_of(session_state& session, const unit_item& item)
+place place_of(route_parts session, const unit_item& item)
 {
     const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
     if (item.is_broken) return main;
@@ -56,7 +56,7 @@ place place_of(session_state& session, const unit_item& item)
     case 'H': return {};
     case 'S':
         // The unit's Sync is answered where its writes are.
-        return has_begun_on_main(session) ? main : place{};
+        return has_begun_on_main(session.transaction(), session.lease()) ? main : place{};
     case 'P':
         // A server that has the statement of that name refuses another one: the primary, since what
         // it has may be a write.
@@ -68,7 +68,7 @@ place place_of(session_state& session, const unit_item& item)
         if (item.type == 'C') return {};
         return place_of(session, item.statement);
     }
-    const auto* const opened = session.work->portals.find(item.name);
+    const auto* const opened = session.work().portals.find(item.name);
     // A name that is taken: the server that has the portal refuses another one.
     const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
     if (item.type == 'B' && !is_taken) return place_of(session, item.statement);
@@ -79,9 +79,9 @@ place place_of(session_state& session, const unit_item& item)
             .why = {target::primary, reason::portal_place}};
 }
 
-int execute_count(const session_state& session, const unit& what)
+int execute_count(const client& client, const unit& what)
 {
-    const auto bytes = session.client.input.bytes();
+    const auto bytes = client.input.bytes();
     int count = 0;
     for (std::size_t at = 0; at < what.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
@@ -93,12 +93,12 @@ int execute_count(const session_state& session, const unit& what)
 
 /// Reads messages up to the first that another server has to serve, or that depends on what a
 /// server makes of an earlier one. `has_work`: something is asked of a server.
-place read_segment(session_state& session, unit& what, bool& has_work)
+place read_segment(route_parts session, unit& what, bool& has_work)
 {
     place where;
     bool has_changed_record = false;
-    auto& items = session.work->items;
-    const auto bytes = session.client.input.bytes();
+    auto& items = session.work().items;
+    const auto bytes = session.client().input.bytes();
     for (std::size_t at = 0; at < what.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         bool is_next = has_changed_record && depends_on_record(header.type);
@@ -107,7 +107,7 @@ place read_segment(session_state& session, unit& what, bool& has_work)
             read_item(session, header, at, item);
             auto wish = place_of(session, item);
             // Where the primary's node is meant by its number, it is the primary all the same.
-            if (wish.what == place::kind::at_node && wish.node == session.lease.main_node())
+            if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
                 wish.what = place::kind::main;
             is_next = !where.narrow(wish);
             if (is_next) items.pop_back();
@@ -121,37 +121,37 @@ place read_segment(session_state& session, unit& what, bool& has_work)
         at += header.total();
         const auto& item = items.back();
         if ((item.type != 'S' && item.type != 'C') || item.is_broken) has_work = true;
-        keep_name(session, item);
-        apply_item(session, item);
-        has_changed_record |= changes_record(session, item);
+        keep_name(session.work(), item);
+        apply_item(session.work(), item);
+        has_changed_record |= changes_record(session.record(), item);
     }
     return where;
 }
 
 }  // namespace
 
-unit_route route_extended(session_state& session, unit& what)
+unit_route route_extended(route_parts session, unit& what)
 {
-    auto& work = *session.work;
-    const bool is_first = !session.transaction.is_in_unit();
-    work.way.is_pipeline = !is_first || !what.has_end || execute_count(session, what) > 1;
+    auto& work = session.work();
+    const bool is_first = !session.transaction().is_in_unit();
+    work.way.is_pipeline = !is_first || !what.has_end || execute_count(session.client(), what) > 1;
     work.names.begin_segment();
     bool has_work = !what.is_whole || what.type == unit::kind::function_call;
     auto where = read_segment(session, what, has_work);
     // Outside a transaction a Sync or a Close of a statement asks nothing of a server.
     if (is_first && !has_work && what.has_end &&
-        (session.status() == 'I' || !session.lease.main_link())) {
+        (session.transaction().status() == 'I' || !session.lease().main_link())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
     const bool runs_code = std::ranges::any_of(work.items, [](const unit_item& item) {
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
-    if (is_first && runs_code) need_statements_of_sql(session);
+    if (is_first && runs_code) need_statements_of_sql(session.record(), work);
     // What is too long, or no message of the extended protocol, is the next segment's business.
     if (what.bytes > 0) what.is_whole = true;
     work.way.has_end = is_first && what.has_end;
     unit_route route;
-    if (!what.is_whole || has_begun_on_main(session))
+    if (!what.is_whole || has_begun_on_main(session.transaction(), session.lease()))
         where.what = std::max(where.what, place::kind::main);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};

@@ -10,31 +10,30 @@ namespace pgtorii::core {
 
 /// Starts the routing of a new request. Its later segments, and routing after a wait, go on from
 /// there.
-inline void begin_routing(session_state& session)
+inline void begin_routing(causal_reads& causal, unit_at_work& work)
 {
-    auto& way = session.work->way;
+    auto& way = work.way;
     way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
-    session.causal.take_ticket();
+    causal.take_ticket();
 }
 
 /// Shortens `what` to its first segment if no single node can serve all of it. The route is final
 /// unless must_wait() is true of it.
-inline unit_route route_request(session_state& session, unit& what,
-                                const analyzed_request& analyzed)
+inline unit_route route_request(route_parts session, unit& what, const analyzed_request& analyzed)
 {
     using enum analyzed_request::kind;
     switch (analyzed.what) {
     case query: return route_query(session, analyzed.sql);
     case long_query: return resolve(session, {routing::target::primary, routing::reason::unparsed});
     case single_read:
-        return resolve(session, judge(session, session.work->facts, analyzed.sql, true));
+        return resolve(session, judge(session, session.work().facts, analyzed.sql, true));
     case messages: break;
     }
     return route_extended(session, what);
 }
 
 /// Both stages, for a segment and for a request that has waited.
-inline unit_route analyze_and_route(session_state& session, unit& what)
+inline unit_route analyze_and_route(route_parts session, unit& what)
 {
     return route_request(session, what, analyze_request(session, what));
 }

@@ -20,59 +20,62 @@ namespace {
 /// The session's load balance node: drawn when it begins, when the last one is not fit any more,
 /// and for each statement outside of transactions under statement_level_load_balance (routing.md,
 /// section 6).
-void choose_balanced_node(session_state& session)
+void choose_balanced_node(route_parts session)
 {
-    auto& client = session.client;
+    auto& client = session.client();
     auto& home = session.home();
     // Inside a transaction the reader that has joined goes on: another one would be one more
     // participant.
     const bool draws_anew = client.settings->statement_level_load_balance &&
-                            session.status() == 'I' && !session.transaction.is_in_unit();
+                            session.transaction().status() == 'I' &&
+                            !session.transaction().is_in_unit();
     const auto draw = [&home] {
         return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
     };
-    if ((draws_anew && !std::exchange(session.work->way.has_drawn, true)) ||
-        !is_fit(session, session.balanced_node)) {
+    if ((draws_anew && !std::exchange(session.work().way.has_drawn, true)) ||
+        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node)) {
         const auto* const wish = client.rules()->redirect(
             client.login_user(), client.login_database(), client.login_application());
-        session.balanced_node = routing::choose_node(*session.cluster().view, wish, draw());
+        session.lease().balanced_node = routing::choose_node(*session.cluster().view, wish, draw());
     }
-    if (!client.settings->prefer_lower_delay_standby || session.status() != 'I' ||
-        !is_fit(session, session.balanced_node))
+    if (!client.settings->prefer_lower_delay_standby || session.transaction().status() != 'I' ||
+        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node))
         return;
     const auto& node =
-        session.cluster().view->nodes[static_cast<std::size_t>(session.balanced_node)];
+        session.cluster().view->nodes[static_cast<std::size_t>(session.lease().balanced_node)];
     if (node.id == session.cluster().view->primary || !client.rules()->is_late(node)) return;
     const int nearer =
         routing::choose_least_delayed(*session.cluster().view, *client.rules(), draw());
-    if (nearer >= 0) session.balanced_node = nearer;
+    if (nearer >= 0) session.lease().balanced_node = nearer;
 }
 
 /// The node for the read at hand: the load balance node, or another standby that has replayed what
 /// the read must see.
-void choose_reader(session_state& session)
+void choose_reader(route_parts session)
 {
     choose_balanced_node(session);
-    session.work->way.reader_node = session.balanced_node;
-    if (!session.causal.is_on() || !is_fit(session, session.balanced_node) ||
-        session.balanced_node == session.cluster().view->primary)
+    session.work().way.reader_node = session.lease().balanced_node;
+    if (!session.causal().is_on() ||
+        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node) ||
+        session.lease().balanced_node == session.cluster().view->primary)
         return;
-    if (session.causal.has_replayed(session.balanced_node) || session.status() != 'I' ||
-        session.transaction.is_in_unit())
+    if (session.causal().has_replayed(session.lease().balanced_node) ||
+        session.transaction().status() != 'I' || session.transaction().is_in_unit())
         return;
     for (const auto& node : session.cluster().view->nodes) {
         const bool may_serve = node.id != session.cluster().view->primary && node.weight > 0 &&
-                               is_fit(session, node.id) && !session.client.rules()->is_late(node);
-        if (!may_serve || !session.causal.has_replayed(node.id)) continue;
-        session.work->way.reader_node = node.id;
+                               is_fit(session.cluster(), session.lease(), node.id) &&
+                               !session.client().rules()->is_late(node);
+        if (!may_serve || !session.causal().has_replayed(node.id)) continue;
+        session.work().way.reader_node = node.id;
         return;
     }
 }
 
 /// A query whose content is judged: the only kind that the catalog is asked for.
-bool is_balancing_query(const session_state& session, const routing::query_facts& facts)
+bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
 {
-    if (session.lease.is_exclusive || facts.is_multi()) return false;
+    if (lease.is_exclusive || facts.is_multi()) return false;
     switch (facts.first().kind) {
     case routing::statement_kind::select:
     case routing::statement_kind::copy_to:
@@ -83,35 +86,38 @@ bool is_balancing_query(const session_state& session, const routing::query_facts
     }
 }
 
-routing::session_traits traits_for(session_state& session, const routing::query_facts_ptr& facts,
+routing::session_traits traits_for(route_parts session, const routing::query_facts_ptr& facts,
                                    std::string_view sql, const routing::query_facts_ptr& prepared,
                                    bool is_extended)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     auto& home = session.home();
     choose_reader(session);
-    auto known = session.record.tracker.traits();
+    auto known = session.record().tracker.traits();
     known.session_pinned =
-        known.session_pinned || !session.record.settings.is_certain() ||
-        session.lease.is_exclusive ||
-        (is_primary_in_doubt(session) && (work.way.has_audited || !may_check_primary(session)));
-    known.password_unknown = session.lease.is_exclusive;
+        known.session_pinned || !session.record().settings.is_certain() ||
+        session.lease().is_exclusive ||
+        (is_primary_in_doubt(session.lease(), session.doubts()) &&
+         (work.way.has_audited ||
+          !may_check_primary(session.record(), session.transaction(), session.lease())));
+    known.password_unknown = session.lease().is_exclusive;
     known.is_extended = is_extended;
     known.in_pipeline =
         is_extended && work.way.is_pipeline &&
-        session.client.settings->pin_unknown_functions != config::unknown_function_policy::trust;
+        session.client().settings->pin_unknown_functions != config::unknown_function_policy::trust;
     known.prepared = prepared.get();
     known.catalog = catalog_of(session, facts, prepared);
     known.balanced_node = work.way.reader_node;
-    known.is_remembered_write =
-        !session.cluster().repaired.is_empty() && is_remembered_write(session, sql);
-    known.is_not_replayed = session.causal.is_on() && is_fit(session, work.way.reader_node) &&
+    known.is_remembered_write = !session.cluster().repaired.is_empty() &&
+                                is_remembered_write(session.client(), session.record(), sql);
+    known.is_not_replayed = session.causal().is_on() &&
+                            is_fit(session.cluster(), session.lease(), work.way.reader_node) &&
                             work.way.reader_node != session.cluster().view->primary &&
-                            !session.causal.has_replayed(work.way.reader_node);
-    if (session.client.rules()->parameters().disable_load_balance_on_write ==
+                            !session.causal().has_replayed(work.way.reader_node);
+    if (session.client().rules()->parameters().disable_load_balance_on_write ==
         config::write_effect::dml_adaptive_global) {
         known.table_clock = &session.cluster().tables;
-        known.database = session.client.database();
+        known.database = session.client().database();
         known.now = home.loop.now();
     }
     return known;
@@ -119,134 +125,136 @@ routing::session_traits traits_for(session_state& session, const routing::query_
 
 }  // namespace
 
-bool is_fit(const session_state& session, int node)
+bool is_fit(cluster_context& cluster, const lease& lease, int node)
 {
-    return node >= 0 && static_cast<std::size_t>(node) < session.cluster().view->nodes.size() &&
-           session.cluster().view->nodes[static_cast<std::size_t>(node)].is_valid() &&
-           node != session.cluster().view->leaving && !session.lease.avoids(node);
+    return node >= 0 && static_cast<std::size_t>(node) < cluster.view->nodes.size() &&
+           cluster.view->nodes[static_cast<std::size_t>(node)].is_valid() &&
+           node != cluster.view->leaving && !lease.avoids(node);
 }
 
-const routing::catalog_facts* catalog_of(session_state& session,
+const routing::catalog_facts* catalog_of(analysis_parts session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared)
 {
-    if (!is_balancing_query(session, *facts)) return nullptr;
+    if (!is_balancing_query(session.lease(), *facts)) return nullptr;
     const auto kind = facts->first().kind;
     const bool is_name =
         kind == routing::statement_kind::execute || kind == routing::statement_kind::deallocate;
     if (is_name && !prepared) return nullptr;
     const auto& content = routing::content_of(is_name ? prepared : facts);
-    if (!content || !session.client.pool) return nullptr;
+    if (!content || !session.client().pool) return nullptr;
     return facts_of(session, content);
 }
 
-routing::decision judge(session_state& session, const routing::query_facts_ptr& facts,
+routing::decision judge(route_parts session, const routing::query_facts_ptr& facts,
                         std::string_view sql, bool is_extended)
 {
-    const auto prepared = facts->names_statements ? prepared_facts(session, *facts) : nullptr;
+    const auto prepared =
+        facts->names_statements ? prepared_facts(session.record(), *facts) : nullptr;
     // What a name stands for the session alone knows for certain: each server has what it needed.
     const bool is_forgetting = prepared && !is_extended && !facts->is_multi() &&
                                facts->first().kind == routing::statement_kind::deallocate;
     if (is_forgetting) return {target::local, routing::reason::local_command};
     const auto known = traits_for(session, facts, sql, prepared, is_extended);
-    session.work->way.plain_read =
+    session.work().way.plain_read =
         routing::is_plain_read(*facts, known.catalog) ? facts.get() : nullptr;
     const auto decided =
-        routing::decide(*facts, known, *session.cluster().view, *session.client.rules());
-    if (!known.catalog && !session.work->question) {
+        routing::decide(*facts, known, *session.cluster().view, *session.client().rules());
+    if (!known.catalog && !session.work().question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
-            session.work->question = content;
+            session.work().question = content;
     }
     return decided;
 }
 
-unit_route resolve(session_state& session, routing::decision why)
+unit_route resolve(route_parts session, routing::decision why)
 {
-    auto& work = *session.work;
-    auto& lease = session.lease;
+    auto& work = session.work();
+    auto& lease = session.lease();
     unit_route route{.node = lease.main_node(), .choice = why};
     if (lease.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
     if (route.choice.target != target::balanced) return route;
-    if (!is_fit(session, work.way.reader_node)) choose_reader(session);
-    if (is_fit(session, work.way.reader_node)) route.node = work.way.reader_node;
+    if (!is_fit(session.cluster(), lease, work.way.reader_node)) choose_reader(session);
+    if (is_fit(session.cluster(), lease, work.way.reader_node)) route.node = work.way.reader_node;
     if (route.node == lease.main_node()) route.choice.target = target::primary;
     return route;
 }
 
-bool wants_primary_checked(session_state& session, const unit_route& route)
+bool wants_primary_checked(analysis_parts session, const unit_route& route)
 {
-    if (!is_primary_in_doubt(session) || !may_check_primary(session) ||
-        session.record.tracker.is_pinned_for_certain()) {
+    if (!is_primary_in_doubt(session.lease(), session.doubts()) ||
+        !may_check_primary(session.record(), session.transaction(), session.lease()) ||
+        session.record().tracker.is_pinned_for_certain()) {
         return false;
     }
-    if (route.choice.target == target::balanced) return route.node != session.lease.main_node();
-    const auto& facts = session.work->facts;
+    if (route.choice.target == target::balanced) return route.node != session.lease().main_node();
+    const auto& facts = session.work().facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
-    return is_read && session.status() == 'I' &&
+    return is_read && session.transaction().status() == 'I' &&
            (session.cluster().cache ||
             (has_others && route.choice.reason == reason::session_pinned));
 }
 
-bool has_standby_to_check(const session_state& session)
+bool has_standby_to_check(const transaction& transaction, const lease& lease)
 {
-    const auto& lease = session.lease;
     // After a failover the link to the old primary is in no doubt of this kind.
-    return !session.is_open() && !lease.is_exclusive &&
+    return !transaction.is_open() && !lease.is_exclusive &&
            std::ranges::any_of(lease.links, [](const auto& link) {
                return link->doubt != routing::doubt::none && link->is_doubt_of_standby;
            });
 }
 
-bool must_check_state(session_state& session, const unit_route& route)
+bool must_check_state(analysis_parts session, const unit_route& route)
 {
-    if (!session.doubts.of_links || session.work->way.has_audited || session.lease.is_exclusive)
+    if (!session.doubts().of_links || session.work().way.has_audited ||
+        session.lease().is_exclusive)
         return false;
-    return has_standby_to_check(session) || wants_primary_checked(session, route);
+    return has_standby_to_check(session.transaction(), session.lease()) ||
+           wants_primary_checked(session, route);
 }
 
-bool must_wait(session_state& session, const unit_route& route)
+bool must_wait(route_parts session, const unit_route& route)
 {
     if (must_check_state(session, route)) return true;
-    return !session.work->way.has_waited &&
-           (session.work->question ||
-            (route.choice.reason == reason::not_replayed && session.causal.can_wait()));
+    return !session.work().way.has_waited &&
+           (session.work().question ||
+            (route.choice.reason == reason::not_replayed && session.causal().can_wait()));
 }
 
-bool must_answer_locally(const session_state& session, const unit_route& route)
+bool must_answer_locally(const unit_at_work& work, const unit_route& route)
 {
-    return session.work->facts &&
-           session.work->facts->first().kind == routing::statement_kind::explain_route &&
+    return work.facts && work.facts->first().kind == routing::statement_kind::explain_route &&
            route.choice.target != routing::target::local;
 }
 
-int node_of_cursor(const session_state& session, const routing::query_facts& facts)
+int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts)
 {
     int node = -1;
     for (const auto& each : facts.statements) {
         const bool is_of_cursor = (each.kind == statement_kind::cursor && !each.name.empty()) ||
                                   each.kind == statement_kind::declare_cursor;
         const auto* const opened =
-            is_of_cursor ? session.work->portals.find(significant_part(each.name)) : nullptr;
-        const bool is_away = opened && opened->node != session.lease.main_node();
+            is_of_cursor ? work.portals.find(significant_part(each.name)) : nullptr;
+        const bool is_away = opened && opened->node != lease.main_node();
         if (!is_away || (node >= 0 && opened->node != node)) return -1;
         node = opened->node;
     }
     return node;
 }
 
-std::vector<std::string> explain_route(session_state& session)
+std::vector<std::string> explain_route(route_parts session)
 {
-    const auto& asked = session.work->facts->first();
+    const auto& asked = session.work().facts->first();
     if (!asked.inner) return {};
-    const auto prepared = prepared_facts(session, *asked.inner);
+    const auto prepared = prepared_facts(session.record(), *asked.inner);
     const auto known = traits_for(session, asked.inner, asked.value, prepared, false);
     const auto route = resolve(session, judge(session, asked.inner, asked.value, false));
     const auto verdicts =
-        routing::explain(*asked.inner, known, *session.cluster().view, *session.client.rules());
+        routing::explain(*asked.inner, known, *session.cluster().view, *session.client().rules());
     const bool has_node = route.choice.target != target::local;
     auto lines = routing::lines_of(route.choice, has_node ? route.node : -1, verdicts);
     const bool is_on_primary = route.choice.target != target::balanced;
@@ -257,45 +265,46 @@ std::vector<std::string> explain_route(session_state& session)
     return lines;
 }
 
-int spare_reader(session_state& session)
+int spare_reader(route_parts session)
 {
-    if (session.status() != 'I' || session.lease.is_exclusive) return -1;
+    if (session.transaction().status() != 'I' || session.lease().is_exclusive) return -1;
     for (const auto& node : session.cluster().view->nodes) {
         const bool may_serve = node.id != session.cluster().view->primary &&
-                               is_fit(session, node.id) && !node.is_closed &&
-                               !session.client.rules()->is_late(node);
-        if (may_serve && (!session.causal.is_on() || session.causal.has_replayed(node.id)))
+                               is_fit(session.cluster(), session.lease(), node.id) &&
+                               !node.is_closed && !session.client().rules()->is_late(node);
+        if (may_serve && (!session.causal().is_on() || session.causal().has_replayed(node.id)))
             return node.id;
     }
     return -1;
 }
 
-bool serve_elsewhere(session_state& session, unit_route& route)
+bool serve_elsewhere(route_parts session, unit_route& route)
 {
     const int spare = spare_reader(session);
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
-    if (route.node < 0 || route.node == session.lease.main_node())
-        route.node = session.work->way.reader_node = spare;
+    if (route.node < 0 || route.node == session.lease().main_node())
+        route.node = session.work().way.reader_node = spare;
     route.choice.target = routing::target::balanced;
     return true;
 }
 
-bool has_moved(const session_state& session, const unit_route& route, const server_link& link)
+bool has_moved(const client& client, const transaction& transaction, const lease& lease,
+               const unit_route& route, const server_link& link)
 {
-    const auto& view = *session.cluster().view;
+    const auto& view = *client.cluster().view;
     const int node = link.node();
-    const bool is_free = session.status() == 'I' && !session.lease.is_exclusive &&
-                         !session.client.is_replication &&
+    const bool is_free = transaction.status() == 'I' && !lease.is_exclusive &&
+                         !client.is_replication &&
                          route.choice.reason != routing::reason::portal_place;
     if (!is_free || node == view.primary) return false;
     if (!view.is_valid(node) || node == view.leaving) return true;
     return route.choice.target == routing::target::primary && !is_read_of_any(route.choice.reason);
 }
 
-unit_route route_query(session_state& session, std::string_view sql)
+unit_route route_query(route_parts session, std::string_view sql)
 {
-    const auto& facts = session.work->facts;
+    const auto& facts = session.work().facts;
     if (facts->is_plain_read) return resolve(session, judge(session, facts, sql, false));
     const auto& first = facts->first();
     if (first.kind == routing::statement_kind::explain_route && first.inner) {
@@ -303,7 +312,7 @@ unit_route route_query(session_state& session, std::string_view sql)
         const auto inner = resolve(session, judge(session, first.inner, first.value, false));
         if (must_wait(session, inner)) return inner;
     }
-    if (const int node = node_of_cursor(session, *facts); node >= 0)
+    if (const int node = node_of_cursor(session.lease(), session.work(), *facts); node >= 0)
         return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
     return resolve(session, judge(session, facts, sql, false));
 }

@@ -58,19 +58,18 @@ std::string_view prefix_of(char type)
     }
 }
 
-void count_statements(session_state& session, const server_link& link,
+void count_statements(cluster_context& cluster, const server_link& link,
                       const routing::query_facts& facts)
 {
-    for (const auto& each : facts.statements)
-        session.cluster().counters.count(link.node(), each.stats_class);
+    for (const auto& each : facts.statements) cluster.counters.count(link.node(), each.stats_class);
 }
 
 /// The primary comes into a unit whose reads are on other servers, and something in it sets up the
 /// transaction, or must not be in one with others. After a query PostgreSQL refuses that (25001).
-bool must_show_earlier_reads(const session_state& session, const server_link& link)
+bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
+                             const unit_at_work& work, const server_link& link)
 {
-    auto& lease = session.lease;
-    if (lease.links.size() < 2 || session.status() != 'I' || link.node() != lease.main_node() ||
+    if (lease.links.size() < 2 || transaction.status() != 'I' || link.node() != lease.main_node() ||
         link.ledger.awaits_sync()) {
         return false;
     }
@@ -78,16 +77,16 @@ bool must_show_earlier_reads(const session_state& session, const server_link& li
         return each.get() != &link && each->ledger.awaits_sync();
     });
     if (!has_parts) return false;
-    return std::ranges::any_of(session.work->items, [&session](const unit_item& item) {
+    return std::ranges::any_of(work.items, [&](const unit_item& item) {
         if (!item.statement || !item.statement->facts) return false;
         switch (item.statement->facts->first().kind) {
         case statement_kind::begin:
-        case statement_kind::set_transaction: return session.transaction.reader_has_queried;
+        case statement_kind::set_transaction: return transaction.reader_has_queried;
         case statement_kind::commit_prepared:
         case statement_kind::discard:
         case statement_kind::maintenance:
         case statement_kind::ddl:
-        case statement_kind::other: return session.work->now.has_executed;
+        case statement_kind::other: return work.now.has_executed;
         default: return false;
         }
     });
@@ -95,31 +94,32 @@ bool must_show_earlier_reads(const session_state& session, const server_link& li
 
 /// An internal statement stands for what standbys have done in this request, and must not do more.
 /// In PostgreSQL the Parse of a query takes the snapshot, but only an Execute begins a pipeline.
-void show_earlier_reads(session_state& session, server_link& link)
+void show_earlier_reads(session_home& home, const transaction& transaction,
+                        const unit_at_work& work, server_link& link)
 {
-    const auto* const sql = session.transaction.reader_has_queried ? "SELECT 1" : "SHOW port";
-    if (session.work->now.has_executed)
-        run_within(session, link, sql, internal_tag);
+    const auto* const sql = transaction.reader_has_queried ? "SELECT 1" : "SHOW port";
+    if (work.now.has_executed)
+        run_within(home, link, sql, internal_tag);
     else
-        parse_within(session, link, sql);
-    send_built(session, link);
+        parse_within(home, link, sql);
+    send_built(home, link);
 }
 
 /// What a verdict means for the session's links, its later reads and the query cache.
-void act_on(session_state& session, server_link& link, const routing::verdict& found)
+void act_on(send_parts session, server_link& link, const routing::verdict& found)
 {
     note_verdict(session, link, found);
-    if (link.node() != session.lease.main_node()) return;
-    session.transaction.touches_data |= found.touches_data;
+    if (link.node() != session.lease().main_node()) return;
+    session.transaction().touches_data |= found.touches_data;
     note_written(session, found);
 }
 
 /// A FunctionCall is about to be sent.
-void expect_call(session_state& session, server_link& link, std::uint32_t function)
+void expect_call(send_parts session, server_link& link, std::uint32_t function)
 {
-    if (session.lease.links.size() > 1 && !link.ledger.is_skipping())
+    if (session.lease().links.size() > 1 && !link.ledger.is_skipping())
         end_request_elsewhere(session, &link);
-    session.record.tracker.sent_unknown();
+    session.record().tracker.sent_unknown();
     // Of most functions the number tells nothing.
     if (is_of_large_objects(function)) {
         act_on(
@@ -130,15 +130,15 @@ void expect_call(session_state& session, server_link& link, std::uint32_t functi
         act_on(session, link, {});
     }
     link.ledger.expect(protocol::expected_kind::function_call);
-    session.work->now.sent_end(link.ledger.is_skipping());
+    session.work().now.sent_end(link.ledger.is_skipping());
 }
 
 /// The planner runs functions, and resolves names as they are now. An Execute that follows at once
 /// accounts for both.
-void note_bind(session_state& session, server_link& link, const unit_item& item)
+void note_bind(send_parts session, server_link& link, const unit_item& item)
 {
     if (!item.statement || !item.statement->facts) return;
-    const auto& items = session.work->items;
+    const auto& items = session.work().items;
     const bool is_listed =
         !items.empty() && !std::less{}(&item, items.data()) && !std::less{}(&items.back(), &item);
     if (is_listed) {
@@ -149,72 +149,72 @@ void note_bind(session_state& session, server_link& link, const unit_item& item)
     const auto& content = routing::content_of(item.statement->facts);
     if (routing::needs_catalog(*content))
         act_on(session, link,
-               verdict_now(session, content, link.node() == session.lease.main_node()));
+               verdict_now(session, content, link.node() == session.lease().main_node()));
 }
 
 /// Of an Execute whose portal no known Bind has opened: a cursor that SQL has opened, a statement
 /// that code has prepared, or nothing.
-routing::verdict verdict_of_unknown_portal(const session_state& session, const server_link& link)
+routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_link& link)
 {
     routing::verdict found{.doubt = routing::doubt::unresolved_name};
     const bool has_run_code = link.has_run_code || link.doubt != routing::doubt::none ||
-                              session.record.tracker.is_pinned();
-    const bool can_only_fail = session.status() == 'I' && !has_run_code &&
-                               !session.pinning.is_pinned() && !session.pinning.has_state() &&
-                               is_blind_to_names(session);
+                              session.record().tracker.is_pinned();
+    const bool can_only_fail = session.transaction().status() == 'I' && !has_run_code &&
+                               !session.pinning().is_pinned() && !session.pinning().has_state() &&
+                               is_blind_to_names(session.transaction(), session.work());
     if (can_only_fail) found.state = 0;
     return found;
 }
 
 /// A portal is about to be run.
-void note_execute(session_state& session, server_link& link, const unit_item& item)
+void note_execute(send_parts session, server_link& link, const unit_item& item)
 {
-    auto& work = *session.work;
-    if (session.client.settings->log_statement && item.statement && !work.repair.runs_again())
-        session.client.log_statement(item.statement->text);
+    auto& work = session.work();
+    if (session.client().settings->log_statement && item.statement && !work.repair.runs_again())
+        session.client().log_statement(item.statement->text);
     if (item.statement && item.statement->facts) {
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
-        count_statements(session, link, *item.statement->facts);
+        count_statements(session.cluster(), link, *item.statement->facts);
         note_sent(session, link, item.statement->facts, item.statement->is_sql);
-        log_node_statement(session, link, prefix_of('E'), item.statement->text);
+        log_node_statement(session.client(), work, link, prefix_of('E'), item.statement->text);
     } else {
-        session.record.tracker.sent_unknown();
+        session.record().tracker.sent_unknown();
         act_on(session, link,
                item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
                               : verdict_of_unknown_portal(session, link));
         work.now.may_end_refusal = work.now.has_executed = true;
     }
-    if (changes_record(session, item)) work.now.sent_record_change();
+    if (changes_record(session.record(), item)) work.now.sent_record_change();
 }
 
 }  // namespace
 
-void note_sent(session_state& session, server_link& link, const routing::query_facts_ptr& facts,
+void note_sent(send_parts session, server_link& link, const routing::query_facts_ptr& facts,
                bool runs_content)
 {
-    auto& work = *session.work;
-    const bool is_main = link.node() == session.lease.main_node();
+    auto& work = session.work();
+    const bool is_main = link.node() == session.lease().main_node();
     const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
-                          !session.doubts.void_facts() &&
+                          !session.doubts().void_facts() &&
                           (facts.get() == work.way.plain_read ||
                            routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
     if (is_plain) {
-        session.record.tracker.sent_plain_read();
-        if (session.record.tracker.unit_writes()) work.repair.forbid_repetition();
-        session.transaction.reader_has_queried |= !is_main;
+        session.record().tracker.sent_plain_read();
+        if (session.record().tracker.unit_writes()) work.repair.forbid_repetition();
+        session.transaction().reader_has_queried |= !is_main;
         return;
     }
-    const auto prepared = prepared_facts(session, *facts);
+    const auto prepared = prepared_facts(session.record(), *facts);
     const routing::statement_context context{.catalog = catalog_of(session, facts, prepared),
                                              .prepared = prepared.get(),
                                              .is_on_standby = !is_main};
-    session.record.tracker.sent(*facts, *session.client.rules(), context);
+    session.record().tracker.sent(*facts, *session.client().rules(), context);
     // What may have been done already must not be done again.
     const bool is_simple = !takes_snapshot(facts->first()) ||
                            facts->first().kind == statement_kind::begin ||
                            (context.catalog && !context.catalog->reading_runs_code);
     const bool may_repeat =
-        is_simple && !facts->is_multi() && !session.record.tracker.unit_writes();
+        is_simple && !facts->is_multi() && !session.record().tracker.unit_writes();
     if (!may_repeat) work.repair.forbid_repetition();
     if (facts->is_plain_read && !context.catalog) ask_sometimes(session, facts);
     for (const auto& each : facts->statements) {
@@ -222,15 +222,14 @@ void note_sent(session_state& session, server_link& link, const routing::query_f
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
         if (may_end_refusal(each)) work.now.may_end_refusal = true;
         if (!facts->is_stateless) note_names_told(session, link, each);
-        if (!is_main && takes_snapshot(each)) session.transaction.reader_has_queried = true;
+        if (!is_main && takes_snapshot(each)) session.transaction().reader_has_queried = true;
     }
     act_on(session, link,
            verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
 }
 
-void begin_unit(session_state& session)
+void begin_unit(unit_at_work& work)
 {
-    auto& work = *session.work;
     work.parses.clear();
     work.executes.clear();
     work.closes.clear();
@@ -240,38 +239,39 @@ void begin_unit(session_state& session)
     work.now = {};
 }
 
-void read_long_text(session_state& session, std::span<const std::byte> part)
+void read_long_text(send_parts session, std::span<const std::byte> part)
 {
-    auto& scan = session.work->long_text;
+    auto& scan = session.work().long_text;
     if (!scan) return;
     scan->read({reinterpret_cast<const char*>(part.data()), part.size()});
-    if (session.stream.passing_bytes() > 0) return;
-    const bool is_plain = session.client.text_rules.standard_conforming_strings &&
-                          session.client.text_rules.ascii_safe_encoding && scan->is_single() &&
+    if (session.stream().passing_bytes() > 0) return;
+    const bool is_plain = session.client().text_rules.standard_conforming_strings &&
+                          session.client().text_rules.ascii_safe_encoding && scan->is_single() &&
                           routing::is_plain_start(scan->first_word());
     scan.reset();
     constexpr auto why = "a text longer than analyze_bytes_max";
     if (is_plain)
-        return pin(session, why, end_of_unknown(session));  // a function in it, or a trigger
-    session.record.tracker.pin();
+        return pin(session, why,
+                   end_of_unknown(session.client()));  // a function in it, or a trigger
+    session.record().tracker.pin();
     pin(session, why);
 }
 
-void send_query(session_state& session, server_link& link, const unit& what,
+void send_query(send_parts session, server_link& link, const unit& what,
                 std::span<const std::byte> bytes)
 {
-    auto& work = *session.work;
-    auto& client = session.client;
+    auto& work = session.work();
+    auto& client = session.client();
     const auto total = protocol::peek_header(bytes)->total();
 
     const std::string_view begun{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
     work.query_text = begun.substr(0, kept_statement_bytes);
     if (what.is_whole) {
         const std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, total - 6};
-        count_statements(session, link, *work.facts);
+        count_statements(session.cluster(), link, *work.facts);
         if (work.facts.get() != work.way.plain_read &&
             must_discard_sequences(session, link, work.facts))
-            send_internal_query(session, link, "DISCARD SEQUENCES");
+            send_internal_query(session.home(), link, "DISCARD SEQUENCES");
         note_sent(session, link, work.facts);
         work.now.has_effects = routing::has_session_effects(*work.facts);
         if (work.now.has_effects) work.effects_text = sql;
@@ -281,28 +281,28 @@ void send_query(session_state& session, server_link& link, const unit& what,
                                    runtime::log::beginning_of(sql), client.peer_name(),
                                    client.peer_port));
         }
-        log_node_statement(session, link, {}, sql);
+        log_node_statement(client, work, link, {}, sql);
     } else {
         // Too long to be looked at: a write.
         work.facts = session.home().unreadable_facts;
-        count_statements(session, link, *work.facts);
+        count_statements(session.cluster(), link, *work.facts);
         note_sent(session, link, work.facts);
         work.long_text.emplace();
-        log_node_statement(session, link, {}, "(statement longer than analyze_bytes_max)");
+        log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
     if (!link.statements.empty()) {
         link.statements.erase(std::string{});
-        close_stale_names(session, link);
+        close_stale_names(session.home(), session.record(), work, link);
     }
-    end_unnamed(session);
+    end_unnamed(session.record(), work);
     link.ledger.expect(protocol::expected_kind::query);
     link.send(bytes);
-    session.stream.begin_passing(total - bytes.size());
-    work.now.sent_query(session.stream.passing_bytes() > 0);
+    session.stream().begin_passing(total - bytes.size());
+    work.now.sent_query(session.stream().passing_bytes() > 0);
     if (!what.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
-void write_renamed(session_state& session, server_link& link, const unit_item& item,
+void write_renamed(session_home& home, server_link& link, const unit_item& item,
                    std::span<const std::byte> bytes)
 {
     const auto& name = item.statement->shared_name;
@@ -316,25 +316,25 @@ void write_renamed(session_state& session, server_link& link, const unit_item& i
         static_cast<std::size_t>(std::ranges::find(own, std::byte{}) - own.begin());
     const auto header = protocol::peek_header(bytes);
     const auto length = static_cast<std::uint32_t>(header->length - own_length + name.size());
-    auto& out = session.home().replies;
+    auto& out = home.replies;
     out.head(item.type, length);
     out.raw(bytes.subspan(protocol::frame_header::size, before - protocol::frame_header::size));
     out.raw(std::as_bytes(std::span{name}));
     out.raw(own.subspan(own_length));
-    send_built(session, link);
+    send_built(home, link);
 }
 
-void expect_item(session_state& session, server_link& link, const unit_item& item, bool is_away)
+void expect_item(send_parts session, server_link& link, const unit_item& item, bool is_away)
 {
-    auto& work = *session.work;
-    auto& lease = session.lease;
+    auto& work = session.work();
+    auto& lease = session.lease();
     using protocol::expected_kind;
     std::uint32_t number = 0;
     const bool is_of_journal = item.names_portal && !item.is_broken;  // see apply_item()
     // A Parse takes a snapshot, too.
     if (is_away && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {
-        session.transaction.reader_has_queried = true;
+        session.transaction().reader_has_queried = true;
     }
     switch (item.type) {
     case 'P':
@@ -344,19 +344,20 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
             if (!item.more().conflict)
                 link.statements[item.statement->link_name()] = {item.statement->id,
                                                                 item.statement->content};
-            log_node_statement(session, link, prefix_of('P'), item.statement->text);
+            log_node_statement(session.client(), work, link, prefix_of('P'), item.statement->text);
         }
         link.ledger.expect(expected_kind::parse, work.parses.add(item.statement));
         break;
     case 'B':
-        if (item.statement) log_node_statement(session, link, prefix_of('B'), item.statement->text);
+        if (item.statement)
+            log_node_statement(session.client(), work, link, prefix_of('B'), item.statement->text);
         note_bind(session, link, item);
         number = work.bound.add(item.statement);
         if (is_of_journal) work.portals.note_sent('B', link.node(), number);
         link.ledger.expect(expected_kind::bind, number);
         break;
     case 'D':
-        log_node_statement(session, link, {}, "D message");
+        log_node_statement(session.client(), work, link, {}, "D message");
         // Whoever may read a result by what he was told of it before: see must_check_result_type().
         if (lease.shares_links() && item.statement && !item.statement->name.empty())
             number = work.described.add(item.statement);
@@ -372,7 +373,7 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
         link.ledger.expect(expected_kind::execute, number);
         break;
     case 'C':
-        log_node_statement(session, link, {}, "C message");
+        log_node_statement(session.client(), work, link, {}, "C message");
         number = work.closes.add(item.names_portal ? nullptr : item.statement);
         if (item.names_portal) {
             if (is_of_journal) work.portals.note_sent('C', link.node(), number);
@@ -392,16 +393,17 @@ void expect_item(session_state& session, server_link& link, const unit_item& ite
     }
 }
 
-void send_extended(session_state& session, server_link& link, std::span<const std::byte> bytes)
+void send_extended(send_parts session, server_link& link, std::span<const std::byte> bytes)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     work.now.await_sync();
     std::size_t run = 0;
-    const bool is_away = link.node() != session.lease.main_node();
-    const bool may_rename = session.lease.shares_links();
+    const bool is_away = link.node() != session.lease().main_node();
+    const bool may_rename = session.lease().shares_links();
     // One call for all of it, though it isn't in one piece.
     link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
-    if (must_show_earlier_reads(session, link)) show_earlier_reads(session, link);
+    if (must_show_earlier_reads(session.transaction(), session.lease(), work, link))
+        show_earlier_reads(session.home(), session.transaction(), work, link);
     for (const auto& item : work.items) {
         if (prepare_item(session, link, item, bytes.subspan(run, item.offset - run)))
             run = item.offset;
@@ -409,14 +411,14 @@ void send_extended(session_state& session, server_link& link, std::span<const st
         if (may_rename && is_renamed(item)) {
             link.send(bytes.subspan(run, item.offset - run));
             run = item.offset + item.total;
-            write_renamed(session, link, item, bytes.subspan(item.offset, item.total));
+            write_renamed(session.home(), link, item, bytes.subspan(item.offset, item.total));
         }
     }
     link.send(bytes.subspan(run));
     link.is_corked = false;
     // What is wrong with one is found again by pump. A Sync may have gone to other links, too, and
     // nothing else would send it off.
-    for (const auto& each : session.lease.links) (void)each->flush();
+    for (const auto& each : session.lease().links) (void)each->flush();
 }
 
 }  // namespace pgtorii::core

@@ -3,6 +3,7 @@
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_replay.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "core/session/send/single_reads.hpp"
@@ -14,10 +15,9 @@ namespace pgtorii::core {
 namespace {
 
 /// It changes nothing on its server: another one may run it again.
-bool is_repeatable(const session_state& session)
+bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_work& work)
 {
-    auto& work = *session.work;
-    if (session.is_bound()) return false;
+    if (is_bound(lease, pinning)) return false;
     const auto is_harmless = [](const routing::query_facts_ptr& facts) {
         return facts && std::ranges::all_of(facts->statements, [](const auto& each) {
                    return each.is_read || each.kind == routing::statement_kind::begin;
@@ -32,16 +32,16 @@ bool is_repeatable(const session_state& session)
 
 /// Keeps the messages of a read that goes to a standby by itself: one autocommit Query, or a unit
 /// of one Execute. Inside a transaction it can't be run again elsewhere.
-void keep_for_retry(session_state& session, const server_link& link, const unit& what,
+void keep_for_retry(pin_parts session, const server_link& link, const unit& what,
                     std::span<const std::byte> bytes)
 {
-    auto& work = *session.work;
+    auto& work = session.work();
     work.repair.forget();
-    const bool is_main = link.node() == session.lease.main_node();
-    if (session.status() != 'I' || session.lease.is_exclusive ||
-        (is_main && !is_repeatable(session)))
+    const bool is_main = link.node() == session.lease().main_node();
+    if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
+        (is_main && !is_repeatable(session.lease(), session.pinning(), work)))
         return;
-    const auto limit = static_cast<std::size_t>(session.client.settings->repair_bytes_max);
+    const auto limit = static_cast<std::size_t>(session.client().settings->repair_bytes_max);
     if (bytes.size() > limit || !what.is_whole || !what.has_end) return;
     if (what.type != unit::kind::query && !work.way.is_single_read) {
         const auto count = std::ranges::count(work.items, 'E', &unit_item::type);
@@ -52,23 +52,24 @@ void keep_for_retry(session_state& session, const server_link& link, const unit&
 
 }  // namespace
 
-void send_request(session_state& session, server_link& link, const unit& what)
+void send_request(send_parts session, server_link& link, const unit& what)
 {
-    auto& work = *session.work;
-    auto& lease = session.lease;
-    auto& transaction = session.transaction;
-    const auto bytes = session.client.input.bytes().first(what.bytes);
+    auto& work = session.work();
+    auto& lease = session.lease();
+    auto& transaction = session.transaction();
+    const auto bytes = session.client().input.bytes().first(what.bytes);
     const bool is_new = !transaction.is_in_unit();
     const int main = lease.main_node();
     if (is_new) {
-        transaction.reader_has_queried = transaction.reader_has_queried && session.status() != 'I';
-        begin_unit(session);
+        transaction.reader_has_queried =
+            transaction.reader_has_queried && transaction.status() != 'I';
+        begin_unit(work);
         keep_for_retry(session, link, what, bytes);
     }
-    if (lacks_name(session, link) && link.ledger.is_idle())
-        send_internal_query(session, link, name_statement(session));
+    if (lacks_name(session.client(), link) && link.ledger.is_idle())
+        send_internal_query(session.home(), link, name_statement(session.client()));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
-        close_forgotten(session, link, what.type != unit::kind::extended);
+        close_forgotten(session.home(), session.record(), link, what.type != unit::kind::extended);
     if (what.type != unit::kind::query && link.ledger.is_idle())
         discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
@@ -86,7 +87,7 @@ void send_request(session_state& session, server_link& link, const unit& what)
                  (lease.links.size() > 1 && work.portals.has_away(lease.main_node()))));
         }
     }
-    session.client.input.consume(bytes.size());
+    session.client().input.consume(bytes.size());
 }
 
 }  // namespace pgtorii::core

@@ -22,17 +22,17 @@ bool is_logged(const config::settings& settings)
 
 }  // namespace
 
-bool send_single_read(session_state& session, server_link& link, std::span<const std::byte> bytes)
+bool send_single_read(send_parts session, server_link& link, std::span<const std::byte> bytes)
 {
     using protocol::expected_kind;
-    auto& work = *session.work;
+    auto& work = session.work();
     const auto& first = work.items.front();
     const auto& statement = *first.statement;
     const bool makes_it = first.type == 'P';
     const bool is_plain =
         statement.facts.get() == work.way.plain_read && !session.cluster().cache &&
-        !is_logged(*session.client.settings) &&
-        (makes_it || !lacks_statement(session, link, statement, statement.link_name()));
+        !is_logged(*session.client().settings) &&
+        (makes_it || !lacks_statement(session.record(), link, statement, statement.link_name()));
     if (!is_plain) return false;
     auto& ledger = link.ledger;
     if (makes_it) {
@@ -44,7 +44,7 @@ bool send_single_read(session_state& session, server_link& link, std::span<const
     ledger.expect(expected_kind::bind, is_named_anew ? work.bound.add(first.statement) : 0);
     const bool is_described = work.items[work.items.size() - 3].type == 'D';
     if (is_described) {
-        const bool tells_shape = session.lease.shares_links() && !statement.name.empty();
+        const bool tells_shape = session.lease().shares_links() && !statement.name.empty();
         ledger.expect(expected_kind::describe_portal,
                       tells_shape ? work.described.add(first.statement) : 0);
     }
@@ -54,7 +54,7 @@ bool send_single_read(session_state& session, server_link& link, std::span<const
     note_sent(session, link, statement.facts);
     if (is_named_anew) {
         link.is_corked = true;  // one call for all of it
-        write_renamed(session, link, first, bytes.first(first.total));
+        write_renamed(session.home(), link, first, bytes.first(first.total));
         bytes = bytes.subspan(first.total);
     }
     link.send(bytes);

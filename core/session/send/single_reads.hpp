@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/session_state.hpp"
+#include "core/session/parts/stage_parts.hpp"
 #include "core/session/route/router.hpp"
 
 #include <optional>
@@ -13,7 +13,7 @@ namespace pgtorii::core {
 
 /// Sends it. False: nothing was sent, since there is more to do than that (the link lacks the
 /// statement, or somebody wants a log of it).
-[[nodiscard]] bool send_single_read(session_state& session, server_link& link,
+[[nodiscard]] bool send_single_read(send_parts session, server_link& link,
                                     std::span<const std::byte> bytes);
 
 }  // namespace pgtorii::core
