@@ -163,7 +163,8 @@ void client_session::make_room(bool is_told)
     auto& client = session_.client;
     if (is_told) {
         client.log(config::message_level::log,
-                   "a client that has not logged in makes room for another one",
+                   "closing oldest unauthenticated connection: login_count_max or "
+                   "max_client_connections reached",
                    fmt::format("login from host={} port={}", client.peer_name(), client.peer_port));
     }
     wake(event_end);

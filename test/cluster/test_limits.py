@@ -60,7 +60,7 @@ def test_a_waiting_client_is_told_which_limit_it_waits_for(cluster):
             with gate.wire() as waiting:
                 told = waiting.send(wire.query("SELECT 1")).read().fields()
                 assert told["D"].startswith(f"All {whose}"), told
-                assert told["H"] == f"{parameter} bounds them."
+                assert told["H"] == f"The limit is set by {parameter}."
             for each in holders:
                 each.close()
 
@@ -216,7 +216,7 @@ def test_reserved_connections(cluster):
                 refused = late.send(wire.start_up(user="postgres", database="postgres")).answer().error
                 assert (refused["S"], refused["C"]) == ("FATAL", "53300")
                 assert refused["M"] == "Sorry, too many clients already"
-            gate.log.wait_for(r"at most 2 clients may connect \(num_init_children less reserved_connections\)")
+            gate.log.wait_for(r"at most 2 clients may connect \(num_init_children minus reserved_connections\)")
             clients[0].close()
             harness.wait_until(lambda: can_log_in(gate), "there is a place again")
             assert clients[1].query("SELECT 1").one == "1"
@@ -255,7 +255,7 @@ def test_who_does_not_log_in_makes_room(cluster):
         assert can_log_in(gate)
         assert {each.recv(1000) for each in ended()} == {b""}
         assert len(ended()) < len(silent)
-        assert "makes room for another one" in gate.log.since()
+        assert "closing oldest unauthenticated connection" in gate.log.since()
         for each in silent:
             each.close()
 

@@ -155,7 +155,7 @@ def test_a_setting_that_is_possible_no_more_is_told_once(cluster):
             cluster.run("DROP TEXT SEARCH CONFIGURATION public.gone")
             if next_one in told:
                 error = client.fails("22023", next_one)
-                assert "default_text_search_config" in str(error) and "default now" in error.diag.message_hint
+                assert "default_text_search_config" in str(error) and "reset to its default" in error.diag.message_hint
             else:
                 client.run(next_one)
             for _ in range(2):

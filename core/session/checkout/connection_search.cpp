@@ -78,10 +78,10 @@ bool is_served_without_setting(client& client, session_record& record, const uni
             if (lost.empty()) record.settings.forget_identity();
             return true;
         }
-        told.hint = lost.empty() ? "The session can't be this user any more. RESET ROLE, RESET "
-                                   "SESSION AUTHORIZATION or DISCARD ALL lead back."
-                                 : "The setting could not be made again on another server "
-                                   "connection. It is at its default now.";
+        told.hint = lost.empty() ? "The session can no longer use this role. Run RESET ROLE, RESET "
+                                   "SESSION AUTHORIZATION or DISCARD ALL."
+                                 : "The setting could not be restored on another server "
+                                   "connection, and has been reset to its default.";
     }
     client.send_refusal(told);
     return false;
@@ -257,11 +257,13 @@ bool has_taken_slot(client& client, lease::turn_outcome outcome)
     client.send_refusal(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
-         .detail = outcome == lease::turn_outcome::refused
-                       ? fmt::format("{} clients wait for a server connection.",
-                                     settings.query_wait_queue_max)
-                       : fmt::format("No server connection became free within {} s.",
-                                     settings.query_wait_timeout.count())});
+         .detail =
+             outcome == lease::turn_outcome::refused
+                 ? fmt::format(
+                       "{} clients are waiting for a server connection (query_wait_queue_max).",
+                       settings.query_wait_queue_max)
+                 : fmt::format("No server connection became free within {} s.",
+                               settings.query_wait_timeout.count())});
     return false;
 }
 

@@ -70,7 +70,7 @@ task<> drain(connection_parts session, server_link& link)
     while (goes_on && (!link.ledger.is_idle() || link.cancels_under_way > 0) && !client.is_ending) {
         // The server may ask for COPY data only now.
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
-            session.home().replies.copy_fail("the client has gone");
+            session.home().replies.copy_fail("client disconnected");
             link.ledger.copy_ended();
             send_built(session.home(), link);
         }
@@ -116,7 +116,7 @@ task<bool> reset(replay_parts session, server_link& link)
         if (!client.is_ending) {
             client.log(config::message_level::warning,
                        fmt::format("reset query \"{}\" failed on server {}: the connection is "
-                                   "closed instead of being used again",
+                                   "closed instead of being reused",
                                    statement, link.node()),
                        session.work().own.value);
         }

@@ -228,7 +228,7 @@ task<> check_standby(check_parts session, server_link& link)
             {.sqlstate = "57P01",
              .message =
                  fmt::format("could not read the session's state from server {}", link.node()),
-             .detail = "A function has run there that may have changed settings."});
+             .detail = "A function that ran on that server may have changed settings."});
         session.client().is_ending = true;
     }
     drop_link(session.client(), session.lease(), session.work(), link);

@@ -109,8 +109,8 @@ protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, 
 {
     return {.sqlstate = "57P01",
             .message = fmt::format("connection to server {} was lost", node),
-            .detail = lease.is_exclusive ? "The client had proven himself to that server."
-                                         : fmt::format("What the session had there is gone: {}.",
+            .detail = lease.is_exclusive ? "The client had authenticated directly with that server."
+                                         : fmt::format("Session state on that server was lost: {}.",
                                                        pinning.words())};
 }
 

@@ -49,7 +49,7 @@ void end_request_elsewhere(read_parts session, const server_link* at)
             if (at && each.get() == session.lease().main_link() &&
                 session.transaction().status() == 'I')
                 session.work().now.fail_on_main();
-            home.replies.parse({}, "pgtorii: another part of this unit has failed");
+            home.replies.parse({}, "pgtorii: another part of this request has failed");
             each->ledger.expect(protocol::expected_kind::parse, internal_tag, true);
             each->statements.erase(std::string{});
         }

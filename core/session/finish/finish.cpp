@@ -34,8 +34,8 @@ bool refuses_statements(client& client, const session_record& record)
     client.send_fatal(
         {.sqlstate = "53200",
          .message = "out of memory",
-         .detail = fmt::format("The prepared statements of all clients take more than "
-                               "prepared_statement_size_max, and this one's {} kB of it.",
+         .detail = fmt::format("The prepared statements of all clients exceed "
+                               "prepared_statement_size_max; those of this client use {} kB.",
                                record.prepared.size() / 1024)});
     return true;
 }

@@ -124,7 +124,9 @@ task<> answer_after_census(local_parts session, const unit& what)
 
     if (client.is_over()) co_return;
     if (!taking->is_complete()) {
-        client.send_refusal({.sqlstate = "58000", .message = "the sessions could not be counted"});
+        client.send_refusal(
+            {.sqlstate = "58000",
+             .message = "could not list the sessions: a worker thread did not respond"});
         skip_request(session, what);
         co_return;
     }

@@ -8,7 +8,7 @@ namespace pgtorii::core {
 
 namespace {
 
-constexpr std::string_view internal_name = "pgtorii: brings a statement";
+constexpr std::string_view internal_name = "pgtorii: internal statement";
 
 }  // namespace
 

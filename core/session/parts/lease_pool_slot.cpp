@@ -27,14 +27,15 @@ struct bound_words {
     std::string_view hint;
 };
 constexpr bound_words all_bound_words[] = {
-    {turn_bound::kind::all, "", "num_init_children * max_pool bounds the connections to a server."},
-    {turn_bound::kind::pool, " for this user, database and set of start-up parameters",
-     "num_init_children bounds them."},
-    {turn_bound::kind::user, " for this user", "user_connection_limit_list bounds them."},
+    {turn_bound::kind::all, "",
+     "The connections to a server are limited to num_init_children * max_pool."},
+    {turn_bound::kind::pool, " for this user, database and set of startup parameters",
+     "The limit is num_init_children."},
+    {turn_bound::kind::user, " for this user", "The limit is set by user_connection_limit_list."},
     {turn_bound::kind::database, " for this database",
-     "database_connection_limit_list bounds them."},
+     "The limit is set by database_connection_limit_list."},
     {turn_bound::kind::node, " that clients may have to the primary",
-     "node_connection_limit_list bounds them."},
+     "The limit is set by node_connection_limit_list."},
 };
 
 }  // namespace
@@ -50,7 +51,7 @@ void lease::tell_of_wait()
         {.sqlstate = "53300",
          .message = "waiting for a server connection",
          .detail = fmt::format(
-             "All {} server connections{} are in use, and {} clients are before this one.",
+             "All {} server connections{} are in use, and {} clients are ahead in the queue.",
              bound.count, words.whose, pool.count_ahead_of(*waiting_)),
          .hint = std::string{words.hint}});
 }

@@ -14,12 +14,11 @@ namespace pgtorii::core {
 void lease::note_numbers_missed()
 {
     if (!cluster_->links.keep_numbers(*client_.pool)) return;
-    client_.log(
-        config::message_level::log,
-        fmt::format("currval() or lastval() was called in a later transaction: sessions of user "
-                    "\"{}\" at database \"{}\" keep their server connection for a moment when they "
-                    "have taken numbers from sequences",
-                    client_.user(), client_.database()));
+    client_.log(config::message_level::log,
+                fmt::format("currval() or lastval() was called in a later transaction: sessions of "
+                            "user \"{}\" in database \"{}\" keep their server connection for a "
+                            "moment after they have advanced a sequence",
+                            client_.user(), client_.database()));
 }
 
 /// The links go. For whom they are kept, since a program that asks for its numbers does so soon:

@@ -413,7 +413,7 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
                         bytes.subspan(first, at + protocol::frame_header::size - first));
             client.log(
                 config::message_level::error,
-                fmt::format("server {} sent a {} message that answers nothing", link.node(),
+                fmt::format("unexpected {1} message from server {0}", link.node(),
                             protocol::name_of(protocol::direction::from_server, header->type)));
             return std::nullopt;
         }

@@ -40,8 +40,8 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
     }
     auto told = said.to_error();
     told.sqlstate = "40001";
-    told.detail = "A cursor that was opened by the protocol is on a standby.";
-    told.hint = "Run the transaction again: its cursor will be on the primary.";
+    told.detail = "A cursor that was opened with the extended query protocol is on a standby.";
+    told.hint = "Retry the transaction. Its cursor will then be opened on the primary.";
     work.tell_instead(told);
     client.note_error(told.sqlstate);
 }

@@ -118,12 +118,12 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
     // To a server that offers channel binding, a client that says it doesn't looks like one that
     // was lied to.
     if (link.transport.tls() && answer && answer->data && answer->data->starts_with("y,")) {
-        const protocol::pg_error told{
-            .sqlstate = "28000",
-            .message = "failed to authenticate with backend using SCRAM",
-            .detail = "Between two encrypted connections the answer of a client that knows "
-                      "channel binding can't be passed on.",
-            .hint = unknown_password_hint};
+        const protocol::pg_error told{.sqlstate = "28000",
+                                      .message = "failed to authenticate with backend using SCRAM",
+                                      .detail =
+                                          "The SCRAM response of a client that supports channel "
+                                          "binding cannot be relayed between two TLS connections.",
+                                      .hint = unknown_password_hint};
         // With sslmode=prefer, libpq tries again without TLS and tells its user nothing.
         client_.log(config::message_level::log,
                     {.message = told.message, .detail = told.detail, .hint = told.hint});
@@ -231,7 +231,7 @@ task<> client_login::tell_login_failure(opening outcome)
     const bool is_wrong_secret = outcome.error.sqlstate == protocol::sqlstate::invalid_password;
     if (is_wrong_secret && client_.pool->credential) {
         client_.cluster().links.retire(*client_.pool->credential, client_.user());
-        if (!must_be_judged_) why = "the password that is known here is not the server's";
+        if (!must_be_judged_) why = "the server rejected the stored password";
     }
     // 28P01 would make the client ask its user for another password.
     if (is_wrong_secret && has_server_user_) outcome.error.sqlstate = "28000";

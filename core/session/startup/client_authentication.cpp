@@ -262,7 +262,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     }
     if (!told || (rules.names_roles && !told->knows_roles)) {
         client_.send_fatal(
-            {.sqlstate = "57P03", .message = "no server is available that knows the users"});
+            {.sqlstate = "57P03", .message = "no server is available to look up the user"});
         co_return std::nullopt;
     }
     if (!found.credential) found.credential = told->credential;
@@ -311,9 +311,9 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
                                         .is_replication = question.replication ==
                                                           config::hba_replication::physical};
     co_await refuse_login(protocol::refused_by_hba(refused),
-                          answer.record ? fmt::format("line {} of {} rejects", answer.record->line,
-                                                      answer.record->file)
-                                        : "no record fits");
+                          answer.record ? fmt::format("rejected by line {} of {}",
+                                                      answer.record->line, answer.record->file)
+                                        : "no matching entry");
     co_return nullptr;
 }
 
@@ -345,7 +345,7 @@ task<bool> client_login::check_certificate(const login_rules& rules,
         co_return true;
     }
     co_await refuse_login(protocol::authentication_failed("certificate", client_.user()),
-                          fmt::format("the certificate is of \"{}\"", name));
+                          fmt::format("the certificate was issued to \"{}\"", name));
     co_return false;
 }
 
@@ -446,7 +446,7 @@ task<bool> client_login::prove_to_console(const protocol::startup_result& asked)
     const bool is_proven = co_await prove_without_servers(asked);
     if (is_proven && !is_allowed) {
         co_await refuse_login({.severity = "FATAL", .sqlstate = "42501", .message = "not allowed"},
-                              "neither admin_users nor stats_users has this user");
+                              "the user is not listed in admin_users or stats_users");
         co_return false;
     }
     co_return is_proven;

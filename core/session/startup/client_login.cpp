@@ -239,8 +239,7 @@ task<bool> client_login::enter(const cancel_key& key)
             if (is_in) lease_.drop(*lease_.links.back());
             co_await refuse_login(
                 protocol::password_failed(client_.user()),
-                "pool_passwd doesn't know this user, and the server has asked him "
-                "for no password: " +
+                "the user is not in pool_passwd, and the server did not request a password: " +
                     outcome.error.message);
             co_return false;
         }

@@ -54,7 +54,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
             continue;
         case kind::refused:
             client_.log(config::message_level::log, packet.error.message,
-                        fmt::format("start-up packet from host={} port={}", client_.peer_name(),
+                        fmt::format("startup packet from host={} port={}", client_.peer_name(),
                                     client_.peer_port));
             if (packet.is_silent) co_return false;
             if (packet.is_before_v3) {
@@ -104,7 +104,7 @@ bool client_login::take_place(const protocol::startup_result& asked)
         config::message_level::log, full.message,
         fmt::format("at most {} clients may connect{}; user={} database={} host={} port={}",
                     limits.client_count,
-                    limits.is_reserved ? " (num_init_children less reserved_connections)" : "",
+                    limits.is_reserved ? " (num_init_children minus reserved_connections)" : "",
                     asked.user, asked.database, client_.peer_name(), client_.peer_port));
     client_.send_fatal(full);
     return false;
