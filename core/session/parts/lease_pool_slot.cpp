@@ -30,7 +30,7 @@ constexpr bound_words all_bound_words[] = {
     {turn_bound::kind::all, "",
      "The connections to a server are limited to num_init_children * max_pool."},
     {turn_bound::kind::pool, " for this user, database and set of startup parameters",
-     "The limit is num_init_children."},
+     "The limit is set by num_init_children."},
     {turn_bound::kind::user, " for this user", "The limit is set by user_connection_limit_list."},
     {turn_bound::kind::database, " for this database",
      "The limit is set by database_connection_limit_list."},
