@@ -19,13 +19,12 @@ struct refusal_row {
 
 constexpr refusal_row refusal_rows[] = {
     {cache_refusal::none, "none", "its result may be cached"},
-    {cache_refusal::not_a_read, "not_a_read", "it is no single SELECT that only reads"},
+    {cache_refusal::not_a_read, "not_a_read", "it is not a single read-only SELECT"},
     {cache_refusal::forbidden, "forbidden", "a comment forbids it"},
     {cache_refusal::unsafe_table, "unsafe_table",
      "a table is in cache_unsafe_memqcache_table_list"},
     {cache_refusal::changing, "changing",
-     "the result may change by itself: with the time, the user, or a function that is not "
-     "IMMUTABLE"},
+     "the result depends on the time, the user, or a function that is not IMMUTABLE"},
     {cache_refusal::row_lock, "row_lock", "the query locks rows"},
     {cache_refusal::system_catalog, "system_catalog", "the query reads a system catalog"},
     {cache_refusal::temporary_table, "temporary_table", "the query reads a temporary table"},
@@ -33,17 +32,17 @@ constexpr refusal_row refusal_rows[] = {
     {cache_refusal::foreign_table, "foreign_table", "the query reads a foreign table"},
     {cache_refusal::row_security, "row_security", "a table has row security"},
     {cache_refusal::catalog_unknown, "catalog_unknown",
-     "the catalog has not answered for the names in the query"},
+     "the names in the query have not been looked up in the catalog"},
     {cache_refusal::session_state, "session_state",
-     "the session has state that is not known in full"},
+     "the session has state that is not fully tracked"},
     {cache_refusal::in_transaction, "in_transaction",
      "the transaction has written, or needs a snapshot of its own"},
-    {cache_refusal::partial, "partial", "the client asks for a part of the result, or for several"},
+    {cache_refusal::partial, "partial", "the request has a row limit or several queries"},
     {cache_refusal::being_written, "being_written", "one of its tables is being written"},
     {cache_refusal::not_replayed, "not_replayed",
      "the standby may not have replayed the last writes"},
     {cache_refusal::too_large, "too_large", "the result is larger than memqcache_maxcache"},
-    {cache_refusal::unreachable, "unreachable", "memcached does not answer"},
+    {cache_refusal::unreachable, "unreachable", "memcached does not respond"},
 };
 
 constexpr bool is_in_order()

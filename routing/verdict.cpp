@@ -226,13 +226,14 @@ std::string words_of(extent which, const std::vector<std::string>& tables)
 std::string_view words_of(doubt why)
 {
     switch (why) {
-    case doubt::no_facts: return "the catalog has not answered for the names in the statement";
-    case doubt::unresolved_name: return "a name resolves to nothing";
+    case doubt::no_facts:
+        return "the names in the statement have not been looked up in the catalog";
+    case doubt::unresolved_name: return "a name was not found in the catalog";
     case doubt::event_trigger: return "the statement may fire triggers";
     case doubt::code_of_table: return "a table or view runs code that may have any effect";
     case doubt::function: return "a function may have any effect";
     case doubt::unparsed: return "the text could not be parsed";
-    default: return "the text does not show what runs";
+    default: return "the statement runs code that cannot be analyzed";
     }
 }
 

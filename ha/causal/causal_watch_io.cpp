@@ -253,9 +253,9 @@ void causal_watch::tell(server& at, error_code failure)
 {
     const bool had_failed = std::exchange(at.has_failed, static_cast<bool>(failure));
     if (at.has_failed == had_failed) return;
-    const auto text = failure ? fmt::format("could not ask node {} for its WAL position: {}",
+    const auto text = failure ? fmt::format("could not get the WAL position of node {}: {}",
                                             at.node, failure.message())
-                              : fmt::format("node {} tells its WAL position again", at.node);
+                              : fmt::format("node {} reports its WAL position again", at.node);
     runtime::log::write(config::message_level::log, {}, {.message = text});
 }
 

@@ -90,7 +90,7 @@ void consensus::tick(clock::time_point now)
     }
     while (!requests_.empty() && requests_.front().until <= now_) {
         end_request(requests_.front().number,
-                    "no leader of the watchdog has answered in time; it may still be done");
+                    "no leader responded in time; the request may still be carried out");
     }
     finish();
 }
@@ -224,7 +224,7 @@ void consensus::on_written(bool is_done, clock::time_point now)
         has_disk_ = false;
         is_changed_ = true;
         write_at_ = now_ + write_pause;
-        if (role_ == role::leader) step_down("its state can't be written");
+        if (role_ == role::leader) step_down("it could not write its state file");
         role_ = role::follower;
         vote_owed_ = -1;
     }
@@ -254,7 +254,7 @@ bool consensus::is_on_disk(std::uint64_t term, int vote) const
 void consensus::raise_term(std::uint64_t term)
 {
     always_assert(term > memory_.term);
-    if (role_ == role::leader) step_down("another member has begun a new term");
+    if (role_ == role::leader) step_down("another watchdog node has started a new election term");
     memory_.term = term;
     memory_.vote = -1;
     note_change();

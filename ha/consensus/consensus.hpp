@@ -110,7 +110,8 @@ public:
     /// lease can end at any moment from now on, so the virtual IP must have been released. The
     /// other nodes keep their grants, and so does this one if `keeps_serving`. Does nothing in a
     /// follower.
-    void leave(clock::time_point now, std::string why = "it stops", bool keeps_serving = false);
+    void leave(clock::time_point now, std::string why = "it is shutting down",
+               bool keeps_serving = false);
     bool leaves() const { return departure_.has_value(); }
     /// Reports whether this node, as the leader, fails to set the virtual IP at present.
     void on_vip(bool has_failed, clock::time_point now);

@@ -57,7 +57,7 @@ void consensus::step_down(const std::string& why)
 void consensus::check_leadership()
 {
     if (now_ - confirmed_at_ >= config_.times.election)
-        step_down("a majority of the members has not answered");
+        step_down("it has lost contact with a quorum of watchdog nodes");
 }
 
 /// When the newest heartbeat was sent that a majority has answered.

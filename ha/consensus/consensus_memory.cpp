@@ -48,8 +48,8 @@ void consensus::look_around()
 std::string consensus::doubt() const
 {
     if (memory_.former.size() >= std::max<std::size_t>(memory_.former_majority, 1)) {
-        return "members that are no more on the list could still elect a leader: when they have "
-               "ended for good, stop all that are on it, delete their pgtorii_ha and start them";
+        return "removed watchdog nodes could still elect a leader; once they are permanently "
+               "stopped, stop all remaining nodes, delete their pgtorii_ha, and start them";
     }
     const auto count = [this](auto is_one) {
         return static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), is_one));
@@ -65,12 +65,13 @@ std::string consensus::doubt() const
         for (const auto& each : peers_) {
             if (!each.has_told) missing += fmt::format(" {}", each.sight.id);
         }
-        return "it must first hear what these members know:" + missing;
+        return "it is waiting for the state of these watchdog nodes:" + missing;
     }
     // What a majority has agreed on is known to one of any so many members.
     const auto knowing = count([](const peer& each) { return each.sight.memory == recall::whole; });
     if (memory_.memory == recall::lost && !is_alone() && knowing < all - all / 2)
-        return "too many members have lost their files: delete them to begin anew";
+        return "too many watchdog nodes have lost their state file; delete pgtorii_ha on all nodes "
+               "to start over";
     return {};
 }
 
@@ -120,12 +121,13 @@ bool consensus::is_foreign(const member_message& from) const
 
 std::string consensus::mute_reason(clock::time_point now) const
 {
-    if (!has_disk_) return "its state can't be written";
+    if (!has_disk_) return "it could not write its state file";
     if (!is_certain()) {
-        const auto* const what =
-            memory_.memory == recall::lost    ? "its file was damaged or another member's"
-            : memory_.memory == recall::fresh ? "it has no file"
-                                              : "the list of members has changed";
+        const auto* const what = memory_.memory == recall::lost
+                                     ? "its state file was corrupt or belonged to another node"
+                                 : memory_.memory == recall::fresh
+                                     ? "it has no state file"
+                                     : "the list of watchdog nodes has changed";
         return fmt::format("{}: {}", what, doubt());
     }
     if (now < votes_from_) return "it has just started";

@@ -21,7 +21,7 @@ std::uint64_t consensus::propose(proposal wanted, clock::time_point until, clock
     const auto place = std::find_if(requests_.begin(), requests_.end(), later);
     requests_.insert(place, {.number = number, .wanted = wanted, .until = until});
     if (requests_.size() > request_count_max)
-        end_request(number, "too many requests wait for the leader of the watchdog");
+        end_request(number, "too many requests are waiting for the watchdog leader");
     pass_on_requests();
     finish();
     return number;

@@ -127,10 +127,10 @@ public:
     }
     std::optional<agreed_state> state()
     {
-        auto lines = text("the state is too long or cut off", agreed_state::total_bytes_max);
+        auto lines = text("cluster state is too long or truncated", agreed_state::total_bytes_max);
         if (lines.empty()) return std::nullopt;
         auto found = take_agreed_state(lines);
-        if (!found || !lines.empty()) fail("the state is malformed");
+        if (!found || !lines.empty()) fail("malformed cluster state");
         return found;
     }
 
@@ -140,14 +140,14 @@ private:
 };
 
 using message = member_message;
-constexpr std::string_view bad_question = "a question is malformed";
-constexpr std::string_view bad_answer = "an answer is malformed";
-constexpr std::string_view bad_heartbeat = "a heartbeat is malformed";
-constexpr std::string_view bad_report = "a report on a server is malformed";
-constexpr std::string_view bad_proposal = "a proposal is malformed";
-constexpr std::string_view bad_status = "a status is malformed";
-constexpr std::string_view bad_succession = "a succession is malformed";
-constexpr std::string_view bad_order = "an order is malformed";
+constexpr std::string_view bad_question = "malformed election request";
+constexpr std::string_view bad_answer = "malformed election response";
+constexpr std::string_view bad_heartbeat = "malformed heartbeat";
+constexpr std::string_view bad_report = "malformed server report";
+constexpr std::string_view bad_proposal = "malformed proposal";
+constexpr std::string_view bad_status = "malformed node status";
+constexpr std::string_view bad_succession = "malformed leader handover";
+constexpr std::string_view bad_order = "malformed cluster-wide command";
 
 void put_set(writer& out, server_set which)
 {
@@ -341,7 +341,7 @@ message::body take_body(reader& in, std::size_t index, std::index_sequence<Index
 {
     message::body body;
     const bool is_known = ((index == Index && (take(in, body.emplace<Index>()), true)) || ...);
-    if (!is_known) in.fail("the kind of message is unknown");
+    if (!is_known) in.fail("unknown message type");
     return body;
 }
 
@@ -369,12 +369,12 @@ std::vector<std::byte> encode(const member_message& message)
 boost::system::result<member_message, unreadable>
 decode_member_message(std::span<const std::byte> input)
 {
-    constexpr std::string_view bad_head = "the head of the message is malformed";
+    constexpr std::string_view bad_head = "malformed message header";
     constexpr int id_max = static_cast<int>(member_count_max) - 1;
-    if (input.size() > member_message::bytes_max) return unreadable{"the message is too long"};
+    if (input.size() > member_message::bytes_max) return unreadable{"message is too long"};
     reader in{input};
-    if (in.number<std::uint32_t>("the message is cut off") != magic)
-        in.fail("the message is of another version, or none of pgtorii's");
+    if (in.number<std::uint32_t>("message is truncated") != magic)
+        in.fail("unrecognized message format or version");
     member_message found;
     found.from = in.small(bad_head, 0, id_max);
     found.to = in.small(bad_head, 0, id_max);
@@ -388,7 +388,7 @@ decode_member_message(std::span<const std::byte> input)
     const auto index = in.number<std::uint8_t>(bad_head);
     constexpr auto all = std::make_index_sequence<std::variant_size_v<member_message::body>>{};
     found.content = take_body(in, index, all);
-    if (in.left() > 0) in.fail("bytes stand behind the message");
+    if (in.left() > 0) in.fail("unexpected data after end of message");
     if (!in.cause().empty()) return unreadable{in.cause()};
     return found;
 }

@@ -65,7 +65,8 @@ std::optional<outcome> failover_machine::attach(const server_evidence& server,
     if (has_history && server.answers && is_foreign(record_, server.facts))
         return refuse("It belongs to another cluster.");
     if (has_history && server.is_writable() && server.facts.timeline < record_.timeline)
-        return refuse("It is a primary of the past: make it a standby of the present one.");
+        return refuse(
+            "It is a former primary on an old timeline. Run pg_rewind or pcp_recovery_node.");
     if (has_history && id == record_.primary) {
         if (record_.plan.step == plan_step::promoting)
             return refuse(
@@ -122,22 +123,22 @@ outcome failover_machine::refuses_promotion(const server_evidence& server) const
     const bool is_past =
         is_foreign(record_, server.facts) || server.facts.timeline < record_.timeline;
     if (server.is_writable() && is_past && (!plan.is_active() || is_at_work()))
-        return not_promotable(fmt::format("node id {} is no standby that could take over: it is a "
-                                          "former primary, or of another cluster",
+        return not_promotable(fmt::format("node id {} is not a standby that can be promoted: it is "
+                                          "a former primary, or belongs to another cluster",
                                           id));
     if (server.is_writable() && (!seen_.manager || &server == seen_.managers_leader()))
         return std::nullopt;
     if (rules().has_manager && !seen_.manager) {
         return not_promotable(rules().asks_patroni
-                                  ? "Patroni does not answer at patroni_urls"
-                                  : "another manager promotes the servers (cluster_manager)");
+                                  ? "Patroni does not respond at patroni_urls"
+                                  : "promotion is left to an external manager (cluster_manager)");
     }
     if (!rules().promotes() && !seen_.manager)
         return not_promotable("neither failover_command nor auto_promote is set");
     const bool is_switchover = record_.has_history && !plan.is_active();
     const bool is_unfit = is_switchover && (!is_current_standby(record_, server) || server.is_lost);
     if (!server.is_standby() || is_unfit || is_busy(id, "follow_primary_command"))
-        return not_promotable(fmt::format("node id {} is no standby that could take over", id));
+        return not_promotable(fmt::format("node id {} is not a standby that can be promoted", id));
     return std::nullopt;
 }
 
@@ -153,7 +154,7 @@ void failover_machine::name_candidate(const admin_request& asked)
         const bool is_switchover =
             record_.has_history && !server.is_writable() && !primary()->is_closed;
         begin(is_switchover ? plan_step::checking : plan_step::closing, is_switchover,
-              fmt::format("An administrator has named node {}.", asked.node));
+              fmt::format("An administrator requested the promotion of node {}.", asked.node));
         plan.candidate = asked.node;
         return;
     }

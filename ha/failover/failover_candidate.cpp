@@ -157,20 +157,21 @@ std::string objection_to_first(const cluster_record& record, const cluster_evide
     const auto& facts = server.facts;
     const auto* const recorded = seen.find(record.primary);
     if (recorded && !recorded->answers)
-        return fmt::format("Node {} was the primary, and does not answer.", record.primary);
+        return fmt::format("Node {} was the primary, and does not respond.", record.primary);
     if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline)
         return fmt::format("Node {} was made read-only for a switchover.", id);
     const auto others = servers_where(seen, [&](const auto& each) { return each.id() != id; });
     if (record.node(id).state == node_state::former_primary &&
         !std::ranges::all_of(others, &server_evidence::is_standby))
-        return fmt::format("pgpool_status calls node {} down, and it may have a successor.", id);
+        return fmt::format("Node {} is marked down in pgpool_status, and may have been replaced.",
+                           id);
     const auto standbys = servers_where(seen, [&](const server_evidence& each) {
         return each.is_standby() &&
                (each.facts.system_identifier == facts.system_identifier ||
                 each.facts.system_identifier == 0 || facts.system_identifier == 0);
     });
     if (standbys.empty() && std::ranges::any_of(others, &server_evidence::is_standby))
-        return fmt::format("Node {} has another system identifier than the standbys.", id);
+        return fmt::format("Node {} has a different system identifier than the standbys.", id);
     for (const auto* each : standbys) {
         if (facts.timeline != 0 && each->facts.timeline > facts.timeline)
             return fmt::format("Node {} is on an older timeline than the standby node {}.", id,
@@ -245,11 +246,11 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
                                 each->facts.replay != replay_activity::paused &&
                                 each->progress.replayed_at < each->progress.answered_at;
         if (reason.empty() && needs_replay && is_held_up)
-            reason = fmt::format("Replay on node {} is held up, probably by a query.", each->id());
+            reason =
+                fmt::format("WAL replay on node {} is blocked, probably by a query.", each->id());
         if (reason.empty()) {
             if (each->facts.received_lsn < newest.facts.received_lsn)
-                reason =
-                    fmt::format("Node {} has newer data: what only it has is lost.", newest.id());
+                reason = fmt::format("Node {} has newer data, which will be lost.", newest.id());
             return {.node = each->id(), .reason = reason};
         }
         if (reasons.find(reason) == std::string::npos)
@@ -294,7 +295,7 @@ candidate choose_promoted(const cluster_record& record, const cluster_evidence& 
 candidate choose_first_primary(const cluster_record& record, const cluster_evidence& seen)
 {
     const auto writable = servers_where(seen, [](const auto& each) { return each.is_writable(); });
-    candidate refused{.reason = "No server answers as a primary.",
+    candidate refused{.reason = "No server responds as a primary.",
                       .next_best = most_advanced_standby(record, seen)};
     server_list fit;
     for (const auto* each : writable) {

@@ -45,7 +45,8 @@ failover_record* failover_machine::find_event(std::uint64_t number)
 failover_record& failover_machine::plan_event()
 {
     if (auto* const found = find_event(record_.plan.event)) return *found;
-    auto& added = add_event("failover", record_.primary, "It was under way when pgtorii stopped.");
+    auto& added =
+        add_event("failover", record_.primary, "It was in progress when pgtorii stopped.");
     record_.plan.event = added.number;
     return added;
 }
@@ -105,10 +106,10 @@ std::string failover_machine::hint_to_promote(int node) const
                "Patroni chooses the primary: see patronictl list.";
     if (rules().asks_patroni && !(server && server->is_writable()))
         return hint + (hint.empty() ? "" : " ") +
-               "Patroni does not answer at patroni_urls: check it and its configuration store.";
+               "Patroni does not respond at patroni_urls: check it and its configuration store.";
     if (!server) return hint.empty() ? "Start the servers that are down." : hint;
     hint += hint.empty() ? "To" : " Or, to";
-    hint += fmt::format(" make node {} the primary and lose what it lacks, run ", node);
+    hint += fmt::format(" make node {} the primary and accept the data loss, run ", node);
     const bool has_failed = std::ranges::count(record_.plan.commands_run, node) > 0;
     if (server->is_writable() || (rules().promotes() && !has_failed))
         return hint + fmt::format("pcp_promote_node -n {}.", node);
@@ -139,7 +140,7 @@ void failover_machine::report_loss(const server_evidence& successor)
     event.hint.clear();
     const auto* verdict = "Replication was asynchronous: later commits may be lost, too.";
     if (record_.lsn == 0)
-        verdict = "The old primary was never seen: later commits may be lost, too.";
+        verdict = "The old primary was never reached: later commits may be lost, too.";
     if (!loss.synchronous_risk.empty()) verdict = "Synchronous commits may be lost.";
     if (is_safe)
         verdict = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";

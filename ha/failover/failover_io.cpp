@@ -157,7 +157,8 @@ void failover::restart_machine(cluster_record record)
     ++machine_number_;
     queue_.clear();
     while (!waiters_.empty())
-        answer(waiters_.begin()->first, not_promotable("another node leads the watchdog now"));
+        answer(waiters_.begin()->first,
+               not_promotable("another watchdog node has become the leader"));
 }
 
 /// The servers as this node sees them; for a leader, as the nodes do together.
@@ -231,8 +232,7 @@ void failover::show_events()
                       .outcome = std::string{failover_record::blocked},
                       .cause = "The primary is down.",
                       .detail = "There is no failover while the watchdog has no leader.",
-                      .hint =
-                          "Start the other nodes of the watchdog. SHOW POOL_WATCHDOG names them."};
+                      .hint = "Start the other watchdog nodes. SHOW POOL_WATCHDOG lists them."};
     }
     auto events = record.events;
     if (no_quorum_) events.push_back(*no_quorum_);
@@ -318,7 +318,7 @@ void failover::answer(std::uint64_t request, outcome how)
 awaitable<outcome> failover::request(admin_request asked)
 {
     if (members_ && !is_storing_) update_role();
-    if (role_ != role::deciding) co_return not_promotable("this node does not lead the watchdog");
+    if (role_ != role::deciding) co_return not_promotable("this node is not the watchdog leader");
     const auto waiting = std::make_shared<waiter>(runtime::timer{home_, clock::time_point::max()});
     asked.id = ++request_count_;
     waiters_[asked.id] = waiting;

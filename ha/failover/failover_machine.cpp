@@ -29,7 +29,7 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
     }
     if (config_.compares_histories() && renumber_nodes(record_, config_)) {
         say(config::message_level::log, "the backends have been renumbered",
-            "What pgtorii_ha records about each server applies to its new node id.");
+            "The entries of the state file now apply to the new node IDs.");
     }
     if (std::exchange(is_new_, false) && !is_observer_) resume();
     take_results();
@@ -67,7 +67,7 @@ void failover_machine::resume()
     }
     if (!plan.is_active() || plan.step == plan_step::promoting) return;
     if (plan.is_switchover)
-        call_off("pgtorii was restarted, or the watchdog has another leader");
+        call_off("pgtorii was restarted, or the watchdog leader has changed");
     else
         enter(plan_step::closing);
 }

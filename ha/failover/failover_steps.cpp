@@ -31,11 +31,11 @@ std::string cause_of(primary_condition found, const server_evidence& primary)
     case primary_condition::detached: return "An administrator has detached it.";
     case primary_condition::in_recovery: return "It is in recovery.";
     case primary_condition::other_history:
-        return "It has another system identifier, an older timeline or less WAL than before.";
+        return "It has a different system identifier, an older timeline or less WAL than before.";
     case primary_condition::fenced:
         return "Another pgtorii has made it read-only for a switchover.";
-    case primary_condition::contested: return "It has no standbys, and a newer primary has.";
-    case primary_condition::deposed: return "Patroni names another leader.";
+    case primary_condition::contested: return "It has no standbys, but a newer primary does.";
+    case primary_condition::deposed: return "Patroni reports a different leader.";
     default: return primary.cause;
     }
 }
@@ -48,9 +48,9 @@ bool failover_machine::advance()
     // Past the catch-up the old primary is not needed any more, and fence_command may stop it.
     if (plan.is_switchover && plan.step < plan_step::fencing &&
         plan.step != plan_step::delegating) {
-        if (condition() != primary_condition::fit) return call_off("the primary was lost");
+        if (condition() != primary_condition::fit) return call_off("the primary went down");
         if (!planned() || planned()->is_lost || !planned()->facts.in_recovery)
-            return call_off(fmt::format("node {} was lost", plan.candidate));
+            return call_off(fmt::format("node {} went down", plan.candidate));
     }
     switch (plan.step) {
     case plan_step::none: return begin_if_lost();
@@ -145,7 +145,7 @@ bool failover_machine::end_if_primary_is_back()
         primary()->stays_closed || !is_fresh(*primary(), step_.begun))
         return false;
     const bool has_run_command = !record_.plan.commands_run.empty();
-    call_off("the primary is there again");
+    call_off("the primary is available again");
     if (has_run_command) fail_back(record_.primary);
     return true;
 }
@@ -174,11 +174,11 @@ bool failover_machine::close()
     }
     if (!step_.result->is_done || (step_.attempt_count == 1 && record_.plan.is_switchover)) {
         say(message_level::warning,
-            fmt::format("node {} could not be made read-only", record_.primary),
-            step_.result->is_done ? "sr_check_user can't run ALTER SYSTEM there."
+            fmt::format("could not make node {} read-only", record_.primary),
+            step_.result->is_done ? "sr_check_user cannot run ALTER SYSTEM on that node."
                                   : step_.result->cause,
-            "Stop it after the promotion, or set fence_command: what other clients write there is "
-            "lost.");
+            "Stop it after the promotion, or set fence_command. Writes of clients that connect to "
+            "it directly are lost.");
     }
     enter(record_.plan.is_switchover ? plan_step::catching_up : plan_step::choosing);
     return true;
@@ -245,7 +245,8 @@ bool failover_machine::choose()
         return false;
     }
     if (!standby.reason.empty())
-        say(message_level::warning, fmt::format("node {} takes over", standby.node),
+        say(message_level::warning,
+            fmt::format("node {} is chosen as the failover candidate", standby.node),
             standby.reason);
     return take_candidate(next);
 }
@@ -262,7 +263,7 @@ std::string failover_machine::reason_to_wait(int node)
         return fmt::format("Node {} lacks WAL that another standby had.", node);
     const auto& commands = record_.plan.commands_run;
     if (std::ranges::any_of(commands, [](int each) { return each >= 0; }))
-        return fmt::format("failover_command has promoted no server{}.",
+        return fmt::format("failover_command did not promote a server{}.",
                            promotion_failure_.empty() ? "" : ": " + promotion_failure_);
     if (!promotion_failure_.empty() && !has_passed(timers(node).retry_at))
         return fmt::format("Node {} could not be promoted: {}.", node, promotion_failure_);
@@ -270,8 +271,8 @@ std::string failover_machine::reason_to_wait(int node)
     const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
                             primary()->progress.answered_at == clock::time_point{};
     if (is_booting && !has_passed(seen_.started + rules().startup_grace))
-        return fmt::format("Node {} has not answered since pgtorii started, and gets "
-                           "failover_startup_grace to do so.",
+        return fmt::format("Node {} has not responded since pgtorii started, and "
+                           "failover_startup_grace has not expired.",
                            record_.primary);
     return {};
 }
@@ -280,7 +281,7 @@ bool failover_machine::choose_named()
 {
     const auto* const next = seen_.find(named_->asked.node);
     if (!next || !next->answers) {
-        answer(not_promotable(fmt::format("node {} was lost", named_->asked.node)));
+        answer(not_promotable(fmt::format("node {} went down", named_->asked.node)));
         return true;
     }
     if (seen_.manager && !(next == seen_.managers_leader() && next->is_writable())) {
@@ -290,7 +291,7 @@ bool failover_machine::choose_named()
     }
     if (next->id() == record_.primary && condition() == primary_condition::fit) {
         answer(std::nullopt);
-        return call_off("an administrator has named the old primary");
+        return call_off("an administrator chose the old primary");
     }
     if (next->is_writable()) return adopt(*next);
     // This administrator has not been shown what it would cost.
@@ -325,8 +326,8 @@ bool failover_machine::wait_for_candidate(const candidate& standby, const candid
     if (condition() == primary_condition::contested) named = promoted.next_best;
     auto detail = promoted.reason.empty() ? standby.reason : promoted.reason + " " + standby.reason;
     if (old && old->answers && is_foreign(record_, old->facts))
-        detail += fmt::format(" Node {} belongs to another cluster; if all servers were made again "
-                              "or upgraded, start pgtorii with -D.",
+        detail += fmt::format(" Node {} belongs to another cluster; if all servers were "
+                              "reinitialized or upgraded, start pgtorii with -D.",
                               old->id());
     auto hint = hint_to_promote(named);
     if (record_.is_restored && old && old->is_writable()) {
@@ -341,10 +342,10 @@ bool failover_machine::wait_for_candidate(const candidate& standby, const candid
     });
     if (refusing != seen_.servers.end()) {
         detail +=
-            fmt::format(" Node {} refuses sr_check_user: {}.", refusing->id(), refusing->cause);
+            fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(), refusing->cause);
         hint = "Correct the login of sr_check_user, and reload. " + hint;
     }
-    block(plan_event(), "no standby can take the place of the primary", detail, hint);
+    block(plan_event(), "no standby can be promoted", detail, hint);
     return false;
 }
 
@@ -380,7 +381,7 @@ bool failover_machine::finish(const server_evidence& server)
     say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
     say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
     if (rules().follow_primary_command.empty() && old >= 0 && old != server.id()) {
-        say(message_level::log, fmt::format("node {} stays away until it is a standby", old), {},
+        say(message_level::log, fmt::format("node {} stays down until it is a standby", old), {},
             fmt::format(
                 "Stop it, and run pcp_recovery_node {}; or use pg_rewind and standby.signal.",
                 old));
@@ -399,7 +400,7 @@ bool failover_machine::call_off(const std::string& why)
     if (!record_.plan.loss.empty()) event.detail.clear();
     if (rules().promotes() || record_.plan.is_switchover)
         say(message_level::log,
-            fmt::format("{} of node {} is called off", event.kind, record_.primary), why);
+            fmt::format("{} of node {} was canceled", event.kind, record_.primary), why);
     record_.plan = {};
     promotion_failure_.clear();
     answer(not_promotable(why));

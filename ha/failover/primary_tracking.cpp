@@ -85,9 +85,9 @@ void failover_machine::forget_other_cluster()
     // With one server there is nothing to choose from.
     const bool is_alone = count == 1 && condition() == primary_condition::other_history;
     if (primary() && !is_remade && !is_alone) return;
-    if (record_.plan.is_active()) call_off("the cluster was made again");
+    if (record_.plan.is_active()) call_off("the cluster was reinitialized");
     say(message_level::log, "the recorded primary is discarded",
-        "The configured servers are not those of pgtorii_ha.");
+        "The configured servers do not match the state file pgtorii_ha.");
     record_.has_history = record_.is_fenced = record_.is_restored = false;
     record_.primary = -1;
     record_.system_identifier = record_.lsn = record_.timeline = 0;
@@ -115,7 +115,7 @@ void failover_machine::find_first_primary()
                       : rules().asks_patroni && !has_passed(seen_.started + probe_patience);
     auto found = choose_first_primary(record_, seen_);
     if (waits_for_manager)
-        found = {.reason = "Patroni's leader is no backend, or does not answer as a primary."};
+        found = {.reason = "Patroni's leader is not a backend, or does not respond as a primary."};
     if (found.node >= 0) return start_history(*seen_.find(found.node));
     if (is_observer_ || !has_passed(since_ + probe_patience)) return;
     raise_alert("no primary", "no server can be used as the primary", found.reason,
@@ -257,7 +257,7 @@ void failover_machine::track_primary()
         say(message_level::warning,
             fmt::format("synchronous standby \"{}\" is not a backend",
                         record_.sync.externals.front().name),
-            "It may be the only standby with a commit, so that no standby is promoted "
+            "It may be the only standby that has a commit, so no standby is promoted "
             "automatically.",
             "Set backend_application_nameN to the name of each standby, or change "
             "synchronous_standby_names.");
@@ -341,7 +341,7 @@ void failover_machine::follow_manager()
         !is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline;
     if (is_older && !(primary() && streams_from(record_, seen_, *primary(), *leader))) return;
     if (!record_.plan.is_active())
-        begin(plan_step::choosing, false, "Patroni names another leader.");
+        begin(plan_step::choosing, false, "Patroni reports a different leader.");
     adopt(*leader);
 }
 

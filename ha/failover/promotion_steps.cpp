@@ -55,10 +55,10 @@ bool failover_machine::fence()
                                   record_.primary, plan.candidate);
     if (!step_.awaited.empty()) {
         if (has_passed(std::max(step_.begun, step_.ended + retry_pause) + promotion_patience))
-            block(plan_event(), "fence_command has not ended",
+            block(plan_event(), "fence_command has not finished",
                   "No standby is promoted before fence_command has succeeded.", hint);
         if (has_passed(step_.begun + promote_answer_limit))
-            answer(not_promotable("fence_command has not ended"));
+            answer(not_promotable("fence_command has not finished"));
         return false;
     }
     if (step_.result) {
@@ -68,8 +68,8 @@ bool failover_machine::fence()
         if (end_if_primary_is_back()) return true;
         const int promoted = choose_promoted(record_, seen_, rules(), lost_at()).node;
         if (promoted >= 0) return adopt(*seen_.find(promoted));
-        block(plan_event(), "fence_command has failed: nobody is promoted",
-              cause + ". It is run again.", hint);
+        block(plan_event(), "fence_command has failed: no standby is promoted",
+              cause + ". It will be retried.", hint);
         if (!has_passed(step_.ended + retry_pause)) return false;
     }
     return await_command("fence_command", rules().fence_command);
@@ -110,7 +110,7 @@ bool failover_machine::promote()
                             !has_passed(seen_.started + rules().startup_grace);
     if (is_lost && !is_booting && !(is_by_script && is_running)) {
         std::erase(plan.commands_run, next->id());
-        return give_up_candidate(fmt::format("node {} was lost while it took over", next->id()));
+        return give_up_candidate(fmt::format("node {} went down during its promotion", next->id()));
     }
     const bool was_restarted = next->is_standby() && !plan.candidate_start.empty() &&
                                next->facts.start_time != plan.candidate_start;
@@ -124,7 +124,7 @@ bool failover_machine::promote()
         step_.begun > since_) {
         promotion_failure_ = step_.result->cause;
         timers(next->id()).retry_at = when_.now + retry_pause;
-        say(message_level::error, fmt::format("node {} could not be promoted", next->id()),
+        say(message_level::error, fmt::format("could not promote node {}", next->id()),
             promotion_failure_);
         return give_up_candidate(promotion_failure_);
     }
@@ -149,7 +149,7 @@ bool failover_machine::end_script(const server_evidence& next)
     if (other >= 0) return adopt(*seen_.find(other));
     if (!has_passed(ended + promotion_patience)) return false;
     const auto why =
-        fmt::format("failover_command has ended, and node {} is no primary", next.id());
+        fmt::format("failover_command has finished, but node {} is not a primary", next.id());
     say(message_level::error, why, promotion_failure_);
     return give_up_candidate(promotion_failure_.empty() ? why : why + ": " + promotion_failure_);
 }
@@ -168,9 +168,9 @@ bool failover_machine::await_promotion(const server_evidence& next)
     block(plan_event(), message,
           is_busy(-1, "failover_command") ? "failover_command is still running."
           : next.answers
-              ? fmt::format("Node {} is still in recovery; a query may hold up its replay.",
+              ? fmt::format("Node {} is still in recovery; a query may be blocking its WAL replay.",
                             next.id())
-              : fmt::format("Node {} does not answer, and may be a primary already.", next.id()),
+              : fmt::format("Node {} does not respond, and may already be a primary.", next.id()),
           named < 0 ? fmt::format("See the server log of node {}.", next.id())
                     : hint_to_promote(named));
     return false;

@@ -20,9 +20,9 @@ cluster_record load_record(const config::settings& settings)
     if (read.memory == recall::lost) {
         runtime::log::write(
             config::message_level::warning, {},
-            {.message = fmt::format("\"{}\" is not used", path),
-             .detail = "It is damaged, or of a later version.",
-             .hint = "If a failover was under way, look which server is the primary."});
+            {.message = fmt::format("ignoring state file \"{}\"", path),
+             .detail = "The file is corrupt, or was written by a later version.",
+             .hint = "If a failover was in progress, check the primary with SHOW POOL_NODES."});
     }
     return record_of(read.state);
 }
@@ -60,8 +60,8 @@ runtime::awaitable<void> record_file::store(const cluster_record& record)
     if (std::exchange(is_behind_, !is_written) || is_written) co_return;
     runtime::log::write(
         config::message_level::warning, {},
-        {.message = fmt::format("\"{}\" could not be written", path_),
-         .detail = outcome ? (*outcome)->message : "The disk does not answer.",
+        {.message = fmt::format("could not write state file \"{}\"", path_),
+         .detail = outcome ? (*outcome)->message : "The disk does not respond.",
          .hint = "After a restart pgtorii will not know which server is the primary. Set work_dir "
                  "to a directory that this process may write to."});
 }

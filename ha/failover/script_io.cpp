@@ -54,8 +54,8 @@ private:
             if (cancelled) return;
             const auto length =
                 std::chrono::duration_cast<std::chrono::seconds>(clock::now() - begun);
-            log(message_level::log, fmt::format("a script has run for {} s", length.count()),
-                command);
+            log(message_level::log,
+                fmt::format("script is still running after {} s", length.count()), command);
             arm(timer, command, begun);
         });
     }
@@ -73,8 +73,8 @@ runtime::awaitable<order_result> run_script(runtime::executor home, std::string 
         co_await runtime::run_shell(home, {.text = command, .time_limit = script_limit});
     log_output(how.output);
     if (how.succeeded()) co_return order_result{.is_done = true};
-    log(message_level::warning, "a script has failed", how.text_of_failure(),
-        "What it has written to standard error stands before this.");
+    log(message_level::warning, "script failed", how.text_of_failure(),
+        "See its standard error output earlier in this log.");
     co_return order_result{.is_done = false, .cause = how.text_of_failure()};
 }
 

@@ -331,7 +331,7 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
     case close:
     case delegate: break;
     }
-    co_return order_result{.is_done = false, .cause = "the order is not one of SQL"};
+    co_return order_result{.is_done = false, .cause = "action cannot be performed with SQL"};
 }
 
 }  // namespace pgtorii::ha

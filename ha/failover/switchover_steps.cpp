@@ -41,17 +41,17 @@ std::string failover_machine::objection_to_switchover() const
 {
     const auto& next = *planned();
     if (!primary()->answers)
-        return fmt::format("the primary does not answer; pcp_detach_node -n {} starts a failover",
+        return fmt::format("the primary does not respond; pcp_detach_node -n {} starts a failover",
                            record_.primary);
-    if (!next.answers) return fmt::format("node {} was lost", next.id());
+    if (!next.answers) return fmt::format("node {} went down", next.id());
     if (seen_.manager) return {};
     if (std::ranges::any_of(record_.nodes, &node_record::must_follow))
         return "follow_primary_command is still running";
     const auto moved = standbys_to_move();
     for (const auto* each : moved) {
         if (rules().moves_standbys() && !each->facts.may_alter_system)
-            return fmt::format("sr_check_user can't run ALTER SYSTEM on node {}: it needs a "
-                               "superuser, and allow_alter_system",
+            return fmt::format("sr_check_user cannot run ALTER SYSTEM on node {}: this requires a "
+                               "superuser and allow_alter_system",
                                each->id());
     }
     const auto setting = next.facts.synchronous_names.value_or("");
@@ -70,7 +70,7 @@ std::string failover_machine::objection_to_switchover() const
     return fmt::format("node {} could not commit: its synchronous_standby_names is '{}', and only "
                        "{} of those standbys would stream from it{}",
                        next.id(), setting, count,
-                       is_unmoved ? "; set follow_primary_command or auto_promote to move them"
+                       is_unmoved ? "; set follow_primary_command or auto_promote to repoint them"
                                   : "");
 }
 
@@ -88,8 +88,8 @@ bool failover_machine::call_off_if_late()
 {
     if (!has_passed(std::max(step_.begun, step_.ended) + catch_up_limit)) return false;
     const bool has_it = planned()->facts.received_lsn >= step_.target_lsn;
-    return call_off(fmt::format("node {} did not {} the last of the WAL", planned()->id(),
-                                has_it ? "replay" : "get"));
+    return call_off(fmt::format("node {} did not {} the remaining WAL in time", planned()->id(),
+                                has_it ? "replay" : "receive"));
 }
 
 /// Changes nothing, and holds no client.
@@ -99,7 +99,8 @@ bool failover_machine::check()
     // What an earlier plan has changed is being undone.
     if (record_.is_fenced || is_busy(-1))
         return has_passed(step_.begun + catch_up_limit) &&
-               call_off("servers are still being changed for the previous primary");
+               call_off(
+                   "servers are still being reconfigured after the previous change of primary");
     if (const auto why = objection_to_switchover(); !why.empty()) return call_off(why);
     if (step_.target_lsn == 0) step_.target_lsn = primary()->facts.lsn;
     if (!has_replayed_target()) return call_off_if_late();
@@ -111,7 +112,7 @@ bool failover_machine::check()
             poll(*each, step_.begun);
             return has_passed(step_.begun + catch_up_limit) &&
                    call_off(fmt::format(
-                       "node {} can't be moved while its replay lags or a query holds it up",
+                       "cannot repoint node {} while its WAL replay lags or is blocked by a query",
                        each->id()));
         }
         failover_order order{.what = failover_order::kind::check,
@@ -166,7 +167,7 @@ bool failover_machine::catch_up()
     for (const auto& each : seen_.servers) {
         if (each.answers || record_.node(each.id()).history != node_history::current) continue;
         say(config::message_level::warning,
-            fmt::format("node {} is down, and can't be moved", each.id()),
+            fmt::format("cannot repoint node {} because it is down", each.id()),
             "It diverges if it streams from the old primary again.",
             fmt::format("Stop node {} before you start it.", record_.primary));
     }

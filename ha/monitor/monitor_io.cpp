@@ -36,10 +36,10 @@ const char* text_of(trouble why)
     case trouble::connect_failed: return "a session could not connect";
     case trouble::link_lost: return "a connection was lost";
     case trouble::read_only: return "the primary refused to write";
-    case trouble::shutdown: return "a session was told of a shutdown";
+    case trouble::shutdown: return "the server reported a shutdown to a session";
     case trouble::unspecified: break;
     }
-    return "a session saw trouble";
+    return "a session reported an error";
 }
 
 }  // namespace
@@ -325,10 +325,11 @@ runtime::awaitable<void> monitor::ask_for_delays()
     }
     const bool had_failed = std::exchange(delay_command_failed_, !cause.empty());
     if (cause.empty() || had_failed) co_return;
-    runtime::log::write(config::message_level::warning, {},
-                        {.message = "replication_delay_source_cmd gave no delays",
-                         .detail = cause,
-                         .hint = "The delays stay as they were last measured."});
+    runtime::log::write(
+        config::message_level::warning, {},
+        {.message = "could not get replication lag from replication_delay_source_cmd",
+         .detail = cause,
+         .hint = "The last measured values stay in effect."});
 }
 
 void monitor::wake_all()

@@ -108,7 +108,7 @@ awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
     const auto got = co_await send_request(home, url, tls, request, cluster_limit);
     if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
     auto members = parse_patroni_cluster(got.body);
-    if (!members) co_return patroni_answer{.failure = url + ": the answer lists no members"};
+    if (!members) co_return patroni_answer{.failure = url + ": the response lists no members"};
     co_return patroni_answer{.members = std::move(*members)};
 }
 
@@ -152,7 +152,7 @@ awaitable<void> patroni::refresh()
     members_ = std::move(answer.members);
     if (members_.empty()) {
         if (!urls_.empty())
-            warn("Patroni does not answer", answer.failure,
+            warn("Patroni does not respond", answer.failure,
                  "Check patroni_urls. Meanwhile pgtorii acts as with cluster_manager = none.");
         co_return servers_.take_report(std::nullopt);
     }

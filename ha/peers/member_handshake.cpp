@@ -52,12 +52,12 @@ constexpr std::size_t handshake_head_bytes = 6;
 constexpr std::size_t handshake_ids_bytes = 2;
 
 // Both ends may see these, and both call: the log has one line for each.
-constexpr auto other_key_text = "its wd_authkey is another one than here";
-constexpr auto other_tls_text = "wd_ssl is {} there, and {} here";
+constexpr auto other_key_text = "wd_authkey does not match";
+constexpr auto other_tls_text = "wd_ssl differs: remote node has {}, this node has {}";
 
 std::string other_version_text(int its_version)
 {
-    return fmt::format("it speaks version {} of the members' protocol, and this member version {}",
+    return fmt::format("watchdog protocol version is {} on the remote node, but {} on this node",
                        its_version, member_handshake::version);
 }
 static_assert(member_count_max <= 256, "an id is one byte");
@@ -95,7 +95,7 @@ scram_key member_key_of(const config::secret& authkey)
     constexpr std::string_view purpose = "pgtorii: members of a watchdog";
     const std::span salt{reinterpret_cast<const unsigned char*>(purpose.data()), purpose.size()};
     const auto made = protocol::hmac_sha_256(salt, authkey.view());
-    if (!made) throw std::runtime_error{"the cryptographic library refuses HMAC-SHA-256"};
+    if (!made) throw std::runtime_error{"could not compute HMAC-SHA-256"};
     return *made;
 }
 
@@ -120,15 +120,15 @@ message_opener::open(std::string& input)
     std::uint64_t number = 0;
     if (input.size() < sizeof length) return found{};
     std::memcpy(&length, input.data(), sizeof length);
-    if (length > member_message::bytes_max) return unreadable{"a message is too long"};
+    if (length > member_message::bytes_max) return unreadable{"message is too long"};
     const auto protected_bytes = seal_head_bytes + length;
     if (input.size() < protected_bytes + scram_key::size) return found{};
     const std::string_view all{input};
     if (!is_same_mac(mac_of(key_, all.substr(0, protected_bytes)),
                      all.substr(protected_bytes, scram_key::size)))
-        return unreadable{"a message was altered on its way, or is of another connection"};
+        return unreadable{"message was altered in transit, or belongs to another connection"};
     std::memcpy(&number, input.data() + seal_length_bytes, sizeof number);
-    if (number != count_) return unreadable{"a message was repeated, or one is missing"};
+    if (number != count_) return unreadable{"message is out of sequence"};
     ++count_;
     const auto body = std::as_bytes(std::span{input}).subspan(seal_head_bytes, length);
     found message{std::in_place, body.begin(), body.end()};
@@ -189,7 +189,7 @@ bool member_handshake::take_message(std::string& input)
 {
     const auto marked = std::min(input.size(), handshake_mark.size());
     if (input.compare(0, marked, handshake_mark, 0, marked) != 0) {
-        give_up("it doesn't speak the protocol of pgtorii's members");
+        give_up("remote host does not use pgtorii's watchdog protocol");
         return false;
     }
     if (input.size() < handshake_head_bytes) return false;
@@ -245,7 +245,9 @@ void member_handshake::on_other_kind(kind what)
         return refuse(refusal::no_plain, fmt::format(other_tls_text, "off", "on"));
     if (!is_caller_ && !uses_tls_ && what == kind::tls)
         return refuse(refusal::no_tls, fmt::format(other_tls_text, "on", "off"));
-    give_up("it says what is not its turn");
+    give_up(fmt::format(
+        "unexpected message in watchdog handshake: got type 0x{:02x}, expected 0x{:02x}",
+        static_cast<std::uint8_t>(what), static_cast<std::uint8_t>(awaited_)));
 }
 
 /// Of the caller, and of whom it looks for.
@@ -254,14 +256,18 @@ bool member_handshake::accepts_ids(std::string_view ids)
     peer_ = static_cast<std::uint8_t>(ids[0]);
     const int wanted = static_cast<std::uint8_t>(ids[1]);
     if (wanted != self_) {
-        refuse(refusal::other_member,
-               fmt::format("it looks for member {} here, and this is member {}", wanted, self_));
+        refuse(
+            refusal::other_member,
+            fmt::format("remote node expects watchdog node {} at this address, but this is node {}",
+                        wanted, self_));
     } else if (peer_ == self_) {
         refuse(refusal::same_member,
-               fmt::format("it says that it is member {}, as this one is", peer_));
+               fmt::format("remote node has the same pgpool_node_id {} as this node", peer_));
     } else if (std::ranges::find(members_, peer_) == members_.end()) {
-        refuse(refusal::unknown_member,
-               fmt::format("it says that it is member {}, which is not configured here", peer_));
+        refuse(
+            refusal::unknown_member,
+            fmt::format("remote node has pgpool_node_id {}, which is not configured on this node",
+                        peer_));
     }
     return state_ == state::talks;
 }
@@ -327,18 +333,20 @@ void member_handshake::on_refusal(refusal why, int its_version)
     switch (why) {
     case refusal::other_version: return give_up(other_version_text(its_version));
     case refusal::other_member:
-        return give_up(fmt::format("it says that it is not member {}", peer_));
+        return give_up(fmt::format("remote node is not watchdog node {}", peer_));
     case refusal::same_member:
-        return give_up(fmt::format("it says that it is member {}, as this one is", self_));
+        return give_up(
+            fmt::format("remote node has the same pgpool_node_id {} as this node", self_));
     case refusal::unknown_member:
-        return give_up(fmt::format("member {} is not configured there", self_));
+        return give_up(fmt::format("watchdog node {} is not configured on the remote node", self_));
     case refusal::wrong_key: return give_up(other_key_text);
     case refusal::no_tls: return give_up(fmt::format(other_tls_text, "off", "on"));
     case refusal::no_plain: return give_up(fmt::format(other_tls_text, "on", "off"));
     case refusal::other_name:
-        return give_up("it says that this member's certificate is not made out to its hostname");
+        return give_up(
+            "remote node reports that this node's certificate does not match its host name");
     }
-    give_up("it refuses this member");
+    give_up("remote node rejected the connection");
 }
 
 void member_handshake::say(kind what, std::string_view body)

@@ -39,7 +39,7 @@ member_handshake::nonce fresh_nonce()
 {
     member_handshake::nonce made;
     if (::getrandom(made.data(), made.size(), 0) != static_cast<ssize_t>(made.size()))
-        throw std::runtime_error{"the system has no random numbers"};
+        throw std::runtime_error{"could not generate random nonce"};
     return made;
 }
 
@@ -121,9 +121,10 @@ member_network::~member_network() = default;
 void member_network::start()
 {
     if (!has_authkey_ && !tls_) {
-        log_member(config::message_level::warning,
-                   "wd_authkey is empty: whoever reaches wd_port can speak as a member",
-                   "Set the same wd_authkey for all members, or wd_ssl.");
+        log_member(
+            config::message_level::warning,
+            "wd_authkey is empty: any host that can reach wd_port can act as a watchdog node",
+            "Set the same wd_authkey on all watchdog nodes, or enable wd_ssl.");
     }
     for (const auto& each : peers_) {
         if (each->hosts.empty()) continue;  // it has to call
@@ -137,7 +138,8 @@ void member_network::stop()
     tasks_.stop();
     for (const auto& each : peers_) {
         for (auto* const line : {&each->called, &each->calls}) {
-            if (const auto ended = std::exchange(*line, nullptr)) ended->end("this member stops");
+            if (const auto ended = std::exchange(*line, nullptr))
+                ended->end("this node is shutting down");
         }
     }
     strangers_.clear();
@@ -153,7 +155,8 @@ void member_network::take_in(runtime::descriptor socket)
         const auto oldest =
             std::ranges::find_if(strangers_, [](const auto& each) { return !each->has_ended(); });
         if (oldest != strangers_.end())
-            (*oldest)->refuse("too many others want to prove who they are");
+            (*oldest)->refuse(fmt::format(
+                "too many unauthenticated watchdog connections (limit {})", stranger_count_max));
     }
     std::vector<int> members;
     for (const auto& each : peers_) members.push_back(each->id);
@@ -170,7 +173,8 @@ void member_network::take_in(runtime::descriptor socket)
         tasks_.spawn([this, line, host = from.host] { return serve_stranger(line, host); });
     } catch (const std::runtime_error& wrong) {
         tell(told_of_strangers_, config::message_level::warning,
-             fmt::format("a connection from {} can't be served: {}", from.host, wrong.what()));
+             fmt::format("could not accept watchdog connection from {}: {}", from.host,
+                         wrong.what()));
     }
 }
 
@@ -248,7 +252,7 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line
     if (!first) co_return false;
     const auto its = text_from(*first);
     if (!its.starts_with(settings_mark)) {
-        line->refuse("it does not tell its settings first");
+        line->refuse("remote node did not send its settings first");
         co_return false;
     }
     const auto found = compare_settings(settings_, its.substr(1));
@@ -258,9 +262,10 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line
     }
     other.reads_extensions = reads_extensions(its.substr(1));
     if (!found.remark.empty()) {
-        complain_of(other.id, found.remark, told_,
-                    fmt::format("member {} has other settings, and those of the leader count: {}",
-                                other.id, found.remark));
+        complain_of(
+            other.id, found.remark, told_,
+            fmt::format("watchdog node {} has different settings, and the leader's apply: {}",
+                        other.id, found.remark));
     }
     co_return true;
 }
@@ -294,7 +299,7 @@ runtime::awaitable<void> member_network::reach(peer* at)
 /// Calls a member at one of its hosts, and listens to it until the connection ends.
 runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, std::size_t host)
 {
-    const auto name = fmt::format("member {} at {}:{}", at.id, at.hosts[host], at.port);
+    const auto name = fmt::format("watchdog node {} at {}:{}", at.id, at.hosts[host], at.port);
     const auto found = co_await at.addresses[host]->resolve(clock::now() + member_lookup_limit);
     call_outcome outcome;
     if (!found) outcome.cause = found.error().message();
@@ -319,7 +324,7 @@ runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, 
         if (outcome.was_there) break;
     }
     if (tasks_.is_stopped()) co_return outcome;
-    const auto* const what = outcome.was_there ? "lost the connection to" : "no connection to";
+    const auto* const what = outcome.was_there ? "lost connection to" : "could not connect to";
     complain_of(at.id, outcome.cause, told_, fmt::format("{} {}: {}", what, name, outcome.cause));
     co_return outcome;
 }
@@ -334,8 +339,8 @@ runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::stri
     const bool fits = is_proven && co_await compare_settings_with(*from, line);
     if (!fits) {
         if (!line->has_refused()) co_return;
-        const auto name = from ? fmt::format("{} as member {}", address, from->id) : address;
-        const auto text = fmt::format("refused a connection from {}: {}", name, line->cause());
+        const auto name = from ? fmt::format("{} (watchdog node {})", address, from->id) : address;
+        const auto text = fmt::format("rejected connection from {}: {}", name, line->cause());
         if (from)
             complain_of(from->id, line->cause(), told_of_strangers_, text);
         else
@@ -344,11 +349,11 @@ runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::stri
     }
     if (from->calls) {
         if (from->calls_from != address) {
-            complain(fmt::format("member {} connects from {} and from {}: do two have the same "
-                                 "pgpool_node_id?",
+            complain(fmt::format("watchdog node {} connects from both {} and {}: two hosts may "
+                                 "have the same pgpool_node_id",
                                  from->id, from->calls_from, address));
         }
-        from->calls->end("a newer connection has taken its place");
+        from->calls->end("replaced by a newer connection");
     }
     from->calls = line;
     from->calls_from = address;
@@ -356,7 +361,7 @@ runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::stri
     co_await listen_to(*from, line);
     if (from->calls == line) from->calls = nullptr;
     if (line->has_refused()) {
-        complain(fmt::format("ended the connection of member {} from {}: {}", from->id, address,
+        complain(fmt::format("closed connection of watchdog node {} from {}: {}", from->id, address,
                              line->cause()));
     }
 }
@@ -376,15 +381,16 @@ void member_network::take(const peer& from, std::span<const std::byte> bytes)
     if (text_from(bytes).starts_with(words_mark)) return hear_(from.id, text_from(bytes).substr(1));
     auto message = decode_member_message(bytes);
     if (message.has_error()) {
-        complain(
-            fmt::format("a message of member {} is ignored: {}", from.id, message.error().cause));
+        complain(fmt::format("ignoring message from watchdog node {}: {}", from.id,
+                             message.error().cause));
     } else if (message->from != from.id || message->to != self_) {
-        complain(fmt::format("a message of member {} is ignored: it is from member {} to {}",
-                             from.id, message->from, message->to));
+        complain(fmt::format(
+            "ignoring message from watchdog node {}: it is addressed from node {} to node {}",
+            from.id, message->from, message->to));
     } else {
         if (cluster_ != 0 && message->cluster != 0 && message->cluster != cluster_) {
-            complain(fmt::format("member {} belongs to another cluster: its file pgtorii_ha and "
-                                 "the one here have not begun together",
+            complain(fmt::format("watchdog node {} belongs to another cluster: its state file "
+                                 "pgtorii_ha has a different cluster identifier",
                                  from.id));
         }
         receive_(std::move(*message));

@@ -70,7 +70,8 @@ std::string misplaced_server(const shared_values& own, const shared_values& its)
             return each.first.starts_with(node_name) && each.second == address;
         });
         if (moved != own.end())
-            return fmt::format("{} is {} there, and {} here", address, name, moved->first);
+            return fmt::format("{} is {} on the remote node, but {} on this node", address, name,
+                               moved->first);
     }
     return {};
 }
@@ -120,9 +121,9 @@ settings_difference compare_settings(std::string_view own, std::string_view its)
         const auto known = here.find(name);
         if (known == here.end() || known->second == value) continue;
         const bool is_vital = name.starts_with(vital_mark);
-        auto text = fmt::format("{} is {} there, and {} here", name.substr(is_vital ? 1 : 0),
-                                value.empty() ? "empty" : value,
-                                known->second.empty() ? "empty" : known->second);
+        auto text = fmt::format("{} differs: remote node has {}, this node has {}",
+                                name.substr(is_vital ? 1 : 0), value.empty() ? "no value" : value,
+                                known->second.empty() ? "no value" : known->second);
         if (is_vital) {
             if (found.refusal.empty()) found.refusal = std::move(text);
         } else if (count++ < told_difference_count_max) {

@@ -21,6 +21,8 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::size_t line_read_bytes = 16 * 1024;
+constexpr auto silence_text = "no data received for 4 seconds";
+static_assert(peer_connection::silence_limit == std::chrono::seconds{4});
 
 }  // namespace
 
@@ -34,7 +36,7 @@ peer_connection::peer_connection(socket stream, member_handshake talk, peer_conn
 
 runtime::awaitable<bool> peer_connection::connect(socket_address to)
 {
-    limit(connect_limit, "its host doesn't answer");
+    limit(connect_limit, "connection attempt timed out");
     const socket::endpoint_type endpoint{to.storage.data(), to.length};
     const auto outcome = co_await stream_.async_connect(endpoint, runtime::tuple_token);
     const auto failure = std::get<0>(outcome);
@@ -46,7 +48,7 @@ runtime::awaitable<bool> peer_connection::shake_hands()
 {
     const int on = 1;
     ::setsockopt(stream_.native_handle(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    limit(proof_limit, "it did not prove who it is within 3 seconds");
+    limit(proof_limit, "remote node did not authenticate within 3 seconds");
     static_assert(proof_limit == std::chrono::seconds{3});
     for (;;) {
         talk_.take(input_);
@@ -66,7 +68,7 @@ runtime::awaitable<bool> peer_connection::shake_hands()
     }
     sealer_ = talk_.sealer();
     opener_ = talk_.opener();
-    limit(silence_limit, "it is silent");
+    limit(silence_limit, silence_text);
     co_return !has_ended_;
 }
 
@@ -75,7 +77,8 @@ runtime::awaitable<bool> peer_connection::encrypt()
 {
     const bool is_unasked = !input_.empty();
     if (is_unasked || sent_bytes_ < output_.size()) {
-        refuse(is_unasked ? "it has sent plain text in the place of TLS" : "it takes no bytes");
+        refuse(is_unasked ? "received unencrypted data before TLS handshake"
+                          : "remote node does not accept data");
         co_return false;
     }
     tls_ = std::make_unique<runtime::tls_stream>(stream_.native_handle());
@@ -91,7 +94,8 @@ runtime::awaitable<bool> peer_connection::encrypt()
             talk_.on_encrypted([this](int member) {
                 const auto name = with_tls_.name_of(member);
                 if (tls_->names_peer(name)) return std::string{};
-                return fmt::format("its certificate is not made out to {}", name);
+                return fmt::format("certificate of the remote node does not match host name \"{}\"",
+                                   name);
             });
             co_return true;
         } else {
@@ -113,7 +117,7 @@ runtime::awaitable<std::optional<std::vector<std::byte>>> peer_connection::recei
             refuse(std::string{found.error().cause});
         } else if (!*found) {
             const bool goes_on = co_await read(line_read_bytes);
-            if (goes_on) limit(silence_limit, "it is silent");
+            if (goes_on) limit(silence_limit, silence_text);
         } else if (!(*found)->empty()) {
             co_return std::move(*found);
         }
@@ -149,17 +153,18 @@ runtime::awaitable<bool> peer_connection::read(std::size_t bytes_max)
 void peer_connection::fail(const error_code& why)
 {
     using runtime::tls_blame;
-    if (why == boost::asio::error::eof) return end("it has closed the connection");
+    if (why == boost::asio::error::eof) return end("remote node closed the connection");
     const auto verdict = runtime::verdict_of(why);
     switch (verdict.who) {
     case tls_blame::nobody:
         if (why.category() == boost::system::system_category()) return end(verdict.reason);
         return refuse(verdict.reason);
     case tls_blame::certificate:
-        return refuse(fmt::format("its certificate can't be trusted: {}", verdict.reason));
+        return refuse(
+            fmt::format("could not verify certificate of the remote node: {}", verdict.reason));
     case tls_blame::refused:
         return refuse(
-            fmt::format("it does not trust the certificate of this member: {}", verdict.reason));
+            fmt::format("remote node rejected the certificate of this node: {}", verdict.reason));
     }
 }
 

@@ -228,7 +228,7 @@ std::string synchronous_risk(const cluster_record& record, const cluster_evidenc
     }
     if (std::ssize(missing) < record.sync.count) return {};
     return fmt::format(
-        "Acknowledged commits may be only on synchronous standbys that can't be checked: {}.",
+        "Acknowledged commits may exist only on synchronous standbys that cannot be checked: {}.",
         fmt::join(missing, ", "));
 }
 

@@ -102,12 +102,11 @@ log_text announcement_of(recovery_step step, const recovery_plan& plan)
         return {level, fmt::format("node recovery, node: {} restarted", plan.target.node), {}, {}};
     case recovery_step::done: return {level, "recovery done", {}, {}};
     case recovery_step::failed:
-        return {
-            config::message_level::warning,
-            fmt::format("recovery of node {} failed", plan.target.node),
-            {},
-            fmt::format("What scripts of recovery print is in the log of PostgreSQL on node {}.",
-                        plan.source.node)};
+        return {config::message_level::warning,
+                fmt::format("recovery of node {} failed", plan.target.node),
+                {},
+                fmt::format("See the server log of node {} for the output of the recovery scripts.",
+                            plan.source.node)};
     case recovery_step::none: break;
     }
     return {level, {}, {}, {}};
@@ -123,7 +122,7 @@ refusal recovery_is_busy()
 refusal target_is_alive(const recovery_plan& plan)
 {
     return {.message = fmt::format("node recovery failed, node id: {} is alive", plan.target.node),
-            .detail = fmt::format("PostgreSQL answers on {}:{}: stop it first",
+            .detail = fmt::format("PostgreSQL is running on {}:{}: stop it first",
                                   plan.target.hostname, plan.target.port)};
 }
 

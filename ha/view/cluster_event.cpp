@@ -23,7 +23,7 @@ std::string text_of_delay(const cluster_event& event)
 /// Pgpool-II's words, and what they mean here.
 log_text text_of_remembered(const cluster_event& event)
 {
-    constexpr auto way_back = "Attach it (pcp_attach_node), or start with -D to forget the file.";
+    constexpr auto way_back = "Run pcp_attach_node, or start with -D to discard the status file.";
     log_text text{
         config::message_level::log,
         fmt::format("reading status file: {} th backend is set to down status", event.node),
@@ -32,13 +32,13 @@ log_text text_of_remembered(const cluster_event& event)
     switch (event.why_down) {
     case down_reason::administrator: text.detail = "An administrator has detached it."; break;
     case down_reason::unreachable:
-        text.detail = "It serves as soon as it answers.";
+        text.detail = "It is reattached as soon as it responds.";
         text.hint = {};
         break;
     case down_reason::replaced:
         text.detail = "Another main node has taken over: it may have missed writes.";
         break;
-    default: text.detail = "It serves when it streams from the primary."; break;
+    default: text.detail = "It is reattached when it streams from the primary."; break;
     }
     return text;
 }
@@ -68,8 +68,8 @@ log_text text_of_search(const cluster_event& event)
                 {}};
     default:
         return {message_level::warning, "no primary was found within search_primary_node_timeout",
-                "The search goes on every second.",
-                "Look whether one of the servers runs and is not in recovery, and whether "
+                "The search is repeated every second.",
+                "Check that one of the servers is running and not in recovery, and that "
                 "sr_check_user can log in."};
     }
 }
@@ -85,30 +85,30 @@ log_text text_of_stranger(const cluster_event& event, const std::string& name)
                 fmt::format("{} is not in recovery, but node {} is the primary", name,
                             event.other_node),
                 "It is a false primary, and gets no sessions until it streams from the primary.",
-                fmt::format(
-                    "Make it a standby again with pg_rewind or pcp_recovery_node. To make it the "
-                    "primary instead, and lose what only node {} has, run pcp_promote_node -n {}.",
-                    event.other_node, event.node)};
+                fmt::format("Make it a standby again with pg_rewind or pcp_recovery_node. To make "
+                            "it the primary instead, and lose the commits that only node {} has, "
+                            "run pcp_promote_node -n {}.",
+                            event.other_node, event.node)};
     case foreign_system:
         return {message_level::warning,
                 fmt::format("{} belongs to another cluster", name),
                 "Its system identifier differs from the primary's. It gets no sessions.",
                 {}};
     case stale_timeline:
-        return {message_level::warning, fmt::format("{} is a primary of the past", name),
+        return {message_level::warning,
+                fmt::format("{} is a former primary on an old timeline", name),
                 "Its timeline is older than that of a later primary. It gets no sessions.",
                 "Make it a standby of the new primary, with pg_rewind or from a new base backup."};
     case several_found:
         return {message_level::log,
                 fmt::format("{} is the address of several servers", name),
-                "Reads that have to see what their session wrote go elsewhere, and its delay is "
-                "unknown.",
+                "Causal reads avoid it, and its replication lag is unknown.",
                 {}};
     default:  // main_replaced
         return {message_level::warning,
-                fmt::format("{} is there, but another main node has taken over", name),
+                fmt::format("{} is responding, but another main node has taken over", name),
                 "It gets no sessions: it may have missed writes.",
-                "Attach it (pcp_attach_node) to go back to it."};
+                "Run pcp_attach_node to use it again."};
     }
 }
 
@@ -134,8 +134,7 @@ log_text text_of(const cluster_event& event)
         return {message_level::warning, fmt::format("{} is down", name), event.cause, {}};
     case node_up: return {message_level::log, fmt::format("{} is up", name), {}, {}};
     case node_renamed:
-        return {
-            message_level::log, fmt::format("{} has other addresses than before", name), {}, {}};
+        return {message_level::log, fmt::format("addresses of {} have changed", name), {}, {}};
     case check_failed:
         return {message_level::warning,
                 fmt::format("health check failed on {}", name),
@@ -143,8 +142,8 @@ log_text text_of(const cluster_event& event)
                 {}};
     case check_refused:
         return {message_level::warning,
-                fmt::format("{} is alive but refuses the health check", name), event.cause,
-                event.is_closed ? "It gets new sessions when it lets somebody in."
+                fmt::format("{} is alive but rejects the health check", name), event.cause,
+                event.is_closed ? "It gets new sessions when it accepts connections again."
                                 : "Sessions are still sent to it. A standby gets reads only while "
                                   "sr_check_user can log in there."};
     case second_primary:
@@ -154,19 +153,19 @@ log_text text_of(const cluster_event& event)
     case main_replaced: return text_of_stranger(event, name);
     case standby_delayed: return {message_level::log, text_of_delay(event), {}, {}};
     case role_untold:
-        return {message_level::warning, fmt::format("{} does not tell its role", name), event.cause,
-                "Look whether sr_check_user can log in there."};
+        return {message_level::warning, fmt::format("replication check failed on {}", name),
+                event.cause, "Check that sr_check_user can log in there."};
     case node_detached:
         return {message_level::log,
-                fmt::format("{} is detached by an administrator", name),
+                fmt::format("{} was detached by an administrator", name),
                 "It gets no sessions until it is attached again.",
                 {}};
     case node_attached:
         return {
-            message_level::log, fmt::format("{} is attached by an administrator", name), {}, {}};
+            message_level::log, fmt::format("{} was attached by an administrator", name), {}, {}};
     case node_remembered: return text_of_remembered(event);
     }
-    return {message_level::warning, "unknown event of the cluster", {}, {}};
+    return {message_level::warning, "unrecognized cluster event", {}, {}};
 }
 
 }  // namespace pgtorii::ha

@@ -52,18 +52,18 @@ file_content read_bytes(const std::string& path, std::size_t bytes_max)
     struct stat status{};
     if (!file.is_open() || ::fstat(file.get(), &status) != 0)
         return {.bytes = {}, .problem = errno == ENOENT ? "" : std::strerror(errno)};
-    if (!S_ISREG(status.st_mode)) return {.bytes = {}, .problem = "It is no ordinary file."};
+    if (!S_ISREG(status.st_mode)) return {.bytes = {}, .problem = "It is not a regular file."};
     if (!is_trusted(status, path)) {
         return {.bytes = {},
-                .problem = fmt::format("It belongs to the user with the number {}, who owns "
-                                       "neither this process nor the directory.",
-                                       status.st_uid)};
+                .problem = fmt::format(
+                    "It is owned by user ID {}, which owns neither this process nor the directory.",
+                    status.st_uid)};
     }
     std::string bytes(bytes_max + 1, '\0');
     const auto count = ::read(file.get(), bytes.data(), bytes.size());
     if (count < 0) return {.bytes = {}, .problem = std::strerror(errno)};
     if (static_cast<std::size_t>(count) == bytes.size())
-        return {.bytes = {}, .problem = "It is longer than it can be."};
+        return {.bytes = {}, .problem = fmt::format("It is larger than {} bytes.", bytes_max)};
     bytes.resize(static_cast<std::size_t>(count));
     return {.bytes = std::move(bytes), .problem = {}};
 }
@@ -79,7 +79,7 @@ std::string read_work_file(const std::string& path, std::size_t bytes_max)
 {
     auto content = read_bytes(path, bytes_max);
     if (!content.problem.empty())
-        log_of_status(message_level::warning, fmt::format("\"{}\" is not used", path),
+        log_of_status(message_level::warning, fmt::format("ignoring file \"{}\"", path),
                       content.problem);
     return std::move(content.bytes);
 }
@@ -91,12 +91,12 @@ std::vector<remembered_status> load_status_file(const std::string& path)
     auto read = read_status_file(bytes);
     if (read.unreadable_line > 0) {
         log_of_status(message_level::warning, "invalid data in status file, ignoring...",
-                      fmt::format("Line {} of \"{}\" is none of up, down and unused.",
+                      fmt::format("Line {} of \"{}\" must be \"up\", \"down\" or \"unused\".",
                                   read.unreadable_line, path));
     }
     if (read.is_useless) {
-        log_of_status(message_level::log, fmt::format("\"{}\" is not used", path),
-                      "It calls no server up.");
+        log_of_status(message_level::log, fmt::format("ignoring file \"{}\"", path),
+                      "It marks no server as up.");
         return {};
     }
     return std::move(read.nodes);
@@ -169,9 +169,8 @@ runtime::awaitable<void> status_keeper::write_now(std::string text)
     const auto result = writing.take();
     const bool is_written = result && !*result;
     if (std::exchange(has_failed_, !is_written) || is_written) co_return;
-    log_of_status(message_level::warning,
-                  "the status of the servers is not kept for the next start",
-                  result ? (*result)->message : "The disk does not answer.",
+    log_of_status(message_level::warning, "could not write status file for the next start",
+                  result ? (*result)->message : "The disk does not respond.",
                   "Set work_dir to a directory that this process may write to.");
 }
 

@@ -122,8 +122,8 @@ bool address_plan::escalate()
 {
     if (is_running(errand::escalation)) {
         if (is_early(step_begun_ + patience)) return false;
-        say(message_level::warning, "wd_escalation_command has not ended yet",
-            "The escalation goes on without it.");
+        say(message_level::warning, "wd_escalation_command has not finished yet",
+            "The escalation continues without waiting for it.");
     }
     raise_at_ = now_;
     enter(has_address_ ? address_step::raising : address_step::holding);
@@ -207,9 +207,9 @@ void address_plan::begin_release()
     if (now_ >= lease_until_ && may_be_up_) {
         const auto late = std::chrono::floor<std::chrono::milliseconds>(now_ - lease_until_);
         say(message_level::warning,
-            fmt::format("the lease has ended {} ms before this process noticed", late.count()),
-            is_by_command_ ? "Another host may have had the delegate IP at the same time."
-                           : "The kernel has removed the delegate IP in time.");
+            fmt::format("leader lease expired {} ms before this process noticed", late.count()),
+            is_by_command_ ? "Another host may have had the virtual IP at the same time."
+                           : "The kernel removed the virtual IP in time.");
     }
     // A new lease counts, this one doesn't any more.
     has_lease_ = false;
@@ -248,7 +248,7 @@ bool address_plan::de_escalate()
     }
     if (is_running(errand::de_escalation)) {
         if (!is_early(lease_until_)) {
-            say_once("wd_de_escalation_command still runs at the end of the lease",
+            say_once("wd_de_escalation_command is still running at the end of the leader lease",
                      "Another leader may have begun its escalation.");
         }
         if (!leads() || is_early(step_begun_ + patience)) return false;
@@ -295,9 +295,9 @@ void address_plan::on_first_look(const address_result& how)
                          config_.place->label == how.label;
     may_be_up_ = is_ours;
     lower_at_ = now_;
-    say(message_level::warning, "the delegate IP is on this host, which does not lead",
+    say(message_level::warning, "virtual IP is present on this host, which is not the leader",
         is_ours ? "It was left here by an earlier run, and is removed."
-                : "It may belong to the host: it is left alone.",
+                : "It may belong to the host, and is not removed.",
         is_ours ? "" : "If another program has added it, remove it there.");
 }
 
@@ -324,15 +324,16 @@ void address_plan::on_raised(const address_result& how)
     } else if (how.is_done) {
         if (std::exchange(has_failed_to_set_, false)) failure_.clear();
         const bool was_gone = step_ == address_step::holding && !is_by_command_ && !how.is_there;
-        if (was_gone) say(message_level::warning, "the delegate IP was gone, and is added again");
+        if (was_gone) say(message_level::warning, "virtual IP has disappeared, adding it again");
         if (was_gone || step_ == address_step::raising) on_up();
     } else if (how.is_forbidden && !is_by_command_ && !config_.up_command.empty()) {
         is_by_command_ = true;
         announces_by_command_ = true;
         say(message_level::log,
-            "if_up_cmd adds the delegate IP, since pgtorii lacks the capability", how.cause,
-            "With CAP_NET_ADMIN and CAP_NET_RAW, the address goes away by itself when pgtorii"
-            " hangs or is killed.");
+            "using if_up_cmd to add the virtual IP, because pgtorii lacks the capability",
+            how.cause,
+            "With CAP_NET_ADMIN and CAP_NET_RAW, the kernel removes the address if pgtorii hangs "
+            "or is killed.");
         enter(address_step::raising);
     } else {
         failure_ = how.cause;
@@ -361,7 +362,8 @@ void address_plan::on_up()
 void address_plan::on_announced(const address_result& how)
 {
     if (how.is_done) return;
-    say_once("neighbours could not be told of the delegate IP", how.cause);
+    say_once(fmt::format("could not announce virtual IP {} (gratuitous ARP)", config_.text),
+             how.cause);
     if (!announces_by_command_) announce_at_ = now_;
     announces_by_command_ = true;
 }
@@ -376,9 +378,9 @@ void address_plan::on_tested(bool answers, const std::string& cause)
             fmt::format("successfully acquired the delegate IP:\"{}\"", config_.text),
             "'if_up_cmd' returned with success");
     } else if (test_left_ == 0) {
-        failure_ = "the delegate IP does not answer";
+        failure_ = "the virtual IP does not respond";
         say_once("failed to acquire the delegate IP address",
-                 fmt::format("{} does not answer: {}", config_.text, cause));
+                 fmt::format("{} does not respond: {}", config_.text, cause));
     }
 }
 
@@ -390,7 +392,7 @@ void address_plan::on_looked(const address_result& how)
     if (step_ != address_step::holding) return;
     const bool was_seen = std::exchange(was_seen_, how.is_there);
     if (!was_seen || how.is_there) return;
-    say(message_level::warning, "the delegate IP was gone, and is added again");
+    say(message_level::warning, "virtual IP has disappeared, adding it again");
     raise_at_ = now_;
     enter(address_step::raising);
 }
@@ -420,7 +422,7 @@ void address_plan::on_lowered(const address_result& how)
         failure_ = how.cause;
         say(message_level::warning,
             fmt::format("failed to release the delegate IP:\"{}\"", config_.text), how.cause,
-            "Remove the address from this host: another one may have it now.");
+            "Remove the address with \"ip addr del\": another host may have it now.");
     }
 }
 

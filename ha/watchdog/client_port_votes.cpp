@@ -29,8 +29,8 @@ std::string client_port_votes::flaw(clock::time_point now) const
         if (now - said.at >= memory_) continue;
         if (said.cause.empty()) return {};
         if (found.empty())
-            found =
-                fmt::format("its client port does not answer member {}: {}", member, said.cause);
+            found = fmt::format("its client port does not respond to watchdog node {}: {}", member,
+                                said.cause);
     }
     return found;
 }

@@ -108,11 +108,11 @@ awaitable<void> life_check::ask_ports()
             co_await ask_each({&config_.own_place()});
             auto own = std::exchange(causes_, found)[config_.consensus.self];
             if (!own.empty() && own != own_cause_) {
-                log_of_life(message_level::warning,
-                            "this node can't tell whether the others serve their clients",
-                            fmt::format("Its own client port does not answer wd_lifecheck_query, "
-                                        "either: {}",
-                                        own));
+                log_of_life(
+                    message_level::warning,
+                    "could not check the client ports of the other watchdog nodes",
+                    fmt::format("wd_lifecheck_query also fails on the client port of this node: {}",
+                                own));
             }
             own_cause_ = std::move(own);
         } else {
@@ -172,7 +172,8 @@ void life_check::tell_others()
         network_.say(member, fmt::format("{}{}", port_words, *verdict ? "" : cause));
         if (!*verdict && before != verdict) {
             log_of_life(message_level::warning,
-                        fmt::format("clients of member {} get no answer", member), cause);
+                        fmt::format("wd_lifecheck_query failed on watchdog node {}", member),
+                        cause);
         }
     }
 }
@@ -197,9 +198,9 @@ void life_check::judge()
     auto flaw = interface_flaw_.empty() ? votes_.flaw(clock::now()) : interface_flaw_;
     if (flaw == flaw_) return;
     if (flaw.empty())
-        log_of_life(message_level::log, "this node may lead the watchdog again");
+        log_of_life(message_level::log, "this node is eligible as watchdog leader again");
     else if (flaw_.empty())
-        log_of_life(message_level::warning, "this node does not lead the watchdog", flaw);
+        log_of_life(message_level::warning, "this node is not eligible as watchdog leader", flaw);
     flaw_ = std::move(flaw);
     tell_(flaw_);
 }

@@ -39,7 +39,7 @@ awaitable<outcome> member_proposals::propose(proposal wanted, clock::duration li
         static_cast<void>(passed);
     }
     if ((*told)->empty()) co_return std::nullopt;
-    co_return refusal{.message = "the watchdog did not do it", .detail = **told};
+    co_return refusal{.message = "watchdog cluster did not confirm the request", .detail = **told};
 }
 
 void member_proposals::end(const consensus_event& answered)

@@ -72,7 +72,7 @@ outcome order_broadcast::failures_of(std::uint64_t order) const
     auto reasons = orders_.refusals(order);
     for (const auto& each : members_.peers()) {
         if (orders_.is_unanswered(order, each.id) && members_.is_there(each, boot_now()))
-            reasons[each.id] = "it has not answered";
+            reasons[each.id] = "it did not respond";
     }
     if (reasons.empty()) return std::nullopt;
     std::string text;
@@ -81,7 +81,7 @@ outcome order_broadcast::failures_of(std::uint64_t order) const
         text += fmt::format("{}{}:{}: {}", text.empty() ? "" : "; ", place.hostname, place.wd_port,
                             reason);
     }
-    return refusal{.message = "not all nodes of the watchdog did it", .detail = text};
+    return refusal{.message = "command failed on some watchdog nodes", .detail = text};
 }
 
 void order_broadcast::on_message(const member_message& message)
@@ -95,7 +95,7 @@ void order_broadcast::on_message(const member_message& message)
         const auto& place = *config_.find(message.from);
         runtime::log::write(
             config::message_level::log, {},
-            {.message = fmt::format("{}:{} has an order for all nodes of the watchdog",
+            {.message = fmt::format("received cluster-wide command from watchdog node {}:{}",
                                     place.hostname, place.wd_port)});
         if (is_stop(order->what)) stop_ = stop::with_others;
         const auto refused = obey_(order->what);

@@ -39,7 +39,7 @@ std::vector<log_text> vote_log::on_own(int node, bool missed, server_opinion opi
                  fmt::format("degenerate backend request for node_id: {} from pid [{}], will be "
                              "handled by watchdog, which is building consensus for request",
                              node, ::getpid()),
-                 "A failover needs the votes of other members."}};
+                 "A failover needs the votes of other watchdog nodes."}};
     }
     auto& own = found->second;
     using enum server_opinion;
@@ -67,7 +67,8 @@ std::vector<log_text> vote_log::on_vote(int member, int node, bool missed, bool 
     }
     if (!votes_.emplace(member, node).second || is_down) return {};
     return {{message_level::log, "failover requires the majority vote, waiting for consensus",
-             fmt::format("failover request noted: member {} can't reach node {}", member, node)}};
+             fmt::format("failover request noted: watchdog node {} cannot reach node {}", member,
+                         node)}};
 }
 
 }  // namespace pgtorii::ha

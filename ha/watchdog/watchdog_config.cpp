@@ -27,9 +27,9 @@ int node_id_from(std::string_view text, const std::string& path)
     if (id && *id >= 0) return *id;
     throw watchdog_refusal{
         word.empty() ? fmt::format("use_watchdog is on, and \"{}\" is missing or empty", path)
-                     : fmt::format("\"{}\" does not hold a number", path),
-        "Write this host's number there: the N of its hostnameN. It must be another one on each "
-        "host."};
+                     : fmt::format("\"{}\" does not contain a number", path),
+        "Write this host's node ID into the file: the N of its hostnameN. It must be different on "
+        "each host."};
 }
 
 watchdog_place place_of(const config::settings& settings, std::size_t index)
@@ -44,8 +44,9 @@ watchdog_place place_of(const config::settings& settings, std::size_t index)
                            place.hostname.find_first_of(blanks) == std::string::npos &&
                            place.hostname.size() < place_bytes_max - 20;
     if (!is_usable) {
-        throw watchdog_refusal{fmt::format("hostname{} is no host name", index),
-                               "Set it to the name or address by which the others reach it."};
+        throw watchdog_refusal{
+            fmt::format("hostname{} is not a valid host name", index),
+            "Set it to the name or address at which the other watchdog nodes reach that node."};
     }
     if (index >= settings.heartbeats.size() || !settings.heartbeats[index].configured) return place;
     for (const auto& each : settings.heartbeats[index].heartbeat_hostname.items) {
@@ -94,7 +95,7 @@ watchdog_config watchdog_config_of(const config::settings& settings, std::string
     const auto* const self = made.find(agreeing.self);
     if (!self) {
         throw watchdog_refusal{
-            fmt::format("\"{}\" says {}, and there is no wd_port{}", path, agreeing.self,
+            fmt::format("\"{}\" contains node ID {}, but wd_port{} is not set", path, agreeing.self,
                         agreeing.self),
             fmt::format("Set hostname{0}, wd_port{0} and pgpool_port{0}, or correct the file.",
                         agreeing.self)};

@@ -49,9 +49,10 @@ consensus_memory load_memory(const std::string& path)
     if (text.empty() && std::filesystem::exists(path, failure)) text = "unusable";
     auto memory = read_consensus_memory(text);
     if (memory.memory == recall::lost) {
-        log_of_watchdog(message_level::warning, fmt::format("\"{}\" is not used", path),
-                        "It is damaged, of a later version, or could not be read.",
-                        "This node votes again when all others have told it what they know.");
+        log_of_watchdog(
+            message_level::warning, fmt::format("ignoring state file \"{}\"", path),
+            "The file is corrupt, was written by a later version, or could not be read.",
+            "This node votes again after it has reached all other watchdog nodes.");
     }
     return memory;
 }
@@ -249,7 +250,7 @@ awaitable<void> watchdog::leave()
     if (orders_.is_common_stop())
         co_await let_go();
     else
-        co_await hand_over("it stops");
+        co_await hand_over("it is shutting down");
     consensus_.say_goodbye(boot_now());
     obey();
     runtime::timer pause{home_};
@@ -300,7 +301,8 @@ void watchdog::look_around()
     // The others may just not have noticed yet.
     if (!alone_since_) alone_since_ = now;
     if (now < *alone_since_ + 2 * config_.consensus.times.election) return;
-    sight_flaw_ = fmt::format("it can't reach node {}, the primary, and others can", primary);
+    sight_flaw_ =
+        fmt::format("it cannot reach the primary (node {}), but other watchdog nodes can", primary);
     sight_flaw_until_ = now + flaw_length;
     if (!std::exchange(gives_way_, true)) tasks_.spawn([this] { return give_way(sight_flaw_); });
 }
@@ -444,13 +446,13 @@ void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
 {
     consensus_.on_trusted(answer_count == count);
     const bool was_lost = !network_flaw_.empty();
-    network_flaw_ = answer_count == 0 ? "none of the trusted_servers answers" : "";
+    network_flaw_ = answer_count == 0 ? "none of the trusted_servers responds" : "";
     if (was_lost == !network_flaw_.empty()) return;
     if (was_lost) {
-        log_of_watchdog(message_level::log, "the trusted_servers answer again", {});
+        log_of_watchdog(message_level::log, "trusted_servers respond again", {});
     } else {
-        log_of_watchdog(message_level::warning, "none of the trusted_servers answers",
-                        "This node does not lead the watchdog until one of them does.");
+        log_of_watchdog(message_level::warning, "none of the trusted_servers responds",
+                        "This node is not eligible as watchdog leader until one of them responds.");
     }
     set_flaw();
 }
@@ -486,21 +488,22 @@ awaitable<void> watchdog::write_now(std::string text)
         home_, [path = path_, text] { return config::replace_own_file(path, text); }};
     co_await writing.wait(clock::now() + disk_patience);
     if (!writing.is_over()) {
-        disk_flaw_ = "its disk does not answer";
-        log_of_watchdog(
-            message_level::warning,
-            fmt::format("\"{}\" could not be written for {} s", path_, disk_patience.count()),
-            "This node does not vote in the watchdog until that has ended.");
+        disk_flaw_ = "its disk does not respond";
+        log_of_watchdog(message_level::warning,
+                        fmt::format("could not write state file \"{}\" within {} s", path_,
+                                    disk_patience.count()),
+                        "This node does not vote until the write completes.");
         set_flaw();
     }
     while (!writing.is_over()) co_await writing.wait(clock::time_point::max());
     const auto result = writing.take();
     const bool is_written = result && !*result;
     if (!std::exchange(write_has_failed_, !is_written) && !is_written) {
-        log_of_watchdog(message_level::warning,
-                        fmt::format("\"{}\" could not be written: this node does not vote", path_),
-                        result ? (*result)->message : "No thread could be made.",
-                        "Set work_dir to a directory that this process may write to.");
+        log_of_watchdog(
+            message_level::warning,
+            fmt::format("could not write state file \"{}\": this node does not vote", path_),
+            result ? (*result)->message : "Could not create a thread.",
+            "Set work_dir to a directory that this process may write to.");
     }
     consensus_.on_written(is_written, boot_now());
     if (!disk_flaw_.empty()) {

@@ -29,13 +29,14 @@ std::string trouble_of(const peer_sight& peer, watchdog_state state,
     auto trouble = trouble_with(peer.id);
     if (!trouble.empty()) return trouble;
     if (!peer.has_same_list)
-        return "its hostnameN, wd_portN and pgpool_portN differ from those here";
+        return "its hostnameN, wd_portN and pgpool_portN differ from those of this node";
     if (state == watchdog_state::dead || state == watchdog_state::lost)
-        return "nothing is heard of it";
-    if (peer.memory == recall::lost) return "its file was damaged or another member's";
+        return "it does not respond";
+    if (peer.memory == recall::lost)
+        return "its state file was corrupt or belonged to another node";
     if (peer.memory == recall::fresh)
-        return "it has no pgtorii_ha in its work_dir, and must first hear from all other nodes";
-    if (peer.status && !peer.status->can_vote) return "it can't vote; its log has the reason";
+        return "it has no pgtorii_ha in its work_dir, and must first reach all other nodes";
+    if (peer.status && !peer.status->can_vote) return "it cannot vote; see its log for the reason";
     return {};
 }
 
@@ -44,8 +45,8 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
 {
     if (report.leader >= 0) return {};
     if (report.there_count < report.votes_needed) {
-        auto text = fmt::format("{} of {} members must agree, and {} there", report.votes_needed,
-                                report.members.size(),
+        auto text = fmt::format("a quorum needs {} of {} watchdog nodes, but {} alive",
+                                report.votes_needed, report.members.size(),
                                 report.there_count == 1 ? "only this one is" : "too few are");
         for (const auto& each : report.members) {
             if (!each.trouble.empty() && each.id != report.self)
@@ -55,9 +56,9 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
     }
     if (auto reason = why_too_few_vote(self, now); !reason.empty()) return reason;
     if (const auto reason = self.mute_reason(now); !reason.empty())
-        return "this member does not vote: " + reason;
-    if (!self.flaw().empty()) return "this member does not stand for leader: " + self.flaw();
-    return "an election is under way";
+        return "this node does not vote: " + reason;
+    if (!self.flaw().empty()) return "this node is not eligible as leader: " + self.flaw();
+    return "an election is in progress";
 }
 
 }  // namespace
@@ -67,7 +68,7 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now)
     if (!lacks_voters(self, now) || quorum_of(self, now) == watchdog_quorum::absent) return {};
     auto text = self.is_certain()
                     ? fmt::format("fewer than {} watchdog nodes can vote", self.votes_needed())
-                    : "this member does not vote: " + self.mute_reason(now);
+                    : "this node does not vote: " + self.mute_reason(now);
     std::vector<int> absent;
     for (const auto& each : self.peers()) {
         if (can_vote(each, self, now)) continue;
@@ -77,7 +78,7 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now)
         text += fmt::format("; node {}: {}", each.id, trouble);
     }
     if (absent.empty()) return text;
-    return fmt::format("{}. Start watchdog node {}. If a node is gone for good, remove its "
+    return fmt::format("{}. Start watchdog node {}. If a node is permanently gone, remove its "
                        "hostnameN, wd_portN and pgpool_portN on the other nodes and restart them",
                        text, fmt::join(absent, " and "));
 }
@@ -147,18 +148,20 @@ std::vector<log_text> text_of(const consensus_event& event, const watchdog_confi
     };
     switch (event.what) {
     case kind::leads: return log("I am the cluster leader node");
-    case kind::stepped_down: return log("I am the cluster leader node no more", event.text);
+    case kind::stepped_down:
+        return log("this node is no longer the cluster leader node", event.text);
     case kind::follows:
         return log("successfully joined the watchdog cluster as standby node",
                    fmt::format("The leader is \"{}\".", name));
     case kind::leader_lost: return log(fmt::format("remote node \"{}\" is lost", name));
     case kind::left: return log(fmt::format("remote node \"{}\" is shutting down", name));
-    case kind::muted: return log("this node of the watchdog does not vote yet", event.text);
-    case kind::speaks: return log("this node of the watchdog votes");
+    case kind::muted: return log("this watchdog node does not vote yet", event.text);
+    case kind::speaks: return log("this watchdog node now votes");
     case kind::list_differs: {
-        auto text = log(fmt::format("node \"{}\" has another list of the watchdog's nodes", name),
-                        "Nothing else that it says counts.",
-                        "Set hostnameN, wd_portN and pgpool_portN alike on all nodes.");
+        auto text =
+            log(fmt::format("node \"{}\" has a different list of watchdog nodes", name),
+                "Its votes and other messages are ignored.",
+                "Set hostnameN, wd_portN and pgpool_portN to the same values on all nodes.");
         text.front().level = message_level::warning;
         return text;
     }

@@ -122,7 +122,7 @@ def refusal(client: wire.Wire, sql: str) -> str:
     def is_known():
         client.query(sql)
         found[:] = [row[0] for row in client.query(f"EXPLAIN (ROUTE) {sql}").rows if row[0].startswith("Cache: ")]
-        return "catalog has not answered" not in found[0]
+        return "have not been looked up in the catalog" not in found[0]
 
     harness.wait_until(is_known, f"it is known whether {sql} can be cached")
     return found[0].removeprefix("Cache: ")
@@ -349,10 +349,11 @@ def test_what_is_not_cached(cluster):
     with Gate(cluster, **CACHED) as gate, client_of(gate) as client:
         client.query("CREATE TEMP TABLE own (id int)")
         rows = [("SELECT * FROM cart", "unlogged"), ("SELECT word FROM secret", "row security"),
-                ("SELECT now()", "change by itself"), ("SELECT current_user", "change by itself"),
-                ("SELECT 'today'::date", "change by itself"), ("SELECT txid_current_if_assigned()", "only reads"),
+                ("SELECT now()", "depends on the time"), ("SELECT current_user", "depends on the time"),
+                ("SELECT 'today'::date", "depends on the time"),
+                ("SELECT txid_current_if_assigned()", "read-only SELECT"),
                 ("SELECT count(*) FROM pg_class", "system catalog"), ("SELECT id FROM item FOR SHARE", "locks rows"),
-                ("/*NO QUERY CACHE*/ SELECT id FROM item", "comment"), ("SELECT touch(1)", "only reads")]
+                ("/*NO QUERY CACHE*/ SELECT id FROM item", "comment"), ("SELECT touch(1)", "read-only SELECT")]
         for sql, why in rows:
             told = refusal(client, sql)
             assert why in told or "session has state" in told, (sql, told)

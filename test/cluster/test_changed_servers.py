@@ -55,7 +55,7 @@ def test_the_synchronous_standby_is_known_after_the_backends_are_reordered():
 
 def test_the_former_primary_does_not_take_over_after_a_backend_is_removed():
     """First a standby, so that the primary gets another id; then the primary itself."""
-    for kept, reason in (((0, 2), "former primary"), ((0, 1), "may have a successor")):
+    for kept, reason in (((0, 2), "former primary"), ((0, 1), "may have been replaced")):
         with scenario(failover_startup_grace=0) as (servers, gate):
             servers[1].stop()
             kill(servers[0])
@@ -170,7 +170,7 @@ def test_a_standby_that_refuses_the_probe_gets_no_reads():
     with scenario(1, sr_check_user="monitor") as (servers, gate):
         gate.until(lambda: gate.read_ports() == {servers[1].port}, "the standby gets reads")
         servers[1].write_hba("host all monitor 127.0.0.1/32 reject")
-        gate.log.wait_for("does not tell its role", alive=gate.process)
+        gate.log.wait_for("replication check failed", alive=gate.process)
         gate.until(lambda: gate.read_ports() == {servers[0].port}, "the primary gets them")
         gate.restart()
         gate.until_primary(0)
@@ -182,12 +182,12 @@ def test_a_standby_that_refuses_the_probe_gets_no_reads():
 def test_any_standby_may_be_synchronous_while_the_primary_refuses_the_probe():
     with scenario(synchronous="standby2", sr_check_user="monitor") as (servers, gate):
         servers[0].write_hba("host all monitor 127.0.0.1/32 reject")
-        gate.log.wait_for("does not tell its role", alive=gate.process)
+        gate.log.wait_for("replication check failed", alive=gate.process)
         servers[0].set("synchronous_standby_names", "standby1")
         cut(servers[2])
         gate.write(10)
         kill(servers[1], servers[0])
-        gate.until_blocked("can't be checked: node 1")
+        gate.until_blocked("cannot be checked: node 1")
         assert is_standby(servers[2])
 
 

@@ -72,7 +72,7 @@ def test_a_standby_that_is_promoted_takes_the_place_of_a_detached_primary():
         cluster.standbys[0].promote()
         gate.wait_for_primary(1, own)
         assert own.one(ON_PRIMARY) == cluster.standbys[0].port
-        assert "primary of the past" in " ".join(gate.ask("C", 0))
+        assert "former primary on an old timeline" in " ".join(gate.ask("C", 0))
         assert gate.nodes(own)[0]["status"] == "down"
 
 

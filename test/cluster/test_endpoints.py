@@ -86,7 +86,7 @@ def test_writes_follow_a_name_while_the_old_primary_runs_on():
             inside.run("INSERT INTO t VALUES (2)")
             new.promote()
             move(1, 1)
-            gate.log.wait_for("has other addresses", alive=gate.process)
+            gate.log.wait_for("addresses of .* have changed", alive=gate.process)
             gate.until_probed(new, 2)
             assert idle.one(WRITE) == gate.write() == new.port
             inside.fails("40001", "COMMIT")
@@ -101,7 +101,7 @@ def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_after
             own.run("BEGIN")
             assert own.one(port) == cluster.servers[1].port
             move(0, 2)
-            gate.log.wait_for("has other addresses", alive=gate.process)
+            gate.log.wait_for("addresses of .* have changed", alive=gate.process)
             gate.until_probed(cluster.servers[2], 2)
             own.run("COMMIT")
             gate.until(lambda: own.one(port) == cluster.servers[2].port, "the session follows the name")

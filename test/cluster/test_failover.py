@@ -98,7 +98,7 @@ def test_the_old_primary_is_no_primary_when_it_returns():
         gate.wait_for_primary(1, asker)
         mark = gate.log.mark()
         old.start()
-        gate.log.wait_for("primary of the past|not in recovery", mark, alive=gate.process)
+        gate.log.wait_for("former primary on an old timeline|not in recovery", mark, alive=gate.process)
         assert gate.nodes()[0]["status"] == "down" and gate.nodes()[1]["role"] == "primary"
         with gate.session() as own:
             assert own.one(ON_PRIMARY) == new.port

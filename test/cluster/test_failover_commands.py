@@ -50,7 +50,7 @@ def test_scripts_are_told_of_the_servers():
 
 def test_a_script_that_does_nothing_is_told_of():
     """Whatever it returns. Somebody who promotes by hand then ends the wait of all."""
-    for command, told in (("true", "node 1 is no primary"), ("/nowhere/script %d", "exit code 127"),
+    for command, told in (("true", "node 1 is not a primary"), ("/nowhere/script %d", "exit code 127"),
                           ("exit 3", "exit code 3")):
         with gate_of(1, failover_command=command) as (cluster, gate), gate.session() as own:
             cluster.primary.stop(signal.SIGKILL)
@@ -110,7 +110,7 @@ def test_orders_that_can_not_be_carried_out():
             assert kind == "E" and any(told in text for text in texts), texts
         cluster.standbys[1].stop()
         kind, texts = promote(gate, 2)
-        told = "no standby that could take over", "node 2 was lost"  # as soon as it is known, or when it turns out
+        told = "not a standby that can be promoted", "node 2 went down"  # as soon as it is known, or when it turns out
         assert kind == "E" and any(each in text for each in told for text in texts), texts
         answers = []
         both = [threading.Thread(target=lambda: answers.append(promote(gate, 1)[0])) for _ in range(2)]

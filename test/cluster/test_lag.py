@@ -98,7 +98,7 @@ def test_delay_by_a_command(cluster):
         assert found[1] == "3.000000"
 
         answer.write_text("nonsense\n")
-        gate.log.wait_for("replication_delay_source_cmd gave no delays", alive=gate.process)
+        gate.log.wait_for("could not get replication lag from replication_delay_source_cmd", alive=gate.process)
         assert delay_of(gate, 1) == "0.012500 second", "the old values stay"
 
         answer.write_text("0 -1\n")
@@ -112,7 +112,7 @@ def test_a_command_that_hangs_is_killed_and_holds_up_nobody(cluster):
     pids = directory / "pids"
     command = f"sleep 600 & echo $! >> {pids}; wait; echo"
     with Gate(cluster, replication_delay_source_cmd=command, replication_delay_source_timeout=1) as gate:
-        gate.log.wait_for("replication_delay_source_cmd gave no delays", alive=gate.process)
+        gate.log.wait_for("could not get replication lag from replication_delay_source_cmd", alive=gate.process)
         with gate.session() as own:
             assert own.one("SELECT 1") == 1
         harness.wait_until(lambda: len(pids.read_text().split()) > 1, "the command runs again", alive=gate.process)

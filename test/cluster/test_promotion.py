@@ -85,7 +85,7 @@ def test_the_primary_freezes_and_thaws():
         gate.log.wait_for("set new primary node: [12]", alive=gate.process)
         load.wait_for_writes()
         cluster.primary.thaw()
-        gate.log.wait_for("node 0 .* is a primary of the past", alive=gate.process)
+        gate.log.wait_for("node 0 .* is a former primary on an old timeline", alive=gate.process)
         assert gate.nodes()[0]["status"] == "down"
 
 
@@ -117,7 +117,7 @@ def test_two_faults_at_once():
         cluster.primary.freeze()  # or it may report the standby gone, and then one standby is enough
         cluster.standbys[0].stop(signal.SIGKILL)
         cluster.primary.stop(signal.SIGKILL)
-        gate.log.wait_for("no standby can take the place", alive=gate.process)
+        gate.log.wait_for("no standby can be promoted", alive=gate.process)
         assert cluster.standbys[1].one("SELECT pg_is_in_recovery()") is True
         cluster.standbys[0].start()
         load.wait_for_writes()
@@ -163,7 +163,7 @@ def test_what_is_no_loss_causes_no_failover():
         with contextlib.suppress(harness.psycopg2.OperationalError):
             while True:
                 crowd.append(cluster.primary.session(user="postgres"))
-        gate.log.wait_for("refuses the health check", alive=gate.process)
+        gate.log.wait_for("rejects the health check", alive=gate.process)
         for each in crowd:
             each.close()
         assert primary_of(gate) == 0 and "degeneration" not in gate.log.since()

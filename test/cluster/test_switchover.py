@@ -51,7 +51,7 @@ def test_a_candidate_whose_replay_is_held_up_is_not_told_to_promote():
     with scenario() as (servers, gate):
         with blocked_replay(servers[0], servers[1]):
             assert "did not replay" in gate.refusal("J", 1)
-            assert "node 1 can't be moved" in gate.refusal("J", 2)
+            assert "cannot repoint node 1 while" in gate.refusal("J", 2)
         assert gate.write() == servers[0].port
         gate.cluster.wait_for_replay()
         assert is_standby(servers[1])
@@ -106,7 +106,7 @@ def test_a_standby_that_has_diverged_keeps_no_slot():
         give_slot(servers[2], servers[0])
         servers[2].stop()
         assert gate.ask("J", 1) == DONE
-        assert "node 2 is down, and can't be moved" in gate.log.since()
+        assert "cannot repoint node 2 because it is down" in gate.log.since()
         gate.stop()
         servers[0].run("CHECKPOINT")
         servers[2].start()

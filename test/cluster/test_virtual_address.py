@@ -78,7 +78,7 @@ def test_commands_do_it_where_pgtorii_may_not():
     leader = Leader(here, *nobody, delegate_ip=ADDRESS, if_up_cmd=f"{sudo} ip addr add $_IP_$/24 dev eth0",
                     if_down_cmd=f"{sudo} ip addr del $_IP_$/24 dev eth0", arping_cmd=f"{sudo} arping -U $_IP_$ -I eth0")
     told.wait_for("arping -U 10.7.0.100 -I eth0\n", alive=leader.process)
-    leader.log.wait_for("if_up_cmd adds the delegate IP, since pgtorii lacks the capability")
+    leader.log.wait_for("using if_up_cmd to add the virtual IP, because pgtorii lacks the capability")
     leader.stop()
     lines = told.since().splitlines()
     assert lines[0] == "ip addr add 10.7.0.100/24 dev eth0"

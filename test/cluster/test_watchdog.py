@@ -144,7 +144,7 @@ def test_another_leads_when_the_leader_is_killed_and_none_without_a_majority(clu
         harness.wait_until(lambda: "LEADER" not in states_of(last).values(), "nobody leads")
         harness.wait_until(lambda: info(last)["QuorumStatus"] == -1, "it misses the others")
         reason = Web(last).get("/api/watchdog").json["why_no_leader"]
-        assert reason.startswith("2 of 3 members must agree, and only this one is there; 127.0.0.1:"), reason
+        assert reason.startswith("a quorum needs 2 of 3 watchdog nodes, but only this one is alive; 127.0.0.1:"), reason
         # It comes back with its file.
         first.start(waits=False)
         trio.wait_for_leader()
@@ -173,7 +173,7 @@ def test_a_wrong_node_id_stops_the_start(cluster):
     settings = {"use_watchdog": "on", "hostname0": "127.0.0.1", "wd_port0": harness.hold_port(), "pgpool_port0": 9999}
     with Gate(cluster, waits=False, files={"pgpool_node_id": "0"}, **settings) as gate:
         gate.stop()
-        for text, reason in (("1", "says 1, and there is no wd_port1"), ("x", "does not hold a number"),
+        for text, reason in (("1", "contains node ID 1, but wd_port1 is not set"), ("x", "does not contain a number"),
                              ("", "is missing or empty")):
             (gate.directory / "pgpool_node_id").write_text(text)
             ended = subprocess.run([gate.program, "-n", "-f", gate.conf], capture_output=True, text=True,
@@ -232,7 +232,7 @@ def test_a_node_with_an_empty_work_dir_is_named_and_the_way_out_works(cluster):
         emptied.stop()
         (emptied.directory / "pgtorii_ha").unlink()
         emptied.start(waits=False)
-        for gate, cause in ((intact, "node 1: it has no pgtorii_ha"), (emptied, "it has no file")):
+        for gate, cause in ((intact, "node 1: it has no pgtorii_ha"), (emptied, "it has no state file")):
             gate.log.wait_for("the watchdog cannot elect a leader")
             reason = Web(gate).get("/api/watchdog").json["why_no_leader"]
             assert cause in reason and "Start watchdog node 0" in reason and "remove its hostnameN" in reason, reason

@@ -54,25 +54,26 @@ def test_members_show_each_other_certificates(cluster):
         trio.wait_for_leader()
         *others, odd = trio.gates
         assert not any("wd_authkey is empty" in gate.log.since() for gate in trio.gates)
-        not_trusted = "it does not trust the certificate of this member: "
+        not_trusted = "remote node rejected the certificate of this node: "
         for settings, here, there in (
                 (by_tls(foreigner.issue("odd", f"IP:{HOSTS[2]}"), authority),
-                 "its certificate can't be trusted: unable to get local issuer certificate", not_trusted),
+                 "could not verify certificate of the remote node: unable to get local issuer certificate",
+                 not_trusted),
                 (by_tls(authority.issue("late", f"IP:{HOSTS[2]}", expired=True), authority),
-                 "its certificate can't be trusted: certificate has expired", not_trusted),
-                (by_tls(good[0], authority), f"its certificate is not made out to {HOSTS[2]}",
-                 "it says that this member's certificate is not made out to its hostname"),
-                ({"wd_ssl": "off", "wd_authkey": "secret"}, "wd_ssl is off there, and on here",
-                 "wd_ssl is on there, and off here"),
+                 "could not verify certificate of the remote node: certificate has expired", not_trusted),
+                (by_tls(good[0], authority), f'certificate of the remote node does not match host name "{HOSTS[2]}"',
+                 "remote node reports that this node's certificate does not match its host name"),
+                ({"wd_ssl": "off", "wd_authkey": "secret"}, "wd_ssl differs: remote node has off, this node has on",
+                 "wd_ssl differs: remote node has on, this node has off"),
                 ({"wd_ssl": "on", "wd_authkey": "secret", **by_tls(good[2], authority)},
-                 "its wd_authkey is another one than here", "its wd_authkey is another one than here")):
+                 "wd_authkey does not match", "wd_authkey does not match")):
             marks = [gate.log.mark() for gate in others]
             mark = change(odd, **settings)
             for gate, since in zip(others, marks, strict=True):
                 is_told_once(gate, here, since)
-                assert re.search(rf"member 2.*{re.escape(here)}", gate.log.since(since)), "it is named"
+                assert re.search(rf"watchdog node 2.*{re.escape(here)}", gate.log.since(since)), "it is named"
             for number in (0, 1):
-                odd.log.wait_for(rf"member {number}.*{re.escape(there)}", mark, alive=odd.process)
+                odd.log.wait_for(rf"watchdog node {number}.*{re.escape(there)}", mark, alive=odd.process)
             trio.wait_for_leader(others)
             assert "LEADER" not in states_of(odd).values()
         change(odd, wd_authkey=None)
@@ -97,9 +98,10 @@ def test_members_with_other_settings_are_refused_or_named(cluster):
     with Trio(cluster) as trio:
         trio.wait_for_leader()
         *others, odd = trio.gates
-        for settings, here in (({"wd_authkey": "other"}, "its wd_authkey is another one than here"),
+        for settings, here in (({"wd_authkey": "other"}, "wd_authkey does not match"),
                                ({"wd_authkey": "secret", "wd_heartbeat_deadtime": 7},
-                                "the time of wd_heartbeat_deadtime is 7000 ms there, and 2000 ms here")):
+                                "the time of wd_heartbeat_deadtime differs: remote node has 7000 ms, "
+                                "this node has 2000 ms")):
             marks = [gate.log.mark() for gate in others]
             change(odd, **settings)
             for gate, mark in zip(others, marks, strict=True):
@@ -109,13 +111,13 @@ def test_members_with_other_settings_are_refused_or_named(cluster):
         marks = [gate.log.mark() for gate in others]
         change(odd, wd_heartbeat_deadtime=2, failover_require_consensus="off")
         for gate, mark in zip(others, marks, strict=True):
-            is_told_once(gate, "member 2 has other settings, and those of the leader count: failover_require_consensus "
-                               "is off there, and on here", mark)
+            is_told_once(gate, "watchdog node 2 has different settings, and the leader's apply: "
+                               "failover_require_consensus differs: remote node has off, this node has on", mark)
         trio.wait_for_leader()
         marks = [gate.log.mark() for gate in others]
         change(odd, failover_require_consensus="on", hostname0="localhost")
         for gate, mark in zip(others, marks, strict=True):
-            is_told_once(gate, "has another list of the watchdog's nodes", mark)
+            is_told_once(gate, "has a different list of watchdog nodes", mark)
         trio.wait_for_leader(others)
 
 
@@ -140,10 +142,10 @@ def test_a_member_of_another_cluster_is_named_and_joins(cluster):
         marks = [gate.log.mark() for gate in others]
         mark = odd.log.mark()
         odd.start(waits=False)
-        odd.log.wait_for(r"member \d belongs to another cluster", mark, alive=odd.process)
+        odd.log.wait_for(r"watchdog node \d belongs to another cluster", mark, alive=odd.process)
         trio.wait_for_leader()
         for gate, since in zip(others, marks, strict=True):
-            assert gate.log.since(since).count("member 2 belongs to another cluster") <= 1
+            assert gate.log.since(since).count("watchdog node 2 belongs to another cluster") <= 1
         harness.wait_until(lambda: "cluster 4711" not in path.read_text(), "it has what the others agree on")
 
 
@@ -177,10 +179,10 @@ def test_a_leader_whose_disk_is_full_gives_way_and_comes_back(cluster):
         # Something to write; the next leader does what this one can't.
         with pcp.Pcp(first.pcp_port) as administrator:
             assert administrator.log_in().ask("D", "1") == ("d", ["CommandComplete"])
-        is_told_once(first, "could not be written: this node does not vote", mark)
+        is_told_once(first, 'pgtorii_ha": this node does not vote', mark)
         trio.wait_for_leader(trio.others(first))
         ballast.unlink()
-        first.log.wait_for("this node of the watchdog votes", mark, alive=first.process)
+        first.log.wait_for("this watchdog node now votes", mark, alive=first.process)
         leader = trio.wait_for_leader()
         with pcp.Pcp(leader.pcp_port) as administrator:
             assert administrator.log_in().ask("C", "1") == ("c", ["CommandComplete"])
@@ -227,9 +229,9 @@ def test_a_member_whose_clients_get_no_answer_gives_way(cluster):
             first = trio.wait_for_leader()
             number = trio.gates.index(first)
             ways[number].cut()
-            first.log.wait_for("its client port does not answer member", alive=first.process)
+            first.log.wait_for("its client port does not respond to watchdog node", alive=first.process)
             second = trio.wait_for_leader(trio.others(first))
-            second.log.wait_for(f"clients of member {number} get no answer", alive=second.process)
+            second.log.wait_for(f"wd_lifecheck_query failed on watchdog node {number}", alive=second.process)
             assert info(first)["WatchdogNodes"][0]["StateName"] != "LEADER"
 
 

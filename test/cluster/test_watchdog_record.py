@@ -153,7 +153,7 @@ def test_commands_without_a_quorum_change_no_primary_later():
         others = trio.others(alone)
         for gate in others:
             gate.crash()
-        alone.log.wait_for("leader node no more", alive=alone.process)
+        alone.log.wait_for("no longer the cluster leader node", alive=alone.process)
         assert alone.ask("D", 1) == DONE
         assert "no leader" in alone.refusal("J", 2)
         alone.process.send_signal(signal.SIGSTOP)

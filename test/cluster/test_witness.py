@@ -139,7 +139,7 @@ def test_a_stop_of_all_lets_the_last_client_write_to_its_end(cluster):
             place = Place(asked.pcp_port, asked.port, asked.directory)
             assert "Command Successful" in told(ours(), place, "pcp_stop_pgpool", "-m smart -s cluster").out
             for gate in duo.gates:
-                gate.log.wait_for("asks to stop|has an order for all nodes")
+                gate.log.wait_for("asks to stop|received cluster-wide command")
             # Without the others it could not write for longer than an election takes.
             last.run(f"SELECT pg_sleep({2 * ELECTION + 1}); COMMIT")
             last.run("INSERT INTO t VALUES (7)")
@@ -158,4 +158,4 @@ def test_a_fast_stop_of_all_ends_all_and_nobody_takes_over(cluster):
             for gate in trio.gates:
                 assert harness.wait_for_end(gate.process) == 0
         for gate, mark in marks.items():
-            assert "I am the cluster leader node" not in gate.log.since(mark).replace("node no more", "")
+            assert "I am the cluster leader node" not in gate.log.since(mark)

@@ -127,7 +127,7 @@ TEST_CASE("An explanation is told in lines")
     auto lines = lines_of(decide(*facts, session, view, plain_rules), 1,
                           explain(*facts, session, view, plain_rules));
     CHECK(lines.front() == "Route: balanced (node 1): a read that may be balanced");
-    CHECK(lines.back() == "-> catalog: the catalog has answered, or need not");
+    CHECK(lines.back() == "-> catalog: the lookup is done or not needed");
     const auto update = analyze("UPDATE t SET a = 1", {});
     lines = lines_of(decide(*update, session, view, plain_rules), -1,
                      explain(*update, session, view, plain_rules));

@@ -75,7 +75,7 @@ TEST_CASE("Every error has a message of its own")
         seen.insert(error_code(static_cast<errc>(value)).message());
     }
     CHECK(seen.size() == static_cast<std::size_t>(last));
-    CHECK_FALSE(seen.contains("unknown error of the server check"));
+    CHECK_FALSE(seen.contains("unrecognized server check error"));
 }
 
 TEST_CASE("A name that hangs in the resolver holds up no other name, and no end")

@@ -245,7 +245,7 @@ inline void storm::work(int id)
     }
     if (self.machine && machine(id).can_decide(present)) lead(id);
     if (self.machine && is_true(faults_.handovers)) {
-        machine(id).leave(present, "it stops", is_true(0.5));
+        machine(id).leave(present, "it is shutting down", is_true(0.5));
         obey(id);
     }
 }

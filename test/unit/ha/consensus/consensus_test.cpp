@@ -365,7 +365,7 @@ TEST_CASE("A member whose disk is full says so, and doesn't vote")
     three.decide(leader, three.machine(leader).newest());
     three.run_for(3 * election);
     CHECK(three.leader() != leader);
-    CHECK(three.mute_reason(leader) == "its state can't be written");
+    CHECK(three.mute_reason(leader) == "it could not write its state file");
     CHECK(three.may_write(leader));  // the others lead, and it has their state
     three.at(leader).is_full = false;
     three.run_for(2 * election);
@@ -382,23 +382,24 @@ TEST_CASE("A member that has lost its file first hears what the others know")
     SECTION("it is damaged")
     {
         file[file.size() / 2] ^= 1;
-        reason = "its file was damaged";
+        reason = "its state file was corrupt";
     }
     SECTION("it is another member's")
     {
         file = three.at(1).is.file;
-        reason = "its file was damaged or another member's";
+        reason = "its state file was corrupt or belonged to another node";
     }
     SECTION("it is gone")
     {
         file.clear();
-        reason = "it has no file";
+        reason = "it has no state file";
     }
     three.start(0);
     three.start(1);
     three.run_for(60 * second);
     CHECK_THAT(three.mute_reason(0), Catch::StartsWith(reason));
-    CHECK_THAT(three.mute_reason(0), Catch::EndsWith("must first hear what these members know: 2"));
+    CHECK_THAT(three.mute_reason(0),
+               Catch::EndsWith("waiting for the state of these watchdog nodes: 2"));
     CHECK(three.leader() < 0);
     three.start(2);
     three.run_for(3 * election);
@@ -502,7 +503,8 @@ TEST_CASE("Another list of members needs the word of all that are on it")
         const member_list after{before.begin(), before.begin() + 3};
         four.crash(3);
         give(0, after);
-        CHECK_THAT(four.mute_reason(0), Catch::StartsWith("the list of members has changed"));
+        CHECK_THAT(four.mute_reason(0),
+                   Catch::StartsWith("the list of watchdog nodes has changed"));
         CHECK(four.leader() < 0);  // of four, two are not enough
         give(1, after);
         CHECK(four.leader() < 0);

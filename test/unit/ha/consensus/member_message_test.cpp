@@ -121,12 +121,13 @@ TEST_CASE("Bytes that are no message are refused with a cause")
         }
         auto longer = whole;
         longer.push_back(std::byte{0});
-        CHECK(cause_of(longer) == "bytes stand behind the message");
+        CHECK(cause_of(longer) == "unexpected data after end of message");
     }
     auto other_version = encode(message_with(member_message::farewell{}));
     other_version[0] = std::byte{'2'};
-    CHECK_THAT(cause_of(other_version), Catch::StartsWith("the message is of another version"));
-    CHECK(cause_of(bytes(member_message::bytes_max + 1)) == "the message is too long");
+    CHECK_THAT(cause_of(other_version),
+               Catch::StartsWith("unrecognized message format or version"));
+    CHECK(cause_of(bytes(member_message::bytes_max + 1)) == "message is too long");
 }
 
 TEST_CASE("A hostile member can't make the decoder do more than refuse")

@@ -48,7 +48,7 @@ TEST_CASE("The standby with the most WAL takes over; of equal ones the lowest id
     {
         all.config.is_by_id = true;
         CHECK(all.choose().node == 1);
-        CHECK(all.choose().reason == "Node 2 has newer data: what only it has is lost.");
+        CHECK(all.choose().reason == "Node 2 has newer data, which will be lost.");
     }
     SECTION("not one that does not answer, is away, or may not take part")
     {

@@ -65,7 +65,7 @@ TEST_CASE("A detached server stays away until it is attached")
     CHECK(cluster.node(1).why_down == down_reason::administrator);
     CHECK(cluster.node(1).last_status_change == cluster.at().wall);
     CHECK(cluster.view().primary == 0);
-    CHECK(cluster.log() == lines{"node 1 (server1:5432) is detached by an administrator"});
+    CHECK(cluster.log() == lines{"node 1 (server1:5432) was detached by an administrator"});
 
     cluster.see(standby(1));
     CHECK(cluster.node(1).answers);  // it is still looked at
@@ -77,7 +77,7 @@ TEST_CASE("A detached server stays away until it is attached")
     CHECK(cluster.attach(1).empty());
     CHECK(cluster.node(1).status == node_status::waiting);
     CHECK(cluster.node(1).why_down == down_reason::none);
-    CHECK(cluster.log() == lines{"node 1 (server1:5432) is attached by an administrator",
+    CHECK(cluster.log() == lines{"node 1 (server1:5432) was attached by an administrator",
                                  "node 1 (server1:5432) is up"});
 }
 
@@ -126,7 +126,7 @@ TEST_CASE("The place of a detached primary stays empty")
     CHECK(cluster.node(0).role == node_role::standby);
     CHECK(cluster.node(1).is_valid());
     CHECK(cluster.log() ==
-          lines{"node 0 (server0:5432) is detached by an administrator",
+          lines{"node 0 (server0:5432) was detached by an administrator",
                 "node 0 (server0:5432) is no longer the primary",
                 "find_primary_node_repeatedly: waiting for finding a primary node"});
     CHECK(*cluster.state.pause_until_next_look(1) == 1s);
@@ -155,7 +155,7 @@ TEST_CASE("The place of a detached primary stays empty")
         CHECK(cluster.view().primary == 1);
         CHECK(cluster.attach(0) ==
               "invalid failback request, node id : 0 status: [3] not valid for failback / It is a "
-              "primary of the past: make it a standby of the present one.");
+              "former primary on an old timeline. Run pg_rewind or pcp_recovery_node.");
         CHECK(cluster.node(0).why_down == down_reason::administrator);
         cluster.see(standby(0, 2));
         CHECK(cluster.attach(0).empty());

@@ -60,7 +60,7 @@ TEST_CASE("With a health check a look at the role says nothing of a server's lif
             cluster.see(absent(1));
             cluster.check(standby(1));
         }
-        CHECK(cluster.log() == lines{"node 1 (server1:5432) does not tell its role"});
+        CHECK(cluster.log() == lines{"replication check failed on node 1 (server1:5432)"});
         CHECK(cluster.node(1).is_valid());
     }
     SECTION("the check finds nobody either")
@@ -157,7 +157,7 @@ TEST_CASE("A server that refuses a health check is alive, and the check has succ
     CHECK(cluster.node(1).is_valid());
     CHECK_FALSE(cluster.node(1).is_closed);
     CHECK_FALSE(cluster.node(1).answers);
-    CHECK(cluster.log() == lines{"node 1 (server1:5432) is alive but refuses the health check"});
+    CHECK(cluster.log() == lines{"node 1 (server1:5432) is alive but rejects the health check"});
     CHECK(cluster.state.statistics(1).success_count == 3);
 }
 
@@ -180,7 +180,7 @@ TEST_CASE("A user who can't look at roles is told apart from a health check that
     auto cluster = checked_cluster();
     cluster.see(refused(2, "28P01"));
     cluster.see(refused(2, "28P01"));
-    CHECK(cluster.log() == lines{"node 2 (server2:5432) does not tell its role"});
+    CHECK(cluster.log() == lines{"replication check failed on node 2 (server2:5432)"});
     CHECK(cluster.node(2).is_valid());
     CHECK(cluster.node(2).answers);
 }

@@ -81,7 +81,8 @@ TEST_CASE("Of several servers out of recovery at the start")
         cluster.see_all({primary(0, 1), primary(1, 2), standby(2, 2)});
         CHECK(cluster.view().primary == 1);
         CHECK(cluster.node(0).status == node_status::down);
-        CHECK(cluster.log().back() == "node 0 (server0:5432) is a primary of the past");
+        CHECK(cluster.log().back() ==
+              "node 0 (server0:5432) is a former primary on an old timeline");
     }
     SECTION("on one timeline the one with more receivers is the primary")
     {
@@ -322,7 +323,7 @@ TEST_CASE("A server that refuses is alive")
     CHECK(cluster.node(0).is_valid());
     CHECK_FALSE(cluster.node(0).answers);
     CHECK(cluster.log() ==
-          lines{"node 0 (server0:5432) is alive but refuses the health check"});  // once
+          lines{"node 0 (server0:5432) is alive but rejects the health check"});  // once
 }
 
 TEST_CASE("A server that starts or ends is closed, and one that refuses our check is not")
@@ -474,7 +475,7 @@ TEST_CASE("Raw mode: the main node is used until it is down")
         CHECK(cluster.view().main_node() == 1);
         CHECK(cluster.node(0).status == node_status::down);
         CHECK(cluster.log() ==
-              lines{"node 0 (server0:5432) is there, but another main node has taken over"});
+              lines{"node 0 (server0:5432) is responding, but another main node has taken over"});
     }
     SECTION("while it is down, nobody but it comes back")
     {
@@ -582,7 +583,7 @@ TEST_CASE("Addresses are published, and kept while the name does not resolve")
     seen.addresses[0].length = 28;
     cluster.see(seen);
     CHECK(cluster.node(1).addresses == seen.addresses);
-    CHECK(cluster.log().front() == "node 1 (server1:5432) has other addresses than before");
+    CHECK(cluster.log().front() == "addresses of node 1 (server1:5432) have changed");
 }
 
 TEST_CASE("Every event has a text of its own")
@@ -594,7 +595,7 @@ TEST_CASE("Every event has a text of its own")
         event.node = 1;
         event.place = "host:1";
         const auto text = text_of(event).message;
-        CHECK(text != "unknown event of the cluster");
+        CHECK(text != "unrecognized cluster event");
         CHECK(std::ranges::find(seen, text) == seen.end());
         seen.push_back(text);
     }

@@ -140,25 +140,25 @@ TEST_CASE("Both ends say why they refuse each other")
     SECTION("another key")
     {
         talk.listener = member_handshake::of_listener(other_key, 2, {1, 2}, nonce_of('b'));
-        here = there = "its wd_authkey is another one than here";
+        here = there = "wd_authkey does not match";
     }
     SECTION("no key at one end")
     {
         const auto no_key = member_key_of(config::secret{});
         talk.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
-        here = there = "its wd_authkey is another one than here";
+        here = there = "wd_authkey does not match";
     }
     SECTION("another member than expected")
     {
         talk.listener = member_handshake::of_listener(members_key, 3, {1, 2, 3}, nonce_of('b'));
-        here = "it looks for member 2 here, and this is member 3";
-        there = "it says that it is not member 2";
+        here = "remote node expects watchdog node 2 at this address, but this is node 3";
+        there = "remote node is not watchdog node 2";
     }
     SECTION("one that has called itself")
     {
         talk.listener = member_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
-        here = "it looks for member 2 here, and this is member 1";
-        there = "it says that it is not member 2";
+        here = "remote node expects watchdog node 2 at this address, but this is node 1";
+        there = "remote node is not watchdog node 2";
     }
     SECTION("two with the same id")
     {
@@ -167,14 +167,14 @@ TEST_CASE("Both ends say why they refuse each other")
         talk.on_way = [](int number, std::string& said) {
             if (number == 0) said[7] = 2;  // its configuration has the ids the other way round
         };
-        here = "it says that it is member 2, as this one is";
-        there = "it says that it is member 2, as this one is";
+        here = "remote node has the same pgpool_node_id 2 as this node";
+        there = "remote node has the same pgpool_node_id 2 as this node";
     }
     SECTION("an unknown one")
     {
         talk.listener = member_handshake::of_listener(members_key, 2, {0, 2}, nonce_of('b'));
-        here = "it says that it is member 1, which is not configured here";
-        there = "member 1 is not configured there";
+        here = "remote node has pgpool_node_id 1, which is not configured on this node";
+        there = "watchdog node 1 is not configured on the remote node";
     }
     SECTION("another version")
     {
@@ -182,19 +182,19 @@ TEST_CASE("Both ends say why they refuse each other")
             if (number == 0) said[4] = 7;
             if (number == 1) said[4] = 7;  // as that version answers
         };
-        here = there = "it speaks version 7 of the members' protocol, and this member version 1";
+        here = there = "watchdog protocol version is 7 on the remote node, but 1 on this node";
     }
     SECTION("TLS at the caller alone")
     {
         talk.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
-        here = "wd_ssl is on there, and off here";
-        there = "wd_ssl is off there, and on here";
+        here = "wd_ssl differs: remote node has on, this node has off";
+        there = "wd_ssl differs: remote node has off, this node has on";
     }
     SECTION("TLS at the listener alone")
     {
         talk.listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
-        here = "wd_ssl is off there, and on here";
-        there = "wd_ssl is on there, and off here";
+        here = "wd_ssl differs: remote node has off, this node has on";
+        there = "wd_ssl differs: remote node has on, this node has off";
     }
     talk.play();
     CHECK(talk.listener.present() == handshake_state::refused);
@@ -352,11 +352,11 @@ TEST_CASE("Sealed messages arrive in order, unaltered and once, or the connectio
     {
         auto input = first + first;
         CHECK(opener.open(input).has_value());
-        CHECK(opener.open(input).error().cause == "a message was repeated, or one is missing");
+        CHECK(opener.open(input).error().cause == "message is out of sequence");
     }
     SECTION("one is missing")
     {
-        CHECK(opener.open(second).error().cause == "a message was repeated, or one is missing");
+        CHECK(opener.open(second).error().cause == "message is out of sequence");
     }
     SECTION("of another connection")
     {
@@ -366,7 +366,7 @@ TEST_CASE("Sealed messages arrive in order, unaltered and once, or the connectio
     SECTION("too long: nobody waits for it")
     {
         std::string input{"\x01\x00\x01\x00", 4};
-        CHECK(opener.open(input).error().cause == "a message is too long");
+        CHECK(opener.open(input).error().cause == "message is too long");
     }
     SECTION("as long as can be")
     {

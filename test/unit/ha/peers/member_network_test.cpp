@@ -201,8 +201,8 @@ TEST_CASE("Three members talk, also after a restart; one with another key stays 
     three.begin(all, "sesame");
     REQUIRE(reaches(control, one, two, 1, 2));
     const auto is_told = [&] {
-        return one.network->trouble_with(3) == "its wd_authkey is another one than here" &&
-               three.network->trouble_with(2) == "its wd_authkey is another one than here";
+        return one.network->trouble_with(3) == "wd_authkey does not match" &&
+               three.network->trouble_with(2) == "wd_authkey does not match";
     };
     REQUIRE(comes_true(control, is_told));
     CHECK(three.got.empty());
@@ -266,24 +266,26 @@ TEST_CASE("Members that show each other good certificates talk by TLS, and other
     SECTION("of another authority")
     {
         two.begin(all, "", tls_of(foreign, "good"));
-        find_causes("its certificate can't be trusted: ", "its certificate can't be trusted: ");
+        find_causes("could not verify certificate of the remote node: ",
+                    "could not verify certificate of the remote node: ");
     }
     SECTION("made out to another host")
     {
         two.begin(all, "", tls_of(files, "other"));
-        find_causes("its certificate is not made out to 127.0.0.1",
-                    "it says that this member's certificate is not made out to its hostname");
+        find_causes(
+            "certificate of the remote node does not match host name \"127.0.0.1\"",
+            "remote node reports that this node's certificate does not match its host name");
     }
     SECTION("none")
     {
         two.begin(all, "");
-        find_causes("wd_ssl is off there, and on here", "wd_ssl is on there, and off here");
+        find_causes("wd_ssl differs: remote node has off, this node has on",
+                    "wd_ssl differs: remote node has on, this node has off");
     }
     SECTION("a good one, but another key")
     {
         two.begin(all, "sesame", tls_of(files, "good"));
-        find_causes("its wd_authkey is another one than here",
-                    "its wd_authkey is another one than here");
+        find_causes("wd_authkey does not match", "wd_authkey does not match");
     }
 }
 
@@ -296,8 +298,10 @@ TEST_CASE("Members whose settings don't go together say so, and leave each other
     one.begin(all, "", nullptr, "!the time=5 s\n");
     two.begin(all, "", nullptr, "!the time=9 s\n");
     const auto is_told = [&] {
-        return one.network->trouble_with(2) == "the time is 9 s there, and 5 s here" &&
-               two.network->trouble_with(1) == "the time is 5 s there, and 9 s here";
+        return one.network->trouble_with(2) ==
+                   "the time differs: remote node has 9 s, this node has 5 s" &&
+               two.network->trouble_with(1) ==
+                   "the time differs: remote node has 5 s, this node has 9 s";
     };
     CHECK(comes_true(control, is_told));
     two.network->set_settings("!the time=5 s\n");

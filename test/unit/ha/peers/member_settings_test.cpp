@@ -41,10 +41,11 @@ TEST_CASE("Members with the same settings find no difference")
 TEST_CASE("Members that promise different things don't go together")
 {
     CHECK(difference_to(settings_text(two_servers, 2s)).refusal ==
-          "the time of wd_heartbeat_deadtime is 2000 ms there, and 5000 ms here");
+          "the time of wd_heartbeat_deadtime differs: remote node has 2000 ms, this node has 5000 "
+          "ms");
     const auto half = std::string{two_servers} + "enable_consensus_with_half_votes = on\n";
     CHECK(difference_to(settings_text(half)).refusal ==
-          "enable_consensus_with_half_votes is on there, and off here");
+          "enable_consensus_with_half_votes differs: remote node has on, this node has off");
 }
 
 TEST_CASE("A server that has another number there would be the wrong one")
@@ -55,7 +56,7 @@ backend_port0 = 5432
 backend_hostname1 = 'db1'
 backend_port1 = 5432
 )"));
-    CHECK(found.refusal == "db2:5432 is node 0 there, and node 1 here");
+    CHECK(found.refusal == "db2:5432 is node 0 on the remote node, but node 1 on this node");
     // Each host may have a server of its own, and reach it so.
     const auto local = [](int id) {
         return settings_text(fmt::format("backend_hostname{0} = 'localhost'\n"
@@ -76,9 +77,11 @@ auto_promote = on
 delegate_ip = '10.0.0.100'
 )"));
     CHECK(found.refusal.empty());
-    CHECK(found.remark ==
-          "auto_promote is on there, and off here; delegate_ip is 10.0.0.100 there, and empty "
-          "here; failover_require_consensus is off there, and on here; and 2 more");
+    CHECK(
+        found.remark ==
+        "auto_promote differs: remote node has on, this node has off; delegate_ip differs: remote "
+        "node has 10.0.0.100, this node has no value"
+        "; failover_require_consensus differs: remote node has off, this node has on; and 2 more");
 }
 
 TEST_CASE("What another member says of its settings is bounded, and harmless in a log")

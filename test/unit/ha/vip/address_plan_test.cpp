@@ -267,7 +267,7 @@ TEST_CASE("A process that was stopped beyond its lease gives up at once")
     CHECK_FALSE(here.has_address());
     here.pass_to(here.now);
     CHECK(here.orders() == texts{"remove", "resign"});
-    CHECK(here.logs("the lease has ended 55400 ms before this process noticed"));
+    CHECK(here.logs("leader lease expired 55400 ms before this process noticed"));
 }
 
 TEST_CASE("A lease that is over when it is told is none")
@@ -288,7 +288,7 @@ TEST_CASE("An escalation goes on without a command that hangs")
     CHECK(here.orders() == texts{"clear cache", "escalate"});
     here.lead(1s);
     CHECK(here.has_address());
-    CHECK(here.logs("wd_escalation_command has not ended yet"));
+    CHECK(here.logs("wd_escalation_command has not finished yet"));
     here.ends("escalate", "no end within its time limit");
     CHECK(here.logs("watchdog escalation command exit abnormally"));
 }
@@ -346,7 +346,7 @@ TEST_CASE("An address that others have removed comes back, and is announced agai
     here.lead(2s);
     CHECK(here.has_address());
     CHECK(std::ranges::count(here.orders(), "announce") >= 1);
-    CHECK(here.logs("the delegate IP was gone, and is added again"));
+    CHECK(here.logs("virtual IP has disappeared, adding it again"));
 }
 
 TEST_CASE("Without the capability for it, the commands add and remove the address")
@@ -513,7 +513,7 @@ TEST_CASE("An address that no interface has must answer a ping")
         here.lead(1s);
     }
     CHECK(here.commands.size() == 1);  // arping
-    CHECK(here.plan.failure() == "the delegate IP does not answer");
+    CHECK(here.plan.failure() == "the virtual IP does not respond");
     CHECK(here.logs("failed to acquire the delegate IP address"));
 }
 
@@ -548,7 +548,7 @@ TEST_CASE("An address of an earlier run is removed at the start, if its label is
         here.label = "eth0";
         here.start();
         CHECK(here.orders().empty());
-        CHECK(here.logs("the delegate IP is on this host, which does not lead"));
+        CHECK(here.logs("virtual IP is present on this host, which is not the leader"));
     }
     SECTION("another process holds it with a lifetime")
     {

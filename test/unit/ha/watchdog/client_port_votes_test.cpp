@@ -43,7 +43,8 @@ TEST_CASE("A member whose clients get no answer gives way to one that serves its
         CHECK(votes.flaw(begun).empty());
     }
     votes.on_answer(1);
-    CHECK(votes.flaw(begun) == "its client port does not answer member 1: Connection refused");
+    CHECK(votes.flaw(begun) ==
+          "its client port does not respond to watchdog node 1: Connection refused");
     SECTION("until it answers again")
     {
         votes.on_verdict(1, "", begun + 1s);

@@ -71,6 +71,6 @@ TEST_CASE("A node id that names no member stops the start")
     CHECK(refusal_of("") == "use_watchdog is on, and \"/etc/pgpool_node_id\" is missing or empty");
     CHECK(refusal_of(" \n") == refusal_of(""));
     for (const std::string text : {"one", "1x", "-1", "1 2", "99999999999999"})
-        CHECK(refusal_of(text) == "\"/etc/pgpool_node_id\" does not hold a number");
-    CHECK(refusal_of("2") == "\"/etc/pgpool_node_id\" says 2, and there is no wd_port2");
+        CHECK(refusal_of(text) == "\"/etc/pgpool_node_id\" does not contain a number");
+    CHECK(refusal_of("2") == "\"/etc/pgpool_node_id\" contains node ID 2, but wd_port2 is not set");
 }

@@ -40,9 +40,9 @@ TEST_CASE("A member without others says why there is no leader")
     const auto report = world.report(self, now);
     CHECK(report.leader == -1);
     CHECK(report.quorum == ha::watchdog_quorum::absent);
-    CHECK(report.why_leaderless ==
-          "2 of 3 members must agree, and only this one is there; db1:9000: connection refused; "
-          "db2:9000: nothing is heard of it");
+    CHECK(report.why_leaderless == "a quorum needs 2 of 3 watchdog nodes, but only this one is "
+                                   "alive; db1:9000: connection refused; "
+                                   "db2:9000: it does not respond");
     REQUIRE(report.members.size() == 3);
     CHECK(report.members[0].name.starts_with("db0:9999 Linux "));
     CHECK(report.members[1].name == "Not_Set");
