@@ -151,10 +151,4 @@ result<sasl_initial_response> read_sasl_initial_response(std::span<const std::by
     return found;
 }
 
-result<std::string_view> read_sasl_response(std::span<const std::byte> body)
-{
-    if (body.size() > sasl_message_bytes_max) return errc::length_too_big;
-    return as_text(body);
-}
-
 }  // namespace pgtorii::protocol

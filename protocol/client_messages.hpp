@@ -73,8 +73,7 @@ struct bind_names {
 [[nodiscard]] result<function_call_message> read_function_call(std::span<const std::byte> body);
 /// The reason that the client gives in CopyFail.
 [[nodiscard]] result<std::string_view> read_copy_fail(std::span<const std::byte> body);
-/// What such a message may have before authentication, as PostgreSQL bounds it.
-inline constexpr std::uint32_t password_message_bytes_max = 65'535;
+/// PostgreSQL's limit for a SASL message.
 inline constexpr std::uint32_t sasl_message_bytes_max = 1'024;
 
 /// The password of a PasswordMessage. SASL messages have the same type byte: what was asked for
@@ -83,7 +82,5 @@ inline constexpr std::uint32_t sasl_message_bytes_max = 1'024;
 /// Its data is just as long as its length says.
 [[nodiscard]] result<sasl_initial_response>
 read_sasl_initial_response(std::span<const std::byte> body);
-/// The whole body is data. Error: errc::length_too_big.
-[[nodiscard]] result<std::string_view> read_sasl_response(std::span<const std::byte> body);
 
 }  // namespace pgtorii::protocol

@@ -16,15 +16,6 @@ error_code check(const length_lookup& lookup, frame_header header)
 
 }  // namespace
 
-result<std::uint32_t> message_length(std::span<const std::byte> input, std::uint32_t limit)
-{
-    const auto header = peek_header(input);
-    if (!header) return errc::message_truncated;
-    if (header->length < 4) return errc::length_too_small;
-    if (header->length > limit) return errc::length_too_big;
-    return header->length;
-}
-
 error_code check_client_header(frame_header header)
 {
     return check(client_lengths, header);

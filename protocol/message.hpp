@@ -173,14 +173,6 @@ constexpr std::optional<frame_header> peek_header(std::span<const std::byte> inp
     return frame_header{static_cast<char>(input[0]), read_uint32(input.data() + 1)};
 }
 
-/// Bytes that follow the type byte of the message at the head of `input`, the length word included.
-/// Errors: errc::message_truncated (fewer than five bytes), errc::length_too_small (below 4),
-/// errc::length_too_big (above `limit`). Never allocates.
-/// Source: PostgreSQL, protocol-message-formats. Start-up packets have no type byte: see
-/// startup.hpp.
-[[nodiscard]] result<std::uint32_t> message_length(std::span<const std::byte> input,
-                                                   std::uint32_t limit);
-
 /// Whether a message with this header may come from a client: {}, errc::unknown_message_type,
 /// errc::length_too_small or errc::length_too_big. The limits are PostgreSQL's own.
 [[nodiscard]] error_code check_client_header(frame_header header);

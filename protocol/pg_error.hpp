@@ -46,43 +46,22 @@ inline std::string source_fields(std::string_view file, std::string_view line,
     return fields;
 }
 
-/// The SQLSTATEs that we raise ourselves. Source: PostgreSQL, appendix "Error Codes".
+/// SQLSTATEs by their condition names. Source: PostgreSQL, appendix "Error Codes".
 namespace sqlstate {
 inline constexpr std::string_view successful_completion = "00000";
 inline constexpr std::string_view warning = "01000";
-inline constexpr std::string_view connection_exception = "08000";
-inline constexpr std::string_view sqlclient_unable_to_establish_sqlconnection = "08001";
-inline constexpr std::string_view sqlserver_rejected_establishment = "08004";
-inline constexpr std::string_view connection_failure = "08006";
-inline constexpr std::string_view transaction_resolution_unknown = "08007";
 inline constexpr std::string_view protocol_violation = "08P01";
 inline constexpr std::string_view feature_not_supported = "0A000";
 inline constexpr std::string_view invalid_parameter_value = "22023";
-inline constexpr std::string_view active_sql_transaction = "25001";
-inline constexpr std::string_view in_failed_sql_transaction = "25P02";
-inline constexpr std::string_view invalid_sql_statement_name = "26000";
 inline constexpr std::string_view invalid_authorization_specification = "28000";
 inline constexpr std::string_view invalid_password = "28P01";
-inline constexpr std::string_view invalid_cursor_name = "34000";
-inline constexpr std::string_view invalid_catalog_name = "3D000";
-inline constexpr std::string_view transaction_rollback = "40000";
-inline constexpr std::string_view statement_completion_unknown = "40003";
 inline constexpr std::string_view syntax_error = "42601";
-inline constexpr std::string_view insufficient_privilege = "42501";
 inline constexpr std::string_view undefined_object = "42704";
-inline constexpr std::string_view duplicate_prepared_statement = "42P05";
-inline constexpr std::string_view out_of_memory = "53200";
-inline constexpr std::string_view too_many_connections = "53300";
-inline constexpr std::string_view configuration_limit_exceeded = "53400";
-inline constexpr std::string_view program_limit_exceeded = "54000";
-inline constexpr std::string_view object_not_in_prerequisite_state = "55000";
 inline constexpr std::string_view cant_change_runtime_param = "55P02";
 inline constexpr std::string_view query_canceled = "57014";
 inline constexpr std::string_view admin_shutdown = "57P01";
 inline constexpr std::string_view crash_shutdown = "57P02";
 inline constexpr std::string_view cannot_connect_now = "57P03";
-inline constexpr std::string_view idle_session_timeout = "57P05";
-inline constexpr std::string_view io_error = "58030";
 inline constexpr std::string_view internal_error = "XX000";
 }  // namespace sqlstate
 

@@ -155,20 +155,6 @@ result<sasl_mechanisms> read_sasl_mechanisms(const authentication_message& from)
     return found;
 }
 
-result<negotiate_protocol_version_message>
-read_negotiate_protocol_version(std::span<const std::byte> body)
-{
-    byte_reader reader(body);
-    negotiate_protocol_version_message found;
-    found.version = reader.uint32();
-    found.option_count = reader.uint32();
-    for (std::uint32_t left = found.option_count; left != 0 && !reader.error(); --left) {
-        reader.string();
-    }
-    if (const auto failure = reader.finish()) return failure;
-    return found;
-}
-
 bool is_fatal_error(std::span<const std::byte> body_begin)
 {
     byte_reader reader(body_begin);

@@ -55,12 +55,9 @@ struct backend_key_data_message {
 /// What the server asks for, or that it asks no more.
 enum class authentication_code : std::uint32_t {
     ok = 0,
-    kerberos_v5 = 2,
     cleartext_password = 3,
     md5_password = 5,
     gss = 7,
-    gss_continue = 8,
-    sspi = 9,
     sasl = 10,
     sasl_continue = 11,
     sasl_final = 12,
@@ -82,11 +79,6 @@ struct sasl_mechanisms {
     bool contains(std::string_view name) const;
 };
 
-struct negotiate_protocol_version_message {
-    std::uint32_t version = 0;  ///< Full version number, 196608 = 3.0.
-    std::uint32_t option_count = 0;
-};
-
 /// The fields of an ErrorResponse or NoticeResponse. Never fails: of a broken body it gives the
 /// fields before the break, since whoever has an error to report has no use for a second one.
 error_fields read_error(std::span<const std::byte> body);
@@ -102,8 +94,6 @@ read_backend_key_data(std::span<const std::byte> body);
 /// The four salt bytes of an md5_password request.
 [[nodiscard]] result<std::array<std::byte, 4>> read_md5_salt(const authentication_message& from);
 [[nodiscard]] result<sasl_mechanisms> read_sasl_mechanisms(const authentication_message& from);
-[[nodiscard]] result<negotiate_protocol_version_message>
-read_negotiate_protocol_version(std::span<const std::byte> body);
 
 /// Whether the ErrorResponse that begins with these body bytes (maybe only the first of it) ends
 /// the connection. Severities stand at its head, so the first 64 bytes are enough.

@@ -20,7 +20,6 @@ inline constexpr std::uint32_t startup_length_max = 10'004;
 
 /// What the first word after the length says.
 inline constexpr std::uint32_t protocol_version_3_0 = 196'608;
-inline constexpr std::uint32_t protocol_version_3_2 = 196'610;
 inline constexpr std::uint32_t cancel_request_code = 80'877'102;
 inline constexpr std::uint32_t ssl_request_code = 80'877'103;
 inline constexpr std::uint32_t gssenc_request_code = 80'877'104;

@@ -250,11 +250,6 @@ message_buffer& message_buffer::command_complete(std::string_view tag)
     return *this;
 }
 
-message_buffer& message_buffer::empty_query_response()
-{
-    return bare('I');
-}
-
 message_buffer& message_buffer::row_description(std::span<const std::string_view> columns,
                                                 std::span<const std::uint32_t> types)
 {
@@ -312,23 +307,6 @@ message_buffer& message_buffer::close_complete()
 {
     return bare('3');
 }
-message_buffer& message_buffer::no_data()
-{
-    return bare('n');
-}
-message_buffer& message_buffer::portal_suspended()
-{
-    return bare('s');
-}
-
-message_buffer& message_buffer::parameter_description(std::span<const std::uint32_t> types)
-{
-    const frame message(*this, 't');
-    put_uint16(checked_count(types.size()));
-    for (const auto type : types) put_uint32(type);
-    return *this;
-}
-
 // What a client says.
 
 message_buffer& message_buffer::startup_message(std::string_view user, std::string_view database,
@@ -471,13 +449,6 @@ message_buffer& message_buffer::flush()
 message_buffer& message_buffer::terminate()
 {
     return bare('X');
-}
-
-message_buffer& message_buffer::copy_data(std::span<const std::byte> data)
-{
-    const frame message(*this, 'd');
-    put(data);
-    return *this;
 }
 
 message_buffer& message_buffer::copy_done()

@@ -55,7 +55,6 @@ public:
     message_buffer& negotiate_protocol_version(std::uint16_t minor,
                                                std::span<const std::string> options);
     message_buffer& command_complete(std::string_view tag);
-    message_buffer& empty_query_response();
     /// All columns are text.
     /// `types`: OIDs, one for each column; none at all: they are texts.
     message_buffer& row_description(std::span<const std::string_view> columns,
@@ -67,9 +66,6 @@ public:
     message_buffer& parse_complete();
     message_buffer& bind_complete();
     message_buffer& close_complete();
-    message_buffer& no_data();
-    message_buffer& portal_suspended();
-    message_buffer& parameter_description(std::span<const std::uint32_t> types);
 
     // What a client says.
     /// Parameters in the given order; empty user or database are left out.
@@ -97,7 +93,6 @@ public:
     message_buffer& sync();
     message_buffer& flush();
     message_buffer& terminate();
-    message_buffer& copy_data(std::span<const std::byte> data);
     message_buffer& copy_done();
     message_buffer& copy_fail(std::string_view reason);
 

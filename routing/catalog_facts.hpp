@@ -19,8 +19,7 @@ struct catalog_facts {
     /// Code that is run, also by reading a relation, is seen to change a setting or to take a
     /// session-level lock.
     bool sets_state = false;
-    /// A relation that the text names is in pg_catalog (not through views: routing.md,
-    /// section 4.2).
+    /// A relation that the text names is in pg_catalog (not through views).
     bool reads_system_catalog = false;
     /// A name resolves to a temporary table of somebody's.
     bool reads_temporary_table = false;

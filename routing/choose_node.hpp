@@ -7,7 +7,7 @@ namespace pgtorii::routing {
 
 class rules;
 
-/// choose_node of decision.hpp, steered by an entry of a redirect list (routing.md, section 6);
+/// choose_node of decision.hpp, steered by an entry of a redirect list;
 /// null: none matched. A share `ratio` of the sessions goes where the entry says, the others by
 /// weight elsewhere. An entry that names a node which is down counts as none; a node that is not
 /// configured means the main node.

@@ -144,13 +144,13 @@ std::vector<rule_verdict> explain(const query_facts& facts, const session_traits
 std::vector<std::string> lines_of(const decision& found, int node,
                                   const std::vector<rule_verdict>& verdicts);
 
-/// Whether `facts` make a transaction "writing" under these rules (routing.md, section 5): any of
+/// Whether `facts` make a transaction "writing" under these rules: any of
 /// the statements does. Sessions use this and not statement_facts::counts_as_write, which knows
 /// neither the function lists, nor the text rule, nor the catalog. `prepared` as in session_traits.
 bool counts_as_write(const query_facts& facts, const rules& rules,
                      const catalog_facts* catalog = nullptr, const query_facts* prepared = nullptr);
 
-/// Picks the load balance node by weight among valid nodes, as routing.md section 6 says; `draw` is
+/// Picks the load balance node by weight among valid nodes; `draw` is
 /// uniform in [0,1). The primary when no node has a weight; -1 when no node is valid.
 int choose_node(const ha::cluster_view& view, double draw);
 

@@ -8,9 +8,8 @@ using sk = statement_kind;
 using sc = statement_class;
 using to = destination;
 
-// Kinds and destinations: routing.md, section 3; classes: sql-interface.md, section 8. What counts
-// as a write follows Pgpool-II (routing.md, section 5), except that ROLLBACK TO and a second BEGIN
-// forget nothing.
+// What counts as a write follows Pgpool-II, except that ROLLBACK TO and a second BEGIN forget
+// nothing.
 constexpr kind_row kind_rows[] = {
     {"SelectStmt", sk::select, sc::select, to::balanced, false},
     {"InsertStmt", sk::insert, sc::insert, to::primary, true},

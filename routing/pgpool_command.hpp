@@ -8,8 +8,8 @@
 namespace pgtorii::routing {
 
 /// PGPOOL SHOW, SET and RESET are no SQL: they are read here, from tokens. The first statement
-/// decides and the rest of the text is not looked at, as Pgpool-II does (sql-interface.md, sections
-/// 1, 11 and 12). Nothing: it is no such command, or not a right one; the server then answers with
+/// decides and the rest of the text is not looked at, as Pgpool-II does.
+/// Nothing: it is no such command, or not a right one; the server then answers with
 /// its own syntax error.
 std::optional<statement_facts> pgpool_command(std::string_view sql);
 

@@ -53,7 +53,7 @@ public:
     bool is_balancing() const;
 
     /// What the functions of `facts` say: read_balanced when they keep nothing on the primary, else
-    /// function_list or writing_function (routing.md, section 4.3). Without the catalog's answer
+    /// function_list or writing_function. Without the catalog's answer
     /// (null) a function of a user's counts as a reading one: see asks_catalog.
     reason judge_functions(const statement_facts& facts, const catalog_facts* catalog) const;
     bool has_function_lists() const;
@@ -74,7 +74,7 @@ public:
     void add_related_to_function(std::string_view function, written_tables& written) const;
 
     /// How long a written table counts as lately written: the delay of the slowest standby, as
-    /// measured in time, with the factor; 100 ms to one hour (routing.md, section 7).
+    /// measured in time, with the factor; 100 ms to one hour.
     std::chrono::microseconds write_lifetime(const ha::cluster_view& view) const;
 
     /// Whether a node is further behind than the threshold in force. delay_threshold_by_time, when
@@ -82,7 +82,7 @@ public:
     bool is_late(const ha::node_view& node) const;
     bool has_delay_limit() const;
 
-    /// The text rule: "is a read by text" (routing.md, section 4.1).
+    /// The text rule: "is a read by text".
     bool is_read_by_text(const query_facts& facts) const;
 
     /// The entry that steers this session's load balance node, or null: application name before

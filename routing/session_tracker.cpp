@@ -160,8 +160,7 @@ void session_tracker::sent_unknown()
     tables().of_unit.add_everything();
 }
 
-/// routing.md, section 7: what is written, what is tied to it, and what is tied to the functions
-/// that are called.
+/// What is written, what is tied to it, and what is tied to the functions that are called.
 void session_tracker::note_written(const statement_facts& facts, const rules& rules,
                                    const statement_context& context)
 {
@@ -269,8 +268,7 @@ void session_tracker::set_isolation(const statement_facts& facts)
     // A reader gets what SET and RESET of one setting change, not more.
     if (is_reset) is_shareable_ = false;
     if (facts.changes_default_isolation || is_reset) {
-        const bool is_known = facts.begin_isolation != isolation::unspecified;
-        default_isolation_ = is_known ? facts.begin_isolation : start_isolation_;
+        default_isolation_ = facts.begin_isolation;
         // SET LOCAL ends with the transaction, however that ends.
         const bool lasts = facts.change != setting_change::set_local;
         if (lasts) pending_isolation_ = default_isolation_;

@@ -90,12 +90,6 @@ public:
     void unpin() { is_pinned_ = is_in_doubt_ = false; }
     /// No standby may join the transaction that is open.
     void keep_transaction() { is_shareable_ = false; }
-    /// default_transaction_isolation as the session found it, which RESET brings back. When that is
-    /// not known: unspecified.
-    void set_start_isolation(isolation level)
-    {
-        start_isolation_ = default_isolation_ = pending_isolation_ = committed_isolation_ = level;
-    }
 
     // The unit at work, or the last one when the next has not begun.
     bool unit_writes() const { return unit_.writes; }  ///< Something counted as a write.
@@ -162,7 +156,6 @@ private:
     // The session.
     bool session_written_ = false;
     bool session_transaction_written_ = false;
-    isolation start_isolation_ = isolation::unspecified;
     isolation default_isolation_ = isolation::unspecified;
     // The default after a COMMIT, and after a ROLLBACK, of the transaction that is open.
     isolation pending_isolation_ = isolation::unspecified;

@@ -55,10 +55,10 @@ enum class statement_kind : std::uint8_t {
     other,
 };
 
-/// The classes that SHOW POOL_BACKEND_STATS counts (sql-interface.md, section 8).
+/// The classes that SHOW POOL_BACKEND_STATS counts.
 enum class statement_class : std::uint8_t { select, insert, update, delete_, ddl, other };
 
-/// Pgpool-II's kinds of destination (routing.md, section 1).
+/// Pgpool-II's kinds of destination.
 enum class destination : std::uint8_t {
     primary,   // P
     balanced,  // L: a read that may be balanced
@@ -88,7 +88,7 @@ struct statement_facts {
 
     bool is_read = false;  ///< Proven to change nothing by its text: a unit or transaction of these
                            ///< needs no primary.
-    bool counts_as_write = true;  ///< Makes a transaction "writing" (routing.md, section 5).
+    bool counts_as_write = true;  ///< Makes a transaction "writing".
 
     // Session effects. A true flag means that the text may have it.
     setting_change change = setting_change::none;
@@ -201,8 +201,7 @@ struct query_facts {
     /// the catalog says of its tables, and the session, can be in its way.
     bool is_plain_read = false;
 
-    // For the text rule of routing.md, section 4.1; the first character counts, not the first
-    // token.
+    // For the text rule; the first character counts, not the first token.
     bool starts_with_blank = false;
     bool starts_like_read =
         true;  ///< After blanks comes one of s S w W t T ( ; or the end of the text.

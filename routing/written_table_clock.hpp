@@ -15,7 +15,7 @@
 namespace pgtorii::routing {
 
 /// When tables were written last, by anybody through this process: for
-/// disable_load_balance_on_write = dml_adaptive_global (routing.md, section 7). Tables are told
+/// disable_load_balance_on_write = dml_adaptive_global. Tables are told
 /// apart as in written_tables. Bounded: when it is full, the table that was written least recently
 /// is forgotten. Safe to use from all threads: one mutex, held for a look-up.
 class written_table_clock {

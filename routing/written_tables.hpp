@@ -8,7 +8,7 @@
 namespace pgtorii::routing {
 
 /// Tables that a transaction has written, for disable_load_balance_on_write = dml_adaptive: the
-/// last part of each name, compared without case, as Pgpool-II does (routing.md, section 7).
+/// last part of each name, compared without case, as Pgpool-II does.
 /// Bounded: a transaction that writes more tables than are kept has written everything.
 class written_tables {
 public:

@@ -49,7 +49,7 @@ public:
     /// While it has this much to send, nothing more is read for it from a client.
     static constexpr std::size_t output_bytes_max = 64 * 1024;
     bool is_corked = false;  ///< What is sent gathers in `output`, to go with one call.
-    /// The start of a message whose rest has not come: what the scanner must see as one piece.
+    /// The start of a message whose rest has not come: it must be read as one piece.
     std::vector<std::byte> carry;
     /// Bytes of a message being streamed through that are still to come.
     std::size_t skip_bytes = 0;

@@ -267,16 +267,6 @@ std::string_view tls_stream::version() const
     return SSL_get_version(ssl_);
 }
 
-std::string_view tls_stream::cipher() const
-{
-    return SSL_get_cipher_name(ssl_);
-}
-
-bool tls_stream::is_resumed() const
-{
-    return SSL_session_reused(ssl_) == 1;
-}
-
 bool tls_stream::has_protocol_name() const
 {
     const unsigned char* name = nullptr;

@@ -62,8 +62,6 @@ public:
     bool is_empty() const;
 
     std::string_view version() const;  ///< "TLSv1.3"
-    std::string_view cipher() const;
-    bool is_resumed() const;
     /// The peer has asked for PostgreSQL's protocol by name (ALPN).
     bool has_protocol_name() const;
     /// The channel binding tls-server-end-point (RFC 5929): the hash of the certificate that the

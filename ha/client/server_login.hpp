@@ -41,8 +41,6 @@ public:
     error_code failure() const { return failure_; }
     const std::string& sqlstate() const { return sqlstate_; }  ///< Empty: not the server's word.
     const std::string& message() const { return message_; }    ///< The server's own words.
-    /// As told by server_version; 0: not told, so a new one or a proxy in front of one.
-    int major_version() const { return major_version_; }
     /// Its default_transaction_read_only, for this user.
     bool is_read_only() const { return is_read_only_; }
     bool is_older_than_10() const { return major_version_ > 0 && major_version_ < 10; }
@@ -60,7 +58,7 @@ private:
     protocol::login_proof proof_;
     key_maker missing_keys_;
     bool is_authenticated_ = false;
-    int major_version_ = 0;
+    int major_version_ = 0;  // 0: the server did not report server_version
     bool is_read_only_ = false;
     error_code failure_;
     std::string sqlstate_;

@@ -10,7 +10,7 @@
 
 namespace pgtorii::ha {
 
-/// Pgpool-II's node states (failover.md, section 1); `waiting` and `up` are equal for every
+/// Pgpool-II's node states; `waiting` and `up` are equal for every
 /// decision.
 enum class node_status : std::uint8_t { unused, waiting, up, down, quarantine };
 

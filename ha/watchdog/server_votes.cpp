@@ -1,8 +1,5 @@
 #include "ha/watchdog/server_votes.hpp"
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
 #include <algorithm>
 
 namespace pgtorii::ha {
@@ -27,13 +24,11 @@ down_verdict judge_server(int node, const consensus& leader, const down_rules& r
     down_verdict verdict;
     const bool is_one_enough =
         !rules.failover_when_quorum_exists || !rules.failover_require_consensus;
-    const auto add = [&](int member, std::uint32_t failures) {
+    const auto add = [&](std::uint32_t failures) {
         if (failures == 0) return;
-        verdict.members.push_back(member);
         verdict.votes += rules.allow_multiple_failover_requests_from_node ? failures : 1;
     };
-    add(leader.self(),
-        failures_of(node, leader.reports(), now - leader.reported_at(), rules.age_max));
+    add(failures_of(node, leader.reports(), now - leader.reported_at(), rules.age_max));
     const bool do_others_count =
         rules.failover_require_consensus || !rules.failover_when_quorum_exists;
     std::size_t seeing = 1;
@@ -44,19 +39,13 @@ down_verdict judge_server(int node, const consensus& leader, const down_rules& r
         if (!leader.is_there(each, now)) continue;
         ++seeing_there;
         if (do_others_count)
-            add(each.id, failures_of(node, each.reports, now - each.reported_at, rules.age_max));
+            add(failures_of(node, each.reports, now - each.reported_at, rules.age_max));
     }
     // A witness sees no servers: the one that is left of two others must be able to decide.
     verdict.needed = is_one_enough ? 1 : std::min(seeing / 2 + 1, seeing_there);
     verdict.votes = std::min(verdict.votes, verdict.needed);
     verdict.is_down = verdict.votes == verdict.needed;
     return verdict;
-}
-
-std::string text_of(const down_verdict& verdict)
-{
-    return fmt::format("{} of {} votes: members {} can't reach it", verdict.votes, verdict.needed,
-                       fmt::join(verdict.members, ", "));
 }
 
 }  // namespace pgtorii::ha

@@ -4,8 +4,6 @@
 #include "ha/consensus/consensus.hpp"
 
 #include <cstddef>
-#include <string>
-#include <vector>
 
 namespace pgtorii::ha {
 
@@ -22,7 +20,6 @@ struct down_verdict {
     bool is_down = false;
     std::size_t votes = 0;
     std::size_t needed = 0;
-    std::vector<int> members{};  ///< Those that can't reach it.
 };
 
 /// Whether the members together hold this server for lost: more than half of those that see servers
@@ -31,8 +28,5 @@ struct down_verdict {
 /// and else nothing happens.
 down_verdict judge_server(int node, const consensus& leader, const down_rules& rules,
                           clock::time_point now);
-
-/// The verdict in words, for the log and for agreed_plan::evidence.
-std::string text_of(const down_verdict& verdict);
 
 }  // namespace pgtorii::ha

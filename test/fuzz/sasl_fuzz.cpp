@@ -43,9 +43,7 @@ void play_client(std::string_view first, std::string_view last, bool has_tls)
                         has_tls ? std::optional<std::string>{"end"} : std::nullopt};
     const auto answer = server.client_first(body->mechanism, body->data.value_or(""));
     if (!answer) return check_refusal(answer.error());
-    const auto data = read_sasl_response(as_byte_span(last));
-    if (!data) return;
-    const auto end = server.client_final(*data);
+    const auto end = server.client_final(last);
     require(!end);
     check_refusal(end.error());
 }

@@ -88,10 +88,6 @@ void check_message(char type, bytes body)
                 again.authentication_sasl(std::span{offered->names}.first(offered->count));
         }
         break;
-    case 'v':
-        if (const auto told = read_negotiate_protocol_version(body))
-            require(told->option_count == std::ranges::count(body.subspan(8), std::byte{}));
-        break;
     case 'T':
         if (shape_of_row(body) != 0)
             require(shape_of_row(copy_of(body.first(body.size() - 1))) == 0);

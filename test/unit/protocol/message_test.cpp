@@ -78,7 +78,6 @@ TEST_CASE("A message is found when its last byte is there")
     for (std::size_t size = 0; size <= all.size(); ++size) {
         const auto present = all.first(size);
         CHECK(peek_header(present).has_value() == (size >= 5));
-        CHECK(message_length(present, 100).has_value() == (size >= 5));
         const auto found = whole_message(present);
         REQUIRE(found.has_value() == (size >= query_size));
         if (!found) continue;
@@ -86,22 +85,6 @@ TEST_CASE("A message is found when its last byte is there")
         CHECK(found->whole.size() == query_size);
         CHECK(found->body.size() == query_size - 5);
     }
-}
-
-TEST_CASE("A length is read with its limit")
-{
-    const auto length_of = [](std::uint32_t length, std::uint32_t limit) {
-        const std::byte input[] = {std::byte{'Q'}, std::byte(length >> 24), std::byte(length >> 16),
-                                   std::byte(length >> 8), std::byte(length)};
-        return message_length(input, limit);
-    };
-    CHECK(length_of(4, 4).value() == 4);
-    CHECK(length_of(0x01020304, 0x01020304).value() == 0x01020304);
-    CHECK(length_of(3, 100).error() == errc::length_too_small);
-    CHECK(length_of(0, 100).error() == errc::length_too_small);
-    CHECK(length_of(101, 100).error() == errc::length_too_big);
-    CHECK(length_of(0x8000'0000, 0x3fff'ffff).error() == errc::length_too_big);
-    CHECK(message_length({}, 100).error() == errc::message_truncated);
 }
 
 TEST_CASE("Every error of the protocol has words of its own")

@@ -128,9 +128,7 @@ TEST_CASE("Query, Parse and CopyFail")
     SECTION("SASLResponse")
     {
         buffer.sasl_response("c=biws");
-        CHECK(read_sasl_response(exact_body(buffer)).value() == "c=biws");
-        CHECK(read_sasl_response(as_byte_span(std::string(1'024, 'x'))));
-        CHECK_FALSE(read_sasl_response(as_byte_span(std::string(1'025, 'x'))));
+        CHECK(as_text(exact_body(buffer).span()) == "c=biws");
     }
 }
 
@@ -355,10 +353,7 @@ TEST_CASE("What a server says about itself")
     {
         const std::array<std::string, 2> options{"_pq_.a", "_pq_.b"};
         buffer.negotiate_protocol_version(0, options);
-        const auto found = read_negotiate_protocol_version(exact_body(buffer)).value();
-        CHECK(found.version == 196'608);
-        CHECK(found.option_count == 2);
-        check_cuts(buffer, read_negotiate_protocol_version);
+        CHECK(as_text(exact_body(buffer).span()) == "\0\3\0\0\0\0\0\2_pq_.a\0_pq_.b\0"s);
     }
 }
 
@@ -430,14 +425,13 @@ TEST_CASE("Every message that the writer builds has a header that passes")
     message_buffer server;
     const std::array<std::string, 1> row{"value"};
     const std::array<std::optional<std::string_view>, 2> values{"value", std::nullopt};
-    const std::array<std::uint32_t, 1> types{23};
-    server.row_description({"a", "b"}).data_row(row).data_row(values).empty_query_response();
-    server.parse_complete().bind_complete().close_complete().no_data().portal_suspended();
-    server.parameter_description(types).command_complete("SELECT 1").ready_for_query('I');
+    server.row_description({"a", "b"}).data_row(row).data_row(values);
+    server.parse_complete().bind_complete().close_complete();
+    server.command_complete("SELECT 1").ready_for_query('I');
     server.error_response(sample_error()).notice_response(sample_error()).authentication_ok();
     message_buffer client;
     client.query("x").parse("", "x").bind("", "").describe_statement("").execute("").sync();
-    client.close_statement("").close_portal("").flush().copy_data(as_byte_span("1")).copy_done();
+    client.close_statement("").close_portal("").flush().copy_done();
     client.copy_fail("").password_message("").sasl_response("x").terminate();
     client.sasl_initial_response("SCRAM-SHA-256", "n,,n=,r=x").describe_portal("");
     const auto count = [](const message_buffer& buffer, auto check) {
@@ -452,8 +446,8 @@ TEST_CASE("Every message that the writer builds has a header that passes")
         }
         return messages;
     };
-    CHECK(count(server, check_server_header) == 15);
-    CHECK(count(client, check_client_header) == 17);
+    CHECK(count(server, check_server_header) == 11);
+    CHECK(count(client, check_client_header) == 16);
 }
 
 TEST_CASE("The quick look at a header agrees with the one that says why")
@@ -526,7 +520,6 @@ TEST_CASE("Readers stay within random bodies")
         if (const auto found = read_parameter_status(all)) REQUIRE(is_inside(found->value));
         if (const auto found = read_backend_key_data(all)) REQUIRE(found->secret.size() >= 4);
         if (const auto found = read_function_call(all)) REQUIRE(all.size() >= 10);
-        if (const auto found = read_negotiate_protocol_version(all)) REQUIRE(all.size() >= 8);
         if (const auto found = read_authentication(all)) {
             REQUIRE(found->rest.size() + 4 == all.size());
             const authentication_message sasl{10, found->rest};

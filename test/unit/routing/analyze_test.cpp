@@ -33,8 +33,6 @@ constexpr auto primary = destination::primary;
 constexpr auto balanced = destination::balanced;
 constexpr auto all = destination::all;
 
-// Kinds and destinations: routing.md, section 3; classes: sql-interface.md, section 8; writes:
-// routing.md, section 5.
 const std::vector<expectation> expectations{
     {"", kind::empty, in_select, balanced, false},
     {" ;; -- nothing", kind::empty, in_select, balanced, false},

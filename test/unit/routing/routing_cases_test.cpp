@@ -23,7 +23,7 @@ namespace {
 // Rows that end elsewhere here, by reason. A row of these lists that passes is an error too: take
 // it off.
 
-// Where Pgpool-II is wrong, or careful without need (routing.md, section 17).
+// Where Pgpool-II is wrong, or careful without need.
 const std::vector<std::string> better_here{
     "R057",                  // a sequence runs ahead on a standby
     "R064",                  // only the function that the search_path finds is asked about

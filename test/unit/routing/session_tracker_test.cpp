@@ -365,11 +365,10 @@ TEST_CASE("The default isolation level follows SET, RESET and the end of transac
     {
         CHECK(level(session.query("RESET default_transaction_isolation", 'I')) ==
               isolation::unspecified);
-        session.tracker.set_start_isolation(isolation::repeatable_read);
         session.query("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SERIALIZABLE",
                       'I');
         CHECK(level(session) == isolation::serializable);
-        CHECK(level(session.query("DISCARD ALL", 'I')) == isolation::repeatable_read);
+        CHECK(level(session.query("DISCARD ALL", 'I')) == isolation::unspecified);
     }
     SECTION("what a transaction sets counts when it commits")
     {

@@ -55,8 +55,8 @@ TEST_CASE("A server is lost when a majority of the members can't reach it")
         three.report(other, not_seen);
         const auto verdict = three.judge();
         CHECK(verdict.is_down);
-        CHECK(verdict.members.size() == 2);
-        CHECK_THAT(text_of(verdict), Catch::StartsWith("2 of 2 votes"));
+        CHECK(verdict.votes == 2);
+        CHECK(verdict.needed == 2);
     }
     SECTION("a server that refuses is alive")
     {
