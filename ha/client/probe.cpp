@@ -104,90 +104,58 @@ std::string standby_name_in(std::string_view conninfo)
 }  // namespace
 
 probe::probe(check_login login, look_for what, unsigned skipped)
-    : what_(what),
-      skipped_(skipped),
-      login_(std::move(login), output_)
+    : server_talk(std::move(login), idle_input::ignored),
+      what_(what),
+      skipped_(skipped)
 {
 }
 
 void probe::on_bytes(std::span<const std::byte> bytes)
 {
-    if (is_done_) return;
+    if (is_done()) return;
     input_bytes_ += bytes.size();
     if (input_bytes_ > input_bytes_max) return fail(errc::reply_too_big);
-    const auto failure = frames_.feed(bytes, [this](char type, std::span<const std::byte> body) {
-        return on_message(type, body);
-    });
-    if (failure) fail(failure);
-}
-
-void probe::on_end()
-{
-    if (!is_done_) fail(errc::connection_lost);
+    server_talk::on_bytes(bytes);
 }
 
 observation probe::take_result()
 {
-    always_assert(is_done_);
+    always_assert(is_done());
     return std::move(result_);
 }
 
-void probe::fail(error_code why)
+void probe::on_refusal()
 {
     result_.verdict = verdict::absent;
-    result_.failure = why;
-    is_done_ = true;
-}
-
-void probe::refuse(error_code why)
-{
-    result_.verdict = verdict::refused;
-    result_.failure = why;
-    is_done_ = true;
+    result_.failure = failure();
 }
 
 void probe::ask_again()
 {
     result_ = {};
     input_bytes_ = 0;
-    is_done_ = role_is_known_ = false;
+    role_is_known_ = false;
     ask();
 }
 
-bool probe::on_message(char type, std::span<const std::byte> body)
+void probe::on_login_end(server_login::outcome reached)
 {
-    if (is_logged_in_)
-        on_answer_message(type, body);
-    else
-        on_login_step(login_.on_message(type, body));
-    return !is_done_;
-}
-
-void probe::on_login_step(server_login::outcome reached)
-{
-    switch (reached) {
-    case server_login::outcome::pending: return;
-    case server_login::outcome::ready: return ask();
-    case server_login::outcome::refused:
-        result_.sqlstate = login_.sqlstate();
-        result_.message = login_.message();
-        return refuse(login_.failure());
-    case server_login::outcome::failed: return fail(login_.failure());
-    }
+    if (reached == server_login::outcome::ready) return ask();
+    if (reached != server_login::outcome::refused) return;
+    result_.verdict = verdict::refused;
+    result_.sqlstate = login_state().sqlstate();
+    result_.message = login_state().message();
 }
 
 void probe::on_answer_message(char type, std::span<const std::byte> body)
 {
     switch (type) {
-    case 'N':
-    case 'A':
-    case 'T':
-    case 'C': return;
-    case 'S': return on_login_step(login_.on_message(type, body));
+    case 'S': return on_login_step(login_state().on_message(type, body));
     case 'E': return on_error(body);
-    case 'D': return on_row(body);
     case 'Z': return on_ready();
-    default: return fail(errc::reply_unexpected);
+    case '1':
+    case '2': return fail(errc::reply_unexpected);  // a probe sends simple queries only
+    default: return server_talk::on_answer_message(type, body);
     }
 }
 
@@ -202,7 +170,8 @@ void probe::on_error(std::span<const std::byte> body)
     }
     result_.sqlstate = fields.sqlstate.value_or(std::string_view{});
     result_.message = fields.message.value_or(std::string_view{});
-    refuse(errc::server_refused);
+    fail(errc::server_refused);
+    result_.verdict = verdict::refused;
 }
 
 void probe::on_ready()
@@ -211,38 +180,38 @@ void probe::on_ready()
     do ++question_;
     while (is_skipped(question_));
     if (question_ < question_count) return;
+    end_question();
     // A promotion has come between the queries, so that their answers don't fit together.
     if (std::exchange(role_has_changed_, false)) return ask();
     result_.verdict = verdict::answered;
-    result_.facts.is_read_only = login_.is_read_only();
-    is_done_ = true;
+    result_.facts.is_read_only = login_state().is_read_only();
 }
 
 void probe::ask()
 {
     static_assert(questions_since_10.size() == question_count);
-    is_logged_in_ = true;
     if (what_ == look_for::life) {
         result_.verdict = verdict::answered;
-        is_done_ = true;
         return;
     }
-    const auto& texts = login_.is_older_than_10() ? questions_before_10 : questions_since_10;
+    const auto& texts = is_older_than_10() ? questions_before_10 : questions_since_10;
     result_.facts = {};
     result_.facts.synchronous_names.reset();
     question_ = q_recovery;
     has_limits_ = false;
+    auto& queries = begin_question();
     for (std::size_t i = 0; i < texts.size(); ++i) {
-        if (!is_skipped(i)) output_.query(texts[i]);
+        if (!is_skipped(i)) queries.query(texts[i]);
     }
 }
 
-void probe::on_row(std::span<const std::byte> body)
+error_code probe::on_row(std::span<const std::byte> body)
 {
     std::array<reply_column, std::ranges::max(column_counts)> row;
     if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
-        return fail(failure);
+        return failure;
     take_columns(row);
+    return {};
 }
 
 void probe::take_columns(std::span<const reply_column> row)

@@ -1,10 +1,9 @@
 #pragma once
 
 #include "ha/client/reply_frames.hpp"
-#include "ha/client/server_login.hpp"
+#include "ha/client/server_talk.hpp"
 #include "ha/view/cluster_config.hpp"
 #include "ha/view/observation.hpp"
-#include "protocol/writer.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -25,30 +24,13 @@ enum class look_for : std::uint8_t {
 /// questions go out in one piece; only the first must be answered (are you in recovery?), so that a
 /// server that knows no WAL positions (Aurora) or hides its control data still has a role. The
 /// server is not trusted: everything is bounded.
-class probe {
+class probe final : public server_talk {
 public:
     /// `skipped`: observation::unsupported of an earlier probe.
     explicit probe(check_login login, look_for what = look_for::role, unsigned skipped = 0);
-    probe(const probe&) = delete;
-    probe& operator=(const probe&) = delete;
 
-    /// What is to be sent now; may hold a password. Valid until the next call that is not const.
-    std::span<const std::byte> output() const { return output_.bytes(); }
-    /// All of output() has been sent; it is overwritten.
-    void on_sent() { output_.wipe(); }
+    void on_bytes(std::span<const std::byte> bytes) override;
 
-    /// What the server has sent, in pieces of any size.
-    void on_bytes(std::span<const std::byte> bytes);
-    /// See server_login.
-    const key_maker& missing_keys() const { return login_.missing_keys(); }
-    void on_keys(const result<protocol::scram_client_keys>& keys)
-    {
-        on_login_step(login_.on_keys(keys));
-    }
-    /// The server has closed the connection.
-    void on_end();
-
-    bool is_done() const { return is_done_; }
     /// What was learnt; `node` and `addresses` are the driver's to fill in. Once, after is_done.
     observation take_result();
     /// Repeats the questions on the same connection. Only after an answer.
@@ -68,15 +50,13 @@ private:
         question_count
     };
 
-    bool on_message(char type, std::span<const std::byte> body);
-    void on_login_step(server_login::outcome reached);
-    void on_answer_message(char type, std::span<const std::byte> body);
+    void on_login_end(server_login::outcome reached) override;
+    void on_answer_message(char type, std::span<const std::byte> body) override;
+    error_code on_row(std::span<const std::byte> body) override;
+    void on_refusal() override;
     void on_error(std::span<const std::byte> body);
-    void on_row(std::span<const std::byte> body);
     void on_ready();
     void ask();
-    void fail(error_code why);
-    void refuse(error_code why);
     void take_columns(std::span<const reply_column> row);
     bool is_skipped(std::size_t which) const { return (skipped_ >> which & 1U) != 0; }
     void take_position(std::span<const reply_column> row);
@@ -87,16 +67,11 @@ private:
 
     look_for what_;
     unsigned skipped_;
-    protocol::message_buffer output_;
-    server_login login_;
-    reply_frames frames_;
     std::size_t input_bytes_ = 0;  // in all
-    bool is_logged_in_ = false;
     std::size_t question_ = q_recovery;
     bool role_is_known_ = false;
     bool role_has_changed_ = false;
     bool has_limits_ = false;
-    bool is_done_ = false;
     observation result_;
 };
 

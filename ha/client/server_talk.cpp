@@ -7,7 +7,11 @@
 
 namespace pgtorii::ha {
 
-server_talk::server_talk(check_login login) : login_(std::move(login), output_) {}
+server_talk::server_talk(check_login login, idle_input while_idle)
+    : while_idle_(while_idle),
+      login_(std::move(login), output_)
+{
+}
 
 protocol::message_buffer& server_talk::begin_question()
 {
@@ -19,7 +23,7 @@ protocol::message_buffer& server_talk::begin_question()
 
 void server_talk::on_bytes(std::span<const std::byte> bytes)
 {
-    if (state_ == state::failed) return;
+    if (!is_reading()) return;
     const auto failure = frames_.feed(bytes, [this](char type, std::span<const std::byte> body) {
         return on_message(type, body);
     });
@@ -28,7 +32,7 @@ void server_talk::on_bytes(std::span<const std::byte> bytes)
 
 void server_talk::on_end()
 {
-    if (state_ != state::failed) fail(errc::connection_lost);
+    if (is_reading()) fail(errc::connection_lost);
 }
 
 void server_talk::fail(error_code why)
@@ -44,17 +48,21 @@ bool server_talk::on_message(char type, std::span<const std::byte> body)
         on_login_step(login_.on_message(type, body));
     else
         on_answer_message(type, body);
-    return state_ != state::failed;
+    return is_reading();
 }
 
 void server_talk::on_login_step(server_login::outcome reached)
 {
     switch (reached) {
     case server_login::outcome::pending: return;
-    case server_login::outcome::ready: state_ = state::idle; return;
+    case server_login::outcome::ready: state_ = state::idle; break;
     case server_login::outcome::refused:
-    case server_login::outcome::failed: refusal_ = login_.message(); return fail(login_.failure());
+    case server_login::outcome::failed:
+        refusal_ = login_.message();
+        fail(login_.failure());
+        break;
     }
+    on_login_end(reached);
 }
 
 void server_talk::on_answer_message(char type, std::span<const std::byte> body)

@@ -27,7 +27,7 @@ public:
     std::span<const std::byte> output() const { return output_.bytes(); }
     /// All of output() has been sent; it is overwritten.
     void on_sent() { output_.wipe(); }
-    void on_bytes(std::span<const std::byte> bytes);
+    virtual void on_bytes(std::span<const std::byte> bytes);
     /// See server_login.
     const key_maker& missing_keys() const { return login_.missing_keys(); }
     void on_keys(const result<protocol::scram_client_keys>& keys)
@@ -45,14 +45,28 @@ public:
     const std::string& refusal() const { return refusal_; }
 
 protected:
-    explicit server_talk(check_login login);
+    /// What happens to messages that arrive while no query is running.
+    enum class idle_input : std::uint8_t {
+        checked,  ///< An error, or the end of the stream, fails the conversation.
+        ignored,  ///< Reading stops at the end of the result, which therefore stays valid.
+    };
+
+    explicit server_talk(check_login login, idle_input while_idle = idle_input::checked);
     ~server_talk() = default;
 
     /// The buffer for the next question, which ends with a ReadyForQuery. Only when is_done()
     /// without failure().
     protocol::message_buffer& begin_question();
+    void end_question() { state_ = state::idle; }
+    void fail(error_code why);
     bool is_older_than_10() const { return login_.is_older_than_10(); }
+    server_login& login_state() { return login_; }
+    void on_login_step(server_login::outcome reached);
 
+    /// Called when the login has succeeded, been rejected or failed.
+    virtual void on_login_end(server_login::outcome) {}
+    /// Handles a message after the login. An override passes on the types that it leaves alone.
+    virtual void on_answer_message(char type, std::span<const std::byte> body);
     /// A DataRow of the answer. An error ends the conversation.
     virtual error_code on_row(std::span<const std::byte> body) = 0;
     /// Rows that have come are worth nothing: an error has followed, or the conversation is over.
@@ -62,10 +76,12 @@ private:
     enum class state : std::uint8_t { logging_in, idle, asking, failed };
 
     bool on_message(char type, std::span<const std::byte> body);
-    void on_login_step(server_login::outcome reached);
-    void on_answer_message(char type, std::span<const std::byte> body);
-    void fail(error_code why);
+    bool is_reading() const
+    {
+        return while_idle_ == idle_input::ignored ? !is_done() : state_ != state::failed;
+    }
 
+    idle_input while_idle_;
     protocol::message_buffer output_;
     server_login login_;
     reply_frames frames_;
