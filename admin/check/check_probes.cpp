@@ -129,7 +129,7 @@ private:
         ha::address_source names(home_, host, of_.values.memqcache_memcached_port);
         const auto found = co_await names.resolve(until);
         if (!found) co_return "could not resolve host name";
-        const auto with = std::make_shared<ha::probe_connection>(home_);
+        const auto with = std::make_shared<runtime::control_connection>(home_);
         auto failure = co_await ha::connect(*with, *found, host, nullptr, memcached_limit, until);
         constexpr std::string_view question = "get pgtorii:check\r\n";
         if (!failure) failure = co_await with->send(std::as_bytes(std::span{question}));

@@ -70,7 +70,7 @@ runtime::awaitable<ha::observation> probe_once(runtime::executor home, const ha:
 {
     ha::address_source names(home, node.hostname, node.port);
     auto probed = co_await ha::look_at(home, node, what, names, tls);
-    if (probed.connection) probed.connection->close();
+    if (probed.connection) ha::disconnect(*probed.connection);
     co_return std::move(probed.seen);
 }
 
@@ -83,14 +83,14 @@ runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, h
     const auto addresses = co_await names.resolve(until);
     auto nonce = protocol::scram_client::make_nonce();
     if (!addresses || !nonce) co_return server_challenge{};
-    const auto with = std::make_shared<ha::probe_connection>(home);
+    const auto with = std::make_shared<runtime::control_connection>(home);
     challenge_conversation conversation{node.login, std::move(*nonce)};
     if (!co_await ha::connect(*with, *addresses, node.hostname, tls, node.connect_timeout, until))
         (void)co_await ha::converse(*with, conversation);
     if (conversation.found.wants_password)
         with->drop();  // a Terminate would be logged as a wrong answer
     else
-        with->close();
+        ha::disconnect(*with);
     co_return std::move(conversation.found);
 }
 

@@ -295,7 +295,7 @@ awaitable<bool> shared_results::open()
         tell_of_absence("the host name does not resolve");
         co_return false;
     }
-    const auto made = std::make_shared<ha::probe_connection>(control_.get_executor());
+    const auto made = std::make_shared<runtime::control_connection>(control_.get_executor());
     const auto failure =
         co_await ha::connect(*made, *found, hostname_, nullptr, limit, began + limit);
     is_silent_ = failure && clock::now() - began >= patience;

@@ -104,8 +104,8 @@ private:
     ha::address_source addresses_;
     const std::string hostname_;
     const int port_;
-    std::shared_ptr<ha::probe_connection> connection_;  // null: there is none
-    std::atomic<bool> is_reachable_{false};             // there is one
+    std::shared_ptr<runtime::control_connection> connection_;  // null: there is none
+    std::atomic<bool> is_reachable_{false};                    // there is one
     /// memcached was too slow or made no sense, or has not been tried: no session waits for it.
     bool is_silent_ = true;
     bool is_unhurried_ = false;  // a heartbeat is under way, and no session waits behind it

@@ -26,13 +26,13 @@ void log_look_up(config::message_level level, std::string_view message,
 struct user_directory::channel {
     channel(runtime::executor home, ha::check_login login, int server)
         : node(server),
-          connection(std::make_shared<ha::probe_connection>(home)),
+          connection(std::make_shared<runtime::control_connection>(home)),
           talk(std::move(login))
     {
     }
 
     const int node;
-    std::shared_ptr<ha::probe_connection> connection;
+    std::shared_ptr<runtime::control_connection> connection;
     user_talk talk;
 };
 
@@ -246,7 +246,7 @@ awaitable<bool> user_directory::converse(channel_ptr with)
 
 void user_directory::close_channel()
 {
-    if (channel_) channel_->connection->close();
+    if (channel_) ha::disconnect(*channel_->connection);
     channel_.reset();
 }
 

@@ -18,12 +18,12 @@ namespace pgtorii::ha {
 /// dropped it meanwhile.
 struct causal_watch::channel {
     channel(runtime::executor home, const check_login& login)
-        : connection(std::make_shared<probe_connection>(home)),
+        : connection(std::make_shared<runtime::control_connection>(home)),
           talk(login)
     {
     }
 
-    std::shared_ptr<probe_connection> connection;
+    std::shared_ptr<runtime::control_connection> connection;
     position_talk talk;
     clock::time_point answered{};
 };
@@ -120,7 +120,8 @@ void causal_watch::stop()
 
 void causal_watch::disconnect(server& at)
 {
-    if (const auto dropped = std::exchange(at.channel, nullptr)) dropped->connection->close();
+    if (const auto dropped = std::exchange(at.channel, nullptr))
+        ha::disconnect(*dropped->connection);
     at.is_readable = false;
     sampler_.on_disconnected(at.node);
 }
@@ -201,7 +202,8 @@ void causal_watch::watch_channel(const server_ptr& at)
         self->is_readable = true;
         self->wake.cancel();
     };
-    at->channel->connection->stream.async_wait(probe_connection::socket::wait_read, on_readable);
+    at->channel->connection->stream.async_wait(runtime::control_connection::socket::wait_read,
+                                               on_readable);
 }
 
 /// What a server says without having been asked: a changed parameter, or goodbye.

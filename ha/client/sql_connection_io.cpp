@@ -21,14 +21,14 @@ sql_connection::sql_connection(runtime::executor home, node_config node,
       node_(std::move(node)),
       tls_(std::move(tls)),
       deadline_(clock::now() + limit),
-      connection_(std::make_shared<probe_connection>(home)),
+      connection_(std::make_shared<runtime::control_connection>(home)),
       talk_(node_.login)
 {
 }
 
 sql_connection::~sql_connection()
 {
-    connection_->close();
+    disconnect(*connection_);
 }
 
 runtime::awaitable<error_code> sql_connection::arrive()

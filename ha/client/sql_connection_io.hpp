@@ -62,7 +62,7 @@ private:
     node_config node_;
     runtime::tls_context_ptr tls_;
     clock::time_point deadline_;
-    std::shared_ptr<probe_connection> connection_;
+    std::shared_ptr<runtime::control_connection> connection_;
     question_talk talk_;
     bool has_arrived_ = false;
     error_code failure_;

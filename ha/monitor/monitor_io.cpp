@@ -57,7 +57,7 @@ struct monitor::watcher {
     node_config config;  // a copy: a look must not see it change
     check_schedule schedule;
     runtime::timer wake;
-    std::shared_ptr<probe_connection> kept;
+    std::shared_ptr<runtime::control_connection> kept;
     std::shared_ptr<probe> kept_talk;
     clock::time_point reusable_until{};
     bool session_failed = false;  // since the last probe began
@@ -119,7 +119,7 @@ void monitor::stop()
 {
     tasks_.stop();
     for (auto& at : watches_) {
-        if (const auto kept = std::exchange(at->look.kept, nullptr)) kept->close();
+        if (const auto kept = std::exchange(at->look.kept, nullptr)) disconnect(*kept);
     }
 }
 
@@ -230,7 +230,7 @@ runtime::awaitable<probe_outcome> monitor::run_probe(watcher& at)
         outcome.seen.node = at.config.id;
         if (outcome.connection || tasks_.is_stopped()) co_return outcome;
     }
-    if (kept) kept->close();
+    if (kept) disconnect(*kept);
     at.reusable_until = state_.decided().plan.is_switchover ? now + reuse_time : now;
     const auto addresses =
         watches_[static_cast<std::size_t>(at.config.id)]->addresses_of(at.config, home_);
@@ -249,7 +249,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
         if (is_known) publish(state_.on(std::move(seen), present()));
         return;
     }
-    if (outcome.connection) outcome.connection->close();
+    if (outcome.connection) disconnect(*outcome.connection);
     if (!is_known) return;
     const bool is_test = !down_requests_.empty() && seen.verdict == verdict::answered;
     if (is_test && calls_down(read_work_file(down_requests_), seen.node)) {
@@ -349,10 +349,10 @@ void monitor::keep_open(watcher& at)
         if (failure == boost::asio::error::operation_aborted || !self || !kept) return;
         auto& present_one = (*self)->watches_[static_cast<std::size_t>(node)]->look.kept;
         if (present_one != kept) return;  // the next look has begun
-        std::exchange(present_one, nullptr)->close();
+        disconnect(*std::exchange(present_one, nullptr));
         (*self)->on_kick(node, trouble::unspecified);
     };
-    at.kept->stream.async_wait(probe_connection::socket::wait_read, on_news);
+    at.kept->stream.async_wait(runtime::control_connection::socket::wait_read, on_news);
 }
 
 void monitor::kick(int node, trouble why)

@@ -36,7 +36,7 @@ struct http_result {
     std::string failure{};  // empty: status 200
 };
 
-awaitable<error_code> read_response(probe_connection& from,
+awaitable<error_code> read_response(runtime::control_connection& from,
                                     http::response_parser<http::string_body>& parser)
 {
     parser.eager(true);
@@ -85,7 +85,7 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
     std::ostringstream text;
     text << request;
     http::response_parser<http::string_body> parser;
-    const auto connection = std::make_shared<probe_connection>(home);
+    const auto connection = std::make_shared<runtime::control_connection>(home);
     auto failure =
         co_await connect(*connection, *addresses, url->host, nullptr, cluster_limit, deadline);
     if (!failure && url->uses_tls) failure = co_await connection->shake_hands(*tls, url->host);

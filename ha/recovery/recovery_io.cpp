@@ -49,11 +49,11 @@ struct recovery::errand {
 /// A connection to the primary.
 struct recovery::channel {
     channel(runtime::executor home, const check_login& login)
-        : connection(std::make_shared<probe_connection>(home)),
+        : connection(std::make_shared<runtime::control_connection>(home)),
           talk(login)
     {
     }
-    ~channel() { connection->close(); }
+    ~channel() { disconnect(*connection); }
     channel(const channel&) = delete;
     channel& operator=(const channel&) = delete;
 
@@ -65,7 +65,7 @@ struct recovery::channel {
         return failure ? failure.message() : std::string{};
     }
 
-    std::shared_ptr<probe_connection> connection;
+    std::shared_ptr<runtime::control_connection> connection;
     recovery_talk talk;
 };
 
@@ -206,7 +206,7 @@ runtime::awaitable<observation> recovery::look_at_target(const recovery_plan& pl
     node.check_timeout = look_limit;
     address_source names(home_, node.hostname, node.port);
     auto looked = co_await look_at(home_, node, look_for::role, names, tls_);
-    if (looked.connection) looked.connection->close();
+    if (looked.connection) disconnect(*looked.connection);
     co_return std::move(looked.seen);
 }
 
