@@ -18,8 +18,7 @@ using routing::target;
 namespace {
 
 /// The session's load balance node: drawn when it begins, when the last one is not fit any more,
-/// and for each statement outside of transactions under statement_level_load_balance (routing.md,
-/// section 6).
+/// and for each statement outside of transactions under statement_level_load_balance.
 void choose_balanced_node(route_parts session)
 {
     auto& client = session.client();
