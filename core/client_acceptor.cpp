@@ -15,14 +15,14 @@ namespace pgtorii::core {
 
 namespace {
 
-enum door_event : std::uint32_t {
+enum acceptor_event : std::uint32_t {
     event_arrival = 1,
     event_pause_over = 2,
 };
 
-/// Clients have the first word. Until it comes, or a second has passed, the system keeps them, so
-/// that one that connects wakes its worker once and not twice. Unix sockets don't know this.
-void wait_for_first_word(int listener)
+/// The kernel holds a TCP connection until its first bytes arrive, for at most a second. A new
+/// client then wakes its worker once instead of twice.
+void defer_accept(int listener)
 {
     const int seconds = 1;
     ::setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, sizeof seconds);
@@ -43,17 +43,17 @@ void refuse(int socket)
 
 }  // namespace
 
-client_door::client_door(session_home& here, const std::vector<session_home*>& all,
-                         const std::vector<listening_socket>& sockets)
+client_acceptor::client_acceptor(session_home& here, const std::vector<session_home*>& all,
+                                 const std::vector<listening_socket>& sockets)
     : home_(here),
       all_(all),
       events_(here.loop.ready()),
       pause_(events_, event_pause_over),
-      task_(let_in())
+      task_(accept_clients())
 {
     for (const auto& each : sockets) {
         runtime::descriptor own{::fcntl(each.fd(), F_DUPFD_CLOEXEC, 0)};
-        wait_for_first_word(own.get());
+        defer_accept(own.get());
         const auto failure = own.is_open()
                                  ? sockets_.emplace_back().watch_listener(
                                        here.loop.source(), std::move(own), events_, event_arrival)
@@ -62,15 +62,15 @@ client_door::client_door(session_home& here, const std::vector<session_home*>& a
     }
 }
 
-runtime::task<> client_door::let_in()
+runtime::task<> client_acceptor::accept_clients()
 {
     for (;;) {
         co_await events_;
-        for (auto& each : sockets_) let_in_from(each);
+        for (auto& each : sockets_) accept_pending(each);
     }
 }
 
-void client_door::let_in_from(runtime::watched_descriptor& listener)
+void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
 {
     for (int count = 0; listener.is_readable; ++count) {
         if (count == accept_count_max) {
@@ -90,7 +90,7 @@ void client_door::let_in_from(runtime::watched_descriptor& listener)
     }
 }
 
-void client_door::hand_over(arrival client)
+void client_acceptor::hand_over(arrival client)
 {
     const auto count_of = [](const session_home& home) {
         return home.session_count.load(std::memory_order_relaxed);

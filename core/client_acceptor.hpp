@@ -12,24 +12,23 @@
 
 namespace pgtorii::core {
 
-/// The clients' way in on one worker. The doors of all workers wait at the same listening sockets:
-/// a new client wakes a worker that is idle, if there is one, and mostly stays there. No other
-/// thread has to be woken for it. Home worker only, but for making and destroying it, which is done
-/// while the worker does not run.
-class client_door {
+/// Accepts clients on one worker. The acceptors of all workers wait on the same listening sockets:
+/// a new client wakes an idle worker, if there is one, and usually stays there, so no second thread
+/// is woken. Used on its worker only; created and destroyed while the worker does not run.
+class client_acceptor {
 public:
     /// `all`: the homes of every worker. A client goes to one with the fewest sessions. Throws if a
     /// socket can't be watched.
-    client_door(session_home& here, const std::vector<session_home*>& all,
-                const std::vector<listening_socket>& sockets);
+    client_acceptor(session_home& here, const std::vector<session_home*>& all,
+                    const std::vector<listening_socket>& sockets);
 
     void open() { task_.start(); }
     /// No client is accepted any more. Those that have gone to other workers stand in their queues.
     void close() { sockets_.clear(); }
 
 private:
-    runtime::task<> let_in();
-    void let_in_from(runtime::watched_descriptor& listener);
+    runtime::task<> accept_clients();
+    void accept_pending(runtime::watched_descriptor& listener);
     void hand_over(arrival client);
 
     session_home& home_;

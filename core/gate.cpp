@@ -1,17 +1,10 @@
 #include "core/gate.hpp"
 
-#include "core/cache/shared_results.hpp"
-#include "core/catalog/catalog_service.hpp"
-#include "core/links/connection_budget.hpp"
-#include "core/process_limits.hpp"
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
 #include "core/service_manager.hpp"
 #include "core/session/client_session.hpp"
-#include "core/session/worker/session_census.hpp"
-#include "core/session/worker/unfinished_writes.hpp"
-#include "ha/consensus/agreed_record.hpp"
 
 #include <algorithm>
 #include <filesystem>
@@ -28,7 +21,8 @@ using runtime::tuple_token;
 
 namespace {
 
-constexpr std::chrono::seconds sweep_period{1};
+/// How often a shutdown checks whether the sessions have ended.
+constexpr std::chrono::milliseconds smart_look_period{50};
 
 constexpr std::chrono::seconds goodbye_limit{2};
 
@@ -60,14 +54,6 @@ int backlog_of(const config::settings& settings)
     return static_cast<int>(std::clamp<std::int64_t>(wanted, 4'096, 10'000));
 }
 
-/// How long a parked link is kept. Zero: without limit.
-std::chrono::seconds idle_life_of(const config::settings& settings)
-{
-    const auto [shorter, longer] =
-        std::minmax(settings.child_life_time, settings.connection_life_time);
-    return shorter.count() > 0 ? shorter : longer;
-}
-
 int worker_count_of(const config::settings& settings)
 {
     if (settings.worker_threads > 0) return settings.worker_threads;
@@ -82,9 +68,8 @@ void gate::log(config::message_level level, std::string_view message, std::strin
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
-gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::check_board& checks,
-           ha::recovery_board& recovery, ha::failover_board& failovers,
-           ha::watchdog_board& watchdogs, const local_commands& commands, loader load_again)
+gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watchdogs,
+           const local_commands& commands, loader load_again)
     : settings_(std::move(first.settings)),
       login_(std::move(first.login)),
       tls_(runtime::load_tls_now(settings_)),
@@ -94,14 +79,7 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
                [this](signal_request request, int number) { on_signal(request, number); }),
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
-      pool_(turn_limits_of(*settings_)),
       figures_(worker_count_of(*settings_)),
-      causal_([this] { asio::post(control_, [this] { causal_watch_->on_wake(); }); }),
-      tables_(table_limits_of(*settings_), clock::now()),
-      users_(control_, settings_,
-             [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); }),
-      cache_(query_cache::make(*settings_, worker_count_of(*settings_),
-                               [this] { return causal_.request(); })),
       services_{.make_session = make_client_session,
                 .cancels = cancels_,
                 .figures = figures_,
@@ -126,82 +104,31 @@ gate::gate(configuration first, node_counters& counters, pin_board& pins, ha::ch
                                        });
                                    });
                     }},
-      shared_{.cache = cache_.get(),
-              .counters = counters,
-              .generations = generations_,
-              .causal = causal_,
-              .tables = tables_,
-              .pins = pins,
-              .users = users_,
-              .iteration_count = iteration_count_,
-              .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
-              .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
-              .report_connected = [this](int node) { monitor_->session_connected(node); },
-              .recall_idle =
-                  [this] {
-                      for (const auto& each : lanes_) {
-                          if (each->cluster->idle.count() == 0) continue;
-                          each->loop.post([home = each->cluster.get()] {
-                              home->idle.release_all(home->loop.now());
-                          });
-                      }
-                  },
-              .leave_database =
-                  [this](const std::string& name) {
-                      on_each_context([this, name](cluster_context& home) {
-                          home.idle.drop_if([&name](const server_link& link) {
-                              return link.home()->database == name;
-                          });
-                          // After it: until now this worker may have given some back.
-                          pool_.leave_database(name, home.loop.now());
-                      });
-                  }},
-      checks_(checks),
-      failovers_(failovers),
       watchdogs_(watchdogs),
       calculations_(calculation_thread_count, calculation_count_max),
       look_ups_(look_up_thread_count, look_up_count_max),
       names_(look_up_thread_count, look_up_count_max)
 {
     if (first.watchdog) join_watchdog(*first.watchdog);
-    monitor_ = std::make_unique<ha::monitor>(
-        control_, settings_, checks,
-        watchdog_ ? ha::record_of(watchdog_->newest()) : ha::load_record(*settings_),
-        [this](const ha::cluster_view_ptr&) { publish(allowed_view()); });
-    monitor_->use_tls(tls_.servers);
-    view_ = allowed_view();
-    const ha::failover::sessions clients{
-        .leave = [this](int node,
-                        std::chrono::milliseconds limit) { return wait_until_left(node, limit); },
-        .synchronize = [this] { return synchronize_workers(); }};
-    failover_ =
-        std::make_unique<ha::failover>(control_.get_executor(), *settings_, *monitor_, failovers,
-                                       clients, watchdog_.get(), first.discards_status);
-    failover_->use_tls(tls_);
-    recovery_ = std::make_unique<ha::recovery>(control_, recovery,
-                                               [this](int node) { return attach(node); });
-    recovery_->use_tls(tls_.servers);
-    causal_watch_ = std::make_unique<ha::causal_watch>(control_, settings_, causal_, [this] {
-        on_each_context([](cluster_context& home) { home.on_causal_sample(); });
-    });
-    causal_watch_->use_tls(tls_.servers);
-    causal_watch_->on_view(*view_);
-    if (cache_ && settings_->memqcache_method == config::cache_store::memcached)
-        cache_->shared = std::make_unique<shared_results>(control_, *settings_);
-    users_.reconfigure(settings_, login_->names_roles);
-    users_.use_tls(tls_.servers);
-    users_.on_view(view_);
+    cluster_ = std::make_unique<core::cluster>(
+        core::cluster::process_parts{
+            .control = control_,
+            .tasks = tasks_,
+            .services = services_,
+            .watchdog = watchdog_.get(),
+            .synchronize_workers = [this] { return synchronize_workers(); }},
+        status, settings_, login_, tls_, first.discards_status);
     derive_ahead(login_, calculations_);
     open_listeners();
     for (int i = 0; i < services_.worker_count; ++i) {
         auto made = std::make_unique<lane>(i);
         made->home = std::make_unique<session_home>(made->loop, services_, settings_, login_, tls_);
-        made->cluster = std::make_unique<cluster_context>(*made->home, pool_, shared_, view_);
+        made->cluster = cluster_->make_context(*made->home);
         homes_.push_back(made->home.get());
         lanes_.push_back(std::move(made));
     }
     for (auto& each : lanes_)
-        each->door = std::make_unique<client_door>(*each->home, homes_, listeners_);
+        each->acceptor = std::make_unique<client_acceptor>(*each->home, homes_, listeners_);
 }
 
 gate::~gate() = default;
@@ -257,68 +184,17 @@ std::size_t gate::session_count() const
 void gate::join_watchdog(const ha::watchdog_config& config)
 {
     watchdog_ = std::make_unique<ha::watchdog>(control_, settings_, config, watchdogs_, [this] {
-        if (cache_) cache_->forget_all();
+        if (cluster_ && cluster_->cache()) cluster_->cache()->forget_all();
     });
     watchdog_->use_tls(tls_);
     watchdog_->serve(
-        {.look = [this] { return monitor_->state().evidence(); },
-         .on_permission = [this] { publish(allowed_view()); },
-         .on_agreed = [this](const ha::agreed_state& agreed) { failover_->adopt(agreed); },
-         .decide = [this](ha::proposal wanted) { return decide_here(wanted); },
-         .obey = [this](ha::member_order what) { return obey(*this, what); }});
-    members_ = std::make_unique<member_door>(control_.get_executor(), config, *watchdog_);
-}
-
-/// Where we promote servers, the watchdog says whether this member's clients may write.
-ha::cluster_view_ptr gate::allowed_view()
-{
-    const auto& seen = monitor_->view();
-    if (!watchdog_ || !monitor_->state().config().failover.is_managed) return seen;
-    return ha::restricted_view(seen, watchdog_->permission(), ++view_count_);
-}
-
-void gate::publish(ha::cluster_view_ptr view)
-{
-    bool is_other_server = false;  // at the primary's address
-    for (const auto& node : view->nodes) {
-        const auto id = static_cast<std::size_t>(node.id);
-        const auto& before = id < view_->nodes.size() ? view_->nodes[id] : node;
-        if (node.id == view->primary)
-            is_other_server = node.generation_min != before.generation_min;
-        // One that is ending waits for those who are still there.
-        if (!node.is_valid() || node.is_closed || node.generation != before.generation)
-            pool_.drop_node(node.id);
-        check_budget(node);
-    }
-    // What the last primary alone had is lost. Its sessions may have read it until they are told.
-    const bool is_another = cache_ && (view_->primary != view->primary || is_other_server);
-    if (is_another) cache_->forget_all();
-    view_ = view;
-    pool_.set_primary(view->primary);
-    causal_watch_->on_view(*view);  // before sessions see it: see causal_watch
-    users_.on_view(view);
-    on_each_context([view, ended = is_another ? cache_.get() : nullptr](cluster_context& home) {
-        home.publish(view);
-        if (!ended) return;
-        pending_writes everything;
-        everything.add(ended->tables.of({}, {}));
-        everything.begin();
-    });
-}
-
-/// Once for each server and each answer of it.
-void gate::check_budget(const ha::node_view& node)
-{
-    if (node.connection_count_max == 0) return;
-    const auto index = static_cast<std::size_t>(node.id);
-    if (checked_counts_.size() <= index) checked_counts_.resize(index + 1);
-    if (std::exchange(checked_counts_[index], node.connection_count_max) ==
-        node.connection_count_max) {
-        return;
-    }
-    if (const auto short_of = find_budget_shortage(*settings_, node)) {
-        log(config::message_level::warning, short_of->message, short_of->detail, short_of->hint);
-    }
+        {.look = [this] { return cluster_->evidence(); },
+         .on_permission = [this] { cluster_->publish_view(); },
+         .on_agreed = [this](const ha::agreed_state& agreed) { cluster_->adopt(agreed); },
+         .decide = [this](ha::proposal wanted) { return cluster_->decide_here(wanted); },
+         .obey = [this](ha::member_order what) { return run_watchdog_command(*this, what); }});
+    watchdog_acceptor_ =
+        std::make_unique<watchdog_acceptor>(control_.get_executor(), config, *watchdog_);
 }
 
 void gate::start_workers()
@@ -332,19 +208,17 @@ void gate::run(const std::function<void()>& ready)
 {
     start_workers();
     tasks_.spawn([this] { return sweep(); });
-    if (watchdog_) members_->open();
-    failover_->start();
-    monitor_->start();
-    users_.start();
-    if (cache_ && cache_->shared) cache_->shared->start();
-    for (auto& each : lanes_) each->loop.post([door = each->door.get()] { door->open(); });
+    if (watchdog_) watchdog_acceptor_->open();
+    cluster_->start();
+    for (auto& each : lanes_)
+        each->loop.post([acceptor = each->acceptor.get()] { acceptor->open(); });
     ready();
     control_.run();
     for (auto& each : lanes_) each->loop.stop();
     for (auto& each : lanes_) each->thread.join();
     // Sessions that were cut short give back what they hold, while pool and registry are there.
     for (auto& each : lanes_) {
-        each->door.reset();
+        each->acceptor.reset();
         each->home.reset();
         each->cluster.reset();
     }
@@ -376,7 +250,7 @@ void gate::stop(stop_mode mode)
 {
     const bool is_first = !stopping_;
     if (is_first) tell_service_manager("STOPPING=1");
-    if (is_first && paused_) publish_paused({});  // nobody can resume them any more
+    if (is_first) cluster_->resume_all();  // the console cannot resume them any more
     // A harder mode overtakes a softer one that is under way; never the other way round.
     if (is_first || mode > *stopping_) stopping_ = mode;
     if (watchdog_ && mode == stop_mode::immediate) watchdog_->stop_alone();
@@ -384,9 +258,10 @@ void gate::stop(stop_mode mode)
 }
 
 /// Returns when no worker accepts clients any more, and all that came stand in the counts.
-awaitable<> gate::close_doors()
+awaitable<> gate::close_acceptors()
 {
-    for (auto& each : lanes_) each->loop.post([door = each->door.get()] { door->close(); });
+    for (auto& each : lanes_)
+        each->loop.post([acceptor = each->acceptor.get()] { acceptor->close(); });
     co_await synchronize_workers();
 }
 
@@ -407,7 +282,7 @@ awaitable<> gate::synchronize_workers()
 awaitable<> gate::finish_sessions()
 {
     if (settings_->shutdown_timeout.count() == 0) co_return;
-    // A worker may have handed a client to another one just before its door closed.
+    // A worker may have handed a client to another one just before its acceptor closed.
     co_await synchronize_workers();
     on_each_home([](session_home& home) { home.finish_sessions(); });
     const auto limit = clock::now() + settings_->shutdown_timeout;
@@ -427,7 +302,7 @@ awaitable<> gate::finish_sessions()
 awaitable<> gate::shut_down()
 {
     runtime::timer pause{control_.get_executor()};
-    co_await close_doors();
+    co_await close_acceptors();
     listeners_.clear();
     while (*stopping_ == stop_mode::smart && session_count() > 0) {
         pause.expires_after(smart_look_period);
@@ -446,21 +321,9 @@ awaitable<> gate::shut_down()
     // Only now: until the last client has gone, an administrator may want to see or hurry it.
     admin_tasks_.stop();
     co_await admin_tasks_.join();
-    recovery_->stop();
-    co_await recovery_->join();
-    failover_->stop();
-    co_await failover_->join();
-    if (watchdog_) co_await members_->leave(*stopping_ != stop_mode::immediate);
-    monitor_->stop();
-    co_await monitor_->join();
-    causal_watch_->stop();
-    co_await causal_watch_->join();
-    users_.stop();
-    co_await users_.join();
-    if (cache_ && cache_->shared) {
-        cache_->shared->stop();
-        co_await cache_->shared->join();
-    }
+    co_await cluster_->stop_failover();
+    if (watchdog_) co_await watchdog_acceptor_->leave(*stopping_ != stop_mode::immediate);
+    co_await cluster_->stop_monitoring();
     signals_.stop();
     runtime::log::tell_repeats(clock::time_point::max());
     log(config::message_level::log, "Pgpool-II system is shutdown");
@@ -469,46 +332,33 @@ awaitable<> gate::shut_down()
     tasks_.stop();
 }
 
-/// min_pool_size links to each server, before clients want them.
-void gate::open_missing_links()
-{
-    const auto wanted = static_cast<std::size_t>(settings_->min_pool_size);
-    if (!settings_->connection_cache) return;
-    for (auto& [pool, node] : pool_.missing_links(wanted)) {
-        if (!view_->is_valid(node) || is_paused(pool->database)) continue;
-        auto& there = *lanes_[next_opener_++ % lanes_.size()];
-        there.loop.post([home = there.cluster.get(), of = pool, at = node] {
-            home->catalog().open_spare(of, at);
-        });
-    }
-}
-
-/// Once a second: parked links that have ended or are past their time, pools that nobody
-/// uses, what workers keep for sessions that don't come, and log entries that were held back.
 awaitable<> gate::sweep()
 {
     runtime::timer pause{control_.get_executor()};
     for (;;) {
-        pause.expires_after(sweep_period);
+        pause.expires_after(core::cluster::sweep_period);
         const auto [stopped] = co_await pause.async_wait(tuple_token);
         if (stopped) co_return;
         const auto now = clock::now();
         runtime::log::tell_repeats(now);
-        if (pool_.has_strangers()) shared_.recall_idle();
-        pool_.drop_ended();
-        pool_.expire(now, idle_life_of(*settings_),
-                     static_cast<std::size_t>(settings_->min_pool_size),
-                     settings_->server_lifetime);
-        open_missing_links();
-        for (const auto& each : lanes_) {
-            if (each->cluster->idle.count() == 0 && each->cluster->unfinished().count() == 0)
-                continue;
-            each->loop.post([home = each->cluster.get(), now] {
-                home->idle.release_unused_since(now - sweep_period);
-                home->unfinished().look();
-            });
-        }
+        cluster_->sweep(now);
     }
+}
+
+awaitable<> gate::answer_console(console_question asked, std::function<void(std::string)> deliver)
+{
+    deliver(co_await console_(std::move(asked)));
+}
+
+ha::outcome gate::rotate_log()
+{
+    return rotate_log_of(*settings_);
+}
+
+awaitable<ha::outcome> gate::tell_members(ha::member_order what)
+{
+    if (!watchdog_) co_return std::nullopt;
+    co_return co_await watchdog_->tell_members(what);
 }
 
 }  // namespace pgtorii::core

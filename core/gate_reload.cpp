@@ -2,10 +2,8 @@
 
 #include "core/gate.hpp"
 
-#include "core/process_limits.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
-#include "core/session/worker/session_census.hpp"
 
 #include <tuple>
 
@@ -32,27 +30,13 @@ bool has_other_tls_to_servers(const config::settings& before, const config::sett
 void gate::reload()
 {
     log(config::message_level::log, "reload config files.");
-    const auto running = login_;
     auto fresh = load_again_({settings_, login_});
     settings_ = std::move(fresh.settings);
     login_ = std::move(fresh.login);
-    for (const auto& [user, known] : running->credentials) {
-        const auto now = login_->find(user);
-        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
-    }
-    for (const auto& [user, known] : running->server_credentials) {
-        const auto now = login_->find_for_servers(user);
-        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
-    }
     derive_ahead(login_, calculations_);
     runtime::log::configure(*settings_);
-    monitor_->reconfigure(settings_);
-    failover_->reconfigure(*settings_);
+    cluster_->reconfigure(settings_, login_);
     if (watchdog_) watchdog_->reconfigure(settings_);
-    causal_watch_->reconfigure(settings_);
-    tables_.set_limits(table_limits_of(*settings_));
-    pool_.set_limits(turn_limits_of(*settings_));
-    users_.reconfigure(settings_, login_->names_roles);
     on_each_home([settings = settings_, login = login_](session_home& home) {
         home.publish(settings, login);
         for (auto* const each : home.clusters) each->publish(settings);
@@ -76,11 +60,7 @@ awaitable<> gate::reload_tls()
             fmt::format("SSL configuration was not reloaded: {}", wrong.what()), {}, wrong.hint);
         co_return tell_of_reload();
     }
-    monitor_->use_tls(tls_.servers);
-    recovery_->use_tls(tls_.servers);
-    failover_->use_tls(tls_);
-    causal_watch_->use_tls(tls_.servers);
-    users_.use_tls(tls_.servers);
+    cluster_->use_tls(tls_);
     if (watchdog_) watchdog_->use_tls(tls_);
     const bool needs_other_links =
         has_other_tls_to_servers(*std::exchange(tls_settings_, settings), *settings);
@@ -89,12 +69,7 @@ awaitable<> gate::reload_tls()
     on_each_home([this, tls = tls_, left, needs_other_links](session_home& home) {
         home.publish(tls);
         for (auto* const each : home.clusters) each->publish(tls);
-        if (--*left > 0 || !needs_other_links) return;
-        pool_.renew();
-        on_each_context([](cluster_context& each) {
-            each.idle.drop_if(
-                [&pool = each.links](const server_link& link) { return pool.is_outdated(link); });
-        });
+        if (--*left == 0 && needs_other_links) cluster_->renew_connections();
     });
     tell_of_reload();
 }

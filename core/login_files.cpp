@@ -35,7 +35,8 @@ bool asks_for_proof(const fs::path& hba_file)
 
 }  // namespace
 
-std::vector<std::string> rule_files_in_use(const command_line& call, const config::settings& values)
+std::vector<std::string> login_files_in_use(const command_line& call,
+                                            const config::settings& values)
 {
     const auto directory = call.config_file.parent_path();
     std::vector<std::string> found;
@@ -51,8 +52,8 @@ std::vector<std::string> rule_files_in_use(const command_line& call, const confi
     return found;
 }
 
-std::vector<config::diagnostic> find_unused_rule_files(const command_line& call,
-                                                       const config::settings& values)
+std::vector<config::diagnostic> find_unused_login_files(const command_line& call,
+                                                        const config::settings& values)
 {
     using config::severity;
     const auto directory = call.config_file.parent_path();

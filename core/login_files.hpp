@@ -14,13 +14,13 @@ inline login_files login_files_of(const command_line& call)
         .directory = call.config_file.parent_path(), .hba = call.hba_file, .key = call.key_file};
 }
 
-/// The files that decide who gets in, as far as they exist and count.
-std::vector<std::string> rule_files_in_use(const command_line& call,
-                                           const config::settings& values);
+/// Returns the authentication files that exist and are in use.
+std::vector<std::string> login_files_in_use(const command_line& call,
+                                            const config::settings& values);
 
-/// Remarks on files of rules that seem to count and do not: those beside pgpool.conf, and a
-/// pool_hba.conf that is turned off.
-std::vector<config::diagnostic> find_unused_rule_files(const command_line& call,
-                                                       const config::settings& values);
+/// Reports authentication files that appear to apply but do not: files beside pgpool.conf that an
+/// option overrides, and a pool_hba.conf that is turned off.
+std::vector<config::diagnostic> find_unused_login_files(const command_line& call,
+                                                        const config::settings& values);
 
 }  // namespace pgtorii::core

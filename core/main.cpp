@@ -140,8 +140,8 @@ core::login_rules_ptr load_login(const core::command_line& call, const config::s
     auto outcome = core::load_login_rules(values, core::login_files_of(call), running);
     for (const auto& each : outcome.diagnostics) say(each, level_of_errors);
     if (!outcome.rules) return nullptr;
-    for (const auto& each : core::find_unused_rule_files(call, values)) say(each, level_of_errors);
-    if (const auto files = core::rule_files_in_use(call, values); !files.empty())
+    for (const auto& each : core::find_unused_login_files(call, values)) say(each, level_of_errors);
+    if (const auto files = core::login_files_in_use(call, values); !files.empty())
         say(message_level::log, fmt::format("authentication uses {}", fmt::join(files, ", ")));
     return outcome.rules;
 }
@@ -223,20 +223,16 @@ int serve(const core::command_line& call)
             pgtorii::ha::read_watchdog_config(*values, call.config_file.string()));
     }
     const auto pid_file = take_place(call, *values);
-    core::node_counters counters;
-    core::pin_board pins;
     namespace ha = pgtorii::ha;
-    ha::check_board checks;
-    ha::recovery_board recovery;
-    ha::failover_board failovers;
+    core::cluster_status status;
     ha::watchdog_board watchdogs;
-    const pgtorii::admin::show_commands commands{counters, pins,      checks,
-                                                 recovery, failovers, watchdogs};
+    const pgtorii::admin::show_commands commands{status.counters, status.pins,      status.checks,
+                                                 status.recovery, status.failovers, watchdogs};
     if (call.discards_status)
         ha::discard_status_file(ha::work_file(*values, ha::status_file::name));
     auto gate = std::make_unique<core::gate>(
-        core::configuration{values, login, watchdog, call.discards_status}, counters, pins, checks,
-        recovery, failovers, watchdogs, commands,
+        core::configuration{values, login, watchdog, call.discards_status}, status, watchdogs,
+        commands,
         [&call](const core::configuration& running) { return load_all_again(call, running); });
     pgtorii::admin::pcp_server pcp{*gate, call.pcp_file.string()};
     pgtorii::admin::web_server web{*gate, call.config_file.string(), call.pcp_file.string()};

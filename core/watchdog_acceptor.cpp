@@ -9,9 +9,9 @@
 
 namespace pgtorii::core {
 
-member_door::member_door(runtime::executor home, const ha::watchdog_config& config,
-                         ha::watchdog& inside)
-    : inside_(inside),
+watchdog_acceptor::watchdog_acceptor(runtime::executor home, const ha::watchdog_config& config,
+                                     ha::watchdog& watchdog)
+    : watchdog_(watchdog),
       tasks_(home)
 {
     auto sockets =
@@ -26,7 +26,7 @@ member_door::member_door(runtime::executor home, const ha::watchdog_config& conf
     listeners_ = std::move(sockets.opened);
 }
 
-void member_door::open()
+void watchdog_acceptor::open()
 {
     for (const auto& each : listeners_) {
         runtime::log::write(
@@ -34,41 +34,19 @@ void member_door::open()
             {.message = fmt::format("listening on {} for the watchdog", each.name())});
         tasks_.spawn([this, &each] {
             return accept_from(each,
-                               [this](arrival from) { inside_.take_in(std::move(from.socket)); });
+                               [this](arrival from) { watchdog_.take_in(std::move(from.socket)); });
         });
     }
-    inside_.start();
+    watchdog_.start();
 }
 
-runtime::awaitable<> member_door::leave(bool hands_over)
+runtime::awaitable<> watchdog_acceptor::leave(bool hands_over)
 {
-    if (hands_over) co_await inside_.leave();
+    if (hands_over) co_await watchdog_.leave();
     tasks_.stop();
     co_await tasks_.join();
-    inside_.stop();
-    co_await inside_.join();
-}
-
-ha::outcome rotate_log_of(const config::settings& settings)
-{
-    if (!settings.logging_collector) {
-        return ha::refusal{.message = "process log rotation request failed",
-                           .detail = "logging_collector is disabled"};
-    }
-    runtime::log::rotate();
-    return std::nullopt;
-}
-
-ha::outcome obey(operations& here, ha::member_order what)
-{
-    switch (what) {
-    case ha::member_order::reload: here.reload(); break;
-    case ha::member_order::rotate_log: return here.rotate_log();
-    case ha::member_order::stop_smart: here.stop(stop_mode::smart); break;
-    case ha::member_order::stop_fast: here.stop(stop_mode::fast); break;
-    case ha::member_order::stop_immediate: here.stop(stop_mode::immediate); break;
-    }
-    return std::nullopt;
+    watchdog_.stop();
+    co_await watchdog_.join();
 }
 
 }  // namespace pgtorii::core

@@ -21,12 +21,6 @@ void log_of_witness(std::string_view message)
     runtime::log::write(config::message_level::log, {}, {.message = message});
 }
 
-ha::refusal without_servers()
-{
-    return {.message = "this node of the watchdog is a witness",
-            .detail = "It has no servers: ask another node."};
-}
-
 /// It votes, and never leads: nor does it need the address.
 ha::watchdog_config as_witness(ha::watchdog_config config)
 {
@@ -53,21 +47,20 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
       watchdog_(control_, without_address(*settings_), as_witness(config), board, [] {}),
-      members_(control_.get_executor(), config, watchdog_),
-      view_(std::make_shared<const ha::cluster_view>())
+      watchdog_acceptor_(control_.get_executor(), config, watchdog_)
 {
     watchdog_.serve(
         {.look = [] { return ha::cluster_evidence{}; },
          .on_permission = [] {},
          .on_agreed = [](const ha::agreed_state&) {},
-         .decide = [](ha::proposal) -> awaitable<ha::outcome> { co_return without_servers(); },
-         .obey = [this](ha::member_order what) { return obey(*this, what); }});
+         .decide = [](ha::proposal) -> awaitable<ha::outcome> { co_return witness_refusal(); },
+         .obey = [this](ha::member_order what) { return run_watchdog_command(*this, what); }});
 }
 
 void witness::run(const std::function<void()>& ready)
 {
     tasks_.spawn([this] { return tell_repeats(); });
-    members_.open();
+    watchdog_acceptor_.open();
     ready();
     control_.run();
 }
@@ -123,7 +116,7 @@ awaitable<> witness::shut_down()
     if (*stopping_ != stop_mode::immediate) co_await watchdog_.wait_for_others();
     admin_tasks_.stop();
     co_await admin_tasks_.join();
-    co_await members_.leave(*stopping_ != stop_mode::immediate);
+    co_await watchdog_acceptor_.leave(*stopping_ != stop_mode::immediate);
     signals_.stop();
     runtime::log::tell_repeats(clock::time_point::max());
     log_of_witness("Pgpool-II system is shutdown");
@@ -138,37 +131,6 @@ ha::outcome witness::rotate_log()
 awaitable<ha::outcome> witness::tell_members(ha::member_order what)
 {
     co_return co_await watchdog_.tell_members(what);
-}
-
-awaitable<std::optional<census>> witness::take_census()
-{
-    co_return census{};
-}
-
-awaitable<ha::outcome> witness::attach(int /*node*/)
-{
-    co_return without_servers();
-}
-
-awaitable<ha::outcome> witness::detach(int /*node*/, bool /*gracefully*/)
-{
-    co_return without_servers();
-}
-
-awaitable<bool> witness::wait_until_unused(std::string /*database*/,
-                                           std::function<bool()> /*is_wanted*/)
-{
-    co_return true;
-}
-
-awaitable<ha::outcome> witness::promote(int /*node*/, std::chrono::milliseconds /*until_left*/)
-{
-    co_return without_servers();
-}
-
-awaitable<ha::outcome> witness::recover(int /*node*/)
-{
-    co_return without_servers();
 }
 
 }  // namespace pgtorii::core

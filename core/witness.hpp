@@ -13,8 +13,6 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <string>
-#include <vector>
 
 namespace pgtorii::core {
 
@@ -33,35 +31,14 @@ public:
     /// Takes part until a signal ends it. `ready` runs once it does.
     void run(const std::function<void()>& ready);
 
-    const ha::cluster_view_ptr& view() const override { return view_; }
+    cluster_operations* cluster() const override { return nullptr; }
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
-    runtime::awaitable<std::optional<census>> take_census() override;
-    const figures_board& figures() const override { return figures_; }
-    std::vector<node_counts> counters() const override { return {}; }
-    link_counts count_links() const override { return {}; }
-    query_cache* cache() const override { return nullptr; }
-    std::vector<pin_board::pin> pins() const override { return {}; }
-    std::vector<ha::check_statistics> check_statistics() const override { return {}; }
-    std::vector<ha::failover_record> failovers() const override { return {}; }
-    ha::failover_totals failover_totals() const override { return {}; }
     ha::watchdog_report watchdog() const override { return board_.get(); }
-    runtime::awaitable<ha::outcome> attach(int node) override;
-    runtime::awaitable<ha::outcome> detach(int node, bool gracefully) override;
-    void pause(const std::string& /*database*/) override {}
-    void resume(const std::string& /*database*/) override {}
-    runtime::awaitable<bool> wait_until_unused(std::string database,
-                                               std::function<bool()> is_wanted) override;
-    const paused_databases& paused() const override { return paused_; }
-    void reconnect(const std::string& /*database*/) override {}
-    void end_sessions(const std::string& /*database*/) override {}
     void reload() override;
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
-    runtime::awaitable<ha::outcome> promote(int node,
-                                            std::chrono::milliseconds until_left) override;
-    runtime::awaitable<ha::outcome> recover(int node) override;
     runtime::task_group& admin_tasks() override { return admin_tasks_; }
 
 private:
@@ -77,13 +54,9 @@ private:
     runtime::task_group tasks_;
     runtime::task_group admin_tasks_;
     ha::watchdog watchdog_;
-    member_door members_;
+    watchdog_acceptor watchdog_acceptor_;
     std::optional<stop_mode> stopping_;
-    // What there is nothing of.
-    ha::cluster_view_ptr view_;
-    runtime::tls_contexts tls_;
-    figures_board figures_{0};
-    paused_databases paused_;
+    runtime::tls_contexts tls_;  // empty: a witness loads no certificates
 };
 
 }  // namespace pgtorii::core

@@ -71,7 +71,7 @@ int run_check(const core::command_line& call, std::ostream& out)
         add(check::check_recovery(of, facts));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
-    auto files = core::rule_files_in_use(call, outcome.values);
+    auto files = core::login_files_in_use(call, outcome.values);
     files.push_back(call.config_file);
     const auto report = config::report_of(outcome, fmt::format("{}", fmt::join(files, ", ")));
     out << report.text;

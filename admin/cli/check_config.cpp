@@ -84,7 +84,7 @@ checked_files check_files(const core::command_line& call)
         auto login = core::load_login_rules(outcome.values, core::login_files_of(call));
         read.login = std::move(login.rules);
         append(std::move(login.diagnostics), remarks);
-        append(core::find_unused_rule_files(call, outcome.values), remarks);
+        append(core::find_unused_login_files(call, outcome.values), remarks);
         check_pcp_users(call.pcp_file, remarks);
     }
     config::sort_by_place(remarks, file);

@@ -45,7 +45,7 @@ struct labelled_node {
 std::vector<labelled_node> nodes_of(const core::operations& gate)
 {
     std::vector<labelled_node> found;
-    for (const auto& node : gate.view()->nodes) {
+    for (const auto& node : gate.cluster()->view()->nodes) {
         if (node.port != 0) found.push_back({&node, std::to_string(node.id)});
     }
     return found;
@@ -76,7 +76,7 @@ void add_process(metrics_page& page)
 void add_clients(metrics_page& page, const core::operations& gate)
 {
     using enum core::session_activity;
-    const auto& figures = gate.figures();
+    const auto& figures = gate.cluster()->figures();
     page.begin("pgtorii_clients", "gauge", "Connected clients by state.");
     page.add({{"state", "logging_in"}}, figures.session_count(logging_in));
     page.add({{"state", "active"}}, figures.session_count(serving));
@@ -84,20 +84,20 @@ void add_clients(metrics_page& page, const core::operations& gate)
     page.add({{"state", "idle_in_transaction"}}, figures.session_count(idle_in_transaction));
     page.add({{"state", "leaving"}}, figures.session_count(leaving));
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
-    page.add({}, std::uint64_t{gate.count_links().waiting_sessions});
+    page.add({}, std::uint64_t{gate.cluster()->count_links().waiting_sessions});
     page.begin("pgtorii_paused", "gauge", "Whether new transactions are held by PAUSE or KILL.");
-    page.add({}, std::uint64_t{gate.paused() != nullptr});
+    page.add({}, std::uint64_t{gate.cluster()->paused() != nullptr});
     page.begin("pgtorii_client_wait_seconds", "histogram",
                "Time spent waiting for a server connection, for checkouts that had to wait.");
     page.add({}, figures.turn_waits());
     page.begin("pgtorii_pinned_clients", "gauge",
                "Clients pinned to a server connection in transaction or statement pooling.");
-    page.add({}, std::uint64_t{gate.pins().size()});
+    page.add({}, std::uint64_t{gate.cluster()->pins().size()});
 }
 
 void add_databases(metrics_page& page, const core::operations& gate)
 {
-    const auto all = gate.figures().databases();
+    const auto all = gate.cluster()->figures().databases();
     const auto add = [&](std::string_view name, std::string_view help,
                          std::uint64_t core::database_counts::* which) {
         page.begin(name, "counter", help);
@@ -115,7 +115,7 @@ void add_routes(metrics_page& page, const core::operations& gate)
     page.begin("pgtorii_routed_queries_total", "counter", "Queries by routing reason.");
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
-        page.add({{"reason", routing::name_of(why)}}, gate.figures().reason_count(why));
+        page.add({{"reason", routing::name_of(why)}}, gate.cluster()->figures().reason_count(why));
     }
 }
 
@@ -132,7 +132,7 @@ void add_states(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}}, std::uint64_t{node->is_valid() && !node->is_failing});
     page.begin("pgtorii_server_primary", "gauge", "Whether the server is the primary.");
     for (const auto& [node, id] : nodes)
-        page.add({{"server", id}}, std::uint64_t{node->id == gate.view()->primary});
+        page.add({{"server", id}}, std::uint64_t{node->id == gate.cluster()->view()->primary});
     const bool is_time = ha::measures_delay_by_time(*gate.settings());
     if (is_time) {
         page.begin("pgtorii_server_replication_delay_seconds", "gauge",
@@ -152,7 +152,7 @@ void add_states(metrics_page& page, const core::operations& gate,
 void add_connections(metrics_page& page, const core::operations& gate,
                      const std::vector<labelled_node>& nodes)
 {
-    const auto links = gate.count_links();
+    const auto links = gate.cluster()->count_links();
     page.begin("pgtorii_server_connections", "gauge", "Open connections to a server.");
     for (const auto& [node, id] : nodes) {
         const auto found = links.open.find(node->id);
@@ -161,7 +161,7 @@ void add_connections(metrics_page& page, const core::operations& gate,
     page.begin("pgtorii_server_busy_connections", "gauge",
                "Server connections that are executing a client request.");
     for (const auto& [node, id] : nodes)
-        page.add({{"server", id}}, gate.figures().busy_count(node->id));
+        page.add({{"server", id}}, gate.cluster()->figures().busy_count(node->id));
     page.begin("pgtorii_server_connections_limit", "gauge",
                "Maximum number of connections per server: num_init_children * max_pool.");
     page.add({}, std::uint64_t{links.open_max});
@@ -180,7 +180,7 @@ void add_work(metrics_page& page, const core::operations& gate,
         {"error", error_severity::error},
         {"fatal", error_severity::fatal},
         {"panic", error_severity::panic}};
-    const auto counters = gate.counters();
+    const auto counters = gate.cluster()->counters();
     page.begin("pgtorii_server_statements_total", "counter", "Statements sent to a server.");
     for (const auto& [node, id] : nodes) {
         const auto& counts = counters[static_cast<std::size_t>(node->id)];
@@ -196,7 +196,7 @@ void add_work(metrics_page& page, const core::operations& gate,
     page.begin("pgtorii_server_query_seconds", "histogram", "Query duration by server and route.");
     for (const auto& [node, id] : nodes) {
         for (const auto where : {routing::target::primary, routing::target::balanced}) {
-            const auto lengths = gate.figures().units(node->id, where);
+            const auto lengths = gate.cluster()->figures().units(node->id, where);
             if (lengths.total() > 0)
                 page.add({{"server", id}, {"route", routing::name_of(where)}}, lengths);
         }
@@ -206,7 +206,7 @@ void add_work(metrics_page& page, const core::operations& gate,
 void add_checks(metrics_page& page, const core::operations& gate,
                 const std::vector<labelled_node>& nodes)
 {
-    const auto all = gate.check_statistics();
+    const auto all = gate.cluster()->check_statistics();
     page.begin("pgtorii_health_checks_total", "counter", "Health checks by result.");
     for (const auto& [node, id] : nodes) {
         const auto index = static_cast<std::size_t>(node->id);
@@ -215,7 +215,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}, {"result", "failure"}}, checks.fail_count);
         page.add({{"server", id}, {"result", "skipped"}}, checks.skip_count);
     }
-    const auto events = gate.failovers();
+    const auto events = gate.cluster()->failovers();
     const auto count_of = [&events](std::string_view outcome) {
         return static_cast<std::uint64_t>(
             std::ranges::count(events, outcome, &ha::failover_record::outcome));
@@ -227,7 +227,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
         "pgtorii_failover_blocked", "gauge",
         "Failover events waiting for a server or an administrator. See SHOW POOL_FAILOVERS.");
     page.add({}, count_of(ha::failover_record::blocked));
-    auto totals = gate.failover_totals();
+    auto totals = gate.cluster()->failover_totals();
     // increase() misses the first event of a series that did not exist before.
     for (const auto kind : ha::failover_kinds) {
         for (const bool is_done : {false, true})
@@ -281,7 +281,7 @@ std::string metrics_of(const core::operations& gate)
     add_work(page, gate, nodes);
     add_checks(page, gate, nodes);
     add_watchdog(page, gate.watchdog());
-    add_cache(page, core::report_of(gate.cache()));
+    add_cache(page, core::report_of(gate.cluster()->cache()));
     return page.take();
 }
 

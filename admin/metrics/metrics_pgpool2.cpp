@@ -134,14 +134,14 @@ void add_backends(metrics_page& page, const result_table& of)
 std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
                                const scrape& this_one)
 {
-    const auto counters = gate.counters();
-    const auto checks = gate.check_statistics();
-    const admin_source source{.view = gate.view(),
+    const auto counters = gate.cluster()->counters();
+    const auto checks = gate.cluster()->check_statistics();
+    const admin_source source{.view = gate.cluster()->view(),
                               .settings = *gate.settings(),
                               .counters = counters,
                               .checks = checks,
                               .everybody = &everybody,
-                              .cache = core::report_of(gate.cache())};
+                              .cache = core::report_of(gate.cluster()->cache())};
     metrics_page page;
     page.begin("pgpool2_up", "gauge", "Whether pgtorii is running.");
     page.add({}, std::uint64_t{1});

@@ -22,11 +22,12 @@ using runtime::awaitable;
 
 admin_source source_of(const core::operations& gate, const core::census* everybody = nullptr)
 {
-    return {.view = gate.view(),
+    const auto* const cluster = gate.cluster();
+    return {.view = cluster ? cluster->view() : std::make_shared<const ha::cluster_view>(),
             .settings = *gate.settings(),
             .counters = {},
             .everybody = everybody,
-            .cache = core::report_of(gate.cache())};
+            .cache = core::report_of(cluster ? cluster->cache() : nullptr)};
 }
 
 /// Its only parameter decides which notices a client gets, and this server sends none.
@@ -66,16 +67,18 @@ outcome succeed(std::string& out, char letter, outcome how)
 /// What needs nothing that has to be waited for.
 outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::string& out)
 {
+    const auto* const cluster = gate.cluster();
     switch (asked.letter) {
     case 'A': return succeed(out, 'a', set_parameter(asked));
     case 'B': add_pool_status(out, source_of(gate)); return std::nullopt;
     case 'F': return std::nullopt;  // Pgpool-II takes it, and does not answer
     case 'G':
-        if (!gate.cache()) return refusal{.message = "query cache is not enabled"};
-        gate.cache()->forget_all();
+        if (!cluster || !cluster->cache()) return refusal{.message = "query cache is not enabled"};
+        cluster->cache()->forget_all();
         return succeed(out, 'g', std::nullopt);
     case 'H': {
-        const auto checks = gate.check_statistics();
+        const auto checks =
+            cluster ? cluster->check_statistics() : std::vector<ha::check_statistics>{};
         auto source = source_of(gate);
         source.checks = checks;
         return add_health_check(out, source, asked.number);
@@ -88,7 +91,7 @@ outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::st
     case 'V': return succeed(out, 'v', gate.rotate_log());
     case 'W': return add_watchdog_info(out, gate.watchdog(), asked.number);
     case 'Y': {
-        const auto failovers = gate.failovers();
+        const auto failovers = cluster ? cluster->failovers() : std::vector<ha::failover_record>{};
         auto source = source_of(gate);
         source.failovers = failovers;
         add_failovers(out, source);
@@ -139,7 +142,8 @@ awaitable<outcome> do_everywhere(core::operations& gate, const pcp_request& aske
 awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& asked,
                                   std::string& out)
 {
-    const auto everybody = co_await gate.take_census();
+    std::optional<core::census> everybody{std::in_place};  // a witness has no sessions
+    if (gate.cluster()) everybody = co_await gate.cluster()->take_census();
     if (!everybody) {
         co_return refusal{.message = asked.letter == 'P' ? "informing process info failed"
                                                          : "informing process count failed",
@@ -155,12 +159,16 @@ awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& ask
 
 awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, std::string& out)
 {
+    auto* const cluster = gate.cluster();
+    if (!cluster && std::string_view{"CDdO"}.find(asked.letter) != std::string_view::npos)
+        co_return core::witness_refusal();
     switch (asked.letter) {
     case 'N':
     case 'P': co_return co_await tell_processes(gate, asked, out);
-    case 'C': co_return succeed(out, 'c', co_await gate.attach(asked.number));
+    case 'C': co_return succeed(out, 'c', co_await cluster->attach(asked.number));
     case 'D':
-    case 'd': co_return succeed(out, 'd', co_await gate.detach(asked.number, asked.letter == 'd'));
+    case 'd':
+        co_return succeed(out, 'd', co_await cluster->detach(asked.number, asked.letter == 'd'));
     case 'J':
     case 'j': {
         const auto done = co_await promote_node(gate, asked.number, asked.letter == 'j');
@@ -170,7 +178,7 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
         co_return std::nullopt;
     }
     case 'O': {
-        auto how = co_await gate.recover(asked.number);
+        auto how = co_await cluster->recover(asked.number);
         co_return succeed(out, 'c', std::move(how));
     }
     default: break;

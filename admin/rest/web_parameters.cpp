@@ -91,7 +91,7 @@ awaitable<web_answer> explain_statement(web_call& call)
     if (!sql || !sql->is_string()) co_return web_error(400, "\"sql\" must be a string");
     const auto& text = sql->get_string();
     const auto settings = call.house.gate.settings();
-    const auto& view = call.house.gate.view();
+    const auto& view = call.house.gate.cluster()->view();
     const auto rules = routing::make_rules(*settings);
     const auto facts = routing::analyze({text.data(), text.size()}, {});
     const routing::session_traits session;

@@ -20,7 +20,7 @@ constexpr std::string_view plain_text = "text/plain; charset=utf-8";
 std::string_view unreadiness_of(const web_house& house)
 {
     if (house.is_draining) return "draining";
-    const auto& view = *house.gate.view();
+    const auto& view = *house.gate.cluster()->view();
     if (view.main_node() < 0) return "no server is up";
     if (view.is_valid(view.primary) &&
         view.nodes[static_cast<std::size_t>(view.primary)].is_failing)
@@ -57,7 +57,7 @@ awaitable<web_answer> get_overview(web_call& call)
     namespace json = boost::json;
     using enum core::session_activity;
     const auto& gate = call.house.gate;
-    const auto& figures = gate.figures();
+    const auto& figures = gate.cluster()->figures();
     std::uint64_t queries = 0;
     std::uint64_t transactions = 0;
     for (const auto& each : figures.databases()) {
@@ -81,8 +81,8 @@ awaitable<web_answer> get_overview(web_call& call)
                       {"active", figures.session_count(serving)},
                       {"idle", figures.session_count(idle)},
                       {"idle_in_transaction", figures.session_count(idle_in_transaction)},
-                      {"waiting", gate.count_links().waiting_sessions}}},
-        {"paused", gate.paused() != nullptr},
+                      {"waiting", gate.cluster()->count_links().waiting_sessions}}},
+        {"paused", gate.cluster()->paused() != nullptr},
         {"queries", queries},
         {"transactions", transactions},
         {"routes", std::move(routes)}});
@@ -91,7 +91,7 @@ awaitable<web_answer> get_overview(web_call& call)
 awaitable<web_answer> get_cache(web_call& call)
 {
     namespace json = boost::json;
-    const auto cache = core::report_of(call.house.gate.cache());
+    const auto cache = core::report_of(call.house.gate.cluster()->cache());
     json::array misses;
     for (std::size_t i = 0; i < cache.misses.size(); ++i) {
         const auto why = static_cast<routing::cache_refusal>(i);
@@ -112,7 +112,7 @@ awaitable<web_answer> get_cache(web_call& call)
 
 awaitable<web_answer> forget_cache(web_call& call)
 {
-    auto* const cache = call.house.gate.cache();
+    auto* const cache = call.house.gate.cluster()->cache();
     if (!cache) co_return web_error(409, "query cache is not enabled");
     cache->forget_all();
     co_return answer_of(std::nullopt);
@@ -127,7 +127,7 @@ awaitable<web_answer> get_metrics(web_call& call)
         co_return web_answer{.body = metrics_of(gate), .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");
     const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
-    const auto everybody = co_await call.house.gate.take_census();
+    const auto everybody = co_await call.house.gate.cluster()->take_census();
     if (!everybody) co_return web_error(503, "could not collect the session list");
     co_return web_answer{.body = pgpool2_metrics_of(gate, *everybody, this_one), .type = type};
 }

@@ -108,14 +108,15 @@ bool wants(const web_call& call, std::string_view name)
 awaitable<web_answer> get_servers(web_call& call)
 {
     const auto& gate = call.house.gate;
-    const auto& view = gate.view();
-    const auto counters = gate.counters();
-    const auto links = gate.count_links();
+    const auto& view = gate.cluster()->view();
+    const auto counters = gate.cluster()->counters();
+    const auto links = gate.cluster()->count_links();
     const admin_source source{.view = view, .settings = *gate.settings(), .counters = counters};
     json::array servers;
     for (const auto& node : view->nodes) {
         if (node.port == 0) continue;  // a hole between ids
-        servers.push_back(server_of(node, source, links, gate.figures().busy_count(node.id)));
+        servers.push_back(
+            server_of(node, source, links, gate.cluster()->figures().busy_count(node.id)));
     }
     co_return json_answer(
         json::object{{"primary", id_or_null(view->primary)}, {"servers", std::move(servers)}});
@@ -124,19 +125,20 @@ awaitable<web_answer> get_servers(web_call& call)
 awaitable<web_answer> get_events(web_call& call)
 {
     json::array events;
-    for (const auto& each : call.house.gate.failovers()) events.push_back(failover_of(each));
+    for (const auto& each : call.house.gate.cluster()->failovers())
+        events.push_back(failover_of(each));
     co_return json_answer(json::object{{"events", std::move(events)}});
 }
 
 awaitable<web_answer> attach_server(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.attach(call.node));
+    co_return answer_of(co_await call.house.gate.cluster()->attach(call.node));
 }
 
 awaitable<web_answer> detach_server(web_call& call)
 {
     const bool gracefully = wants(call, "gracefully");
-    co_return answer_of(co_await call.house.gate.detach(call.node, gracefully));
+    co_return answer_of(co_await call.house.gate.cluster()->detach(call.node, gracefully));
 }
 
 awaitable<web_answer> promote_server(web_call& call)
@@ -149,7 +151,7 @@ awaitable<web_answer> promote_server(web_call& call)
 
 awaitable<web_answer> recover_server(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.recover(call.node));
+    co_return answer_of(co_await call.house.gate.cluster()->recover(call.node));
 }
 
 }  // namespace pgtorii::admin

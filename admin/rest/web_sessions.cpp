@@ -81,7 +81,7 @@ json::object pool_of(const std::pair<std::string, std::string>& key, const pool_
 
 awaitable<web_answer> get_pools(web_call& call)
 {
-    const auto everybody = co_await call.house.gate.take_census();
+    const auto everybody = co_await call.house.gate.cluster()->take_census();
     if (!everybody) co_return not_counted();
     std::map<std::pair<std::string, std::string>, pool_sum> sums;
     for (const auto& each : everybody->sessions) {
@@ -95,7 +95,7 @@ awaitable<web_answer> get_pools(web_call& call)
     json::array pools;
     for (const auto& [key, sum] : sums) pools.push_back(pool_of(key, sum));
     co_return json_answer(json::object{
-        {"waiting_clients", call.house.gate.count_links().waiting_sessions},
+        {"waiting_clients", call.house.gate.cluster()->count_links().waiting_sessions},
         {"pools", std::move(pools)},
     });
 }
@@ -109,7 +109,7 @@ awaitable<web_answer> get_sessions(web_call& call)
             co_return web_error(400, "limit must be a number up to 100000");
         limit = *number;
     }
-    const auto everybody = co_await call.house.gate.take_census();
+    const auto everybody = co_await call.house.gate.cluster()->take_census();
     if (!everybody) co_return not_counted();
     json::array sessions;
     for (const auto& each : everybody->sessions) {
@@ -123,7 +123,7 @@ awaitable<web_answer> get_sessions(web_call& call)
 awaitable<web_answer> get_pins(web_call& call)
 {
     json::array pins;
-    for (const auto& each : call.house.gate.pins()) {
+    for (const auto& each : call.house.gate.cluster()->pins()) {
         pins.push_back(json::object{{"user", json_text(each.user)},
                                     {"database", json_text(each.database)},
                                     {"application_name", json_text(each.application_name)},

@@ -12,7 +12,7 @@ using ha::refusal;
 /// What can't be done at all is told as Pgpool-II does.
 outcome refuse_promotion(const core::operations& gate, int node)
 {
-    const auto& view = gate.view();
+    const auto view = gate.cluster() ? gate.cluster()->view() : nullptr;
     const auto& settings = *gate.settings();
     if (node < 0 || !view || static_cast<std::size_t>(node) >= view->nodes.size()) {
         return refusal{.message = "could not process promote request",
@@ -37,8 +37,8 @@ runtime::awaitable<promotion_result> promote_node(core::operations& gate, int no
     const std::chrono::milliseconds limit =
         is_patient ? gate.settings()->recovery_timeout : until_left;
     promotion_result result;
-    result.refused = co_await gate.promote(node, limit);
-    for (const auto& each : gate.failovers()) {
+    result.refused = co_await gate.cluster()->promote(node, limit);
+    for (const auto& each : gate.cluster()->failovers()) {
         if (!result.refused && each.new_primary == node)
             result.warning = each.was_forced ? each.detail : "";
     }

@@ -63,7 +63,7 @@ awaitable<> console::sample()
 {
     runtime::timer pause{gate_.admin_tasks().home()};
     for (;;) {
-        period_.take(gate_.figures().databases(), clock::now());
+        period_.take(gate_.cluster()->figures().databases(), clock::now());
         pause.expires_after(stats_period::length / 2);
         const auto [failure] = co_await pause.async_wait(tuple_token);
         if (failure) co_return;
@@ -110,16 +110,16 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
     }
     std::optional<core::census> everybody;
     if (command->needs_census) {
-        everybody = co_await gate_.take_census();
+        everybody = co_await gate_.cluster()->take_census();
         if (!everybody) {
             refuse(out, "could not collect the session list");
             co_return;
         }
     }
-    auto table =
-        command->make({.gate = gate_,
-                       .everybody = everybody ? &*everybody : nullptr,
-                       .averages = period_.averages(gate_.figures().databases(), clock::now())});
+    auto table = command->make(
+        {.gate = gate_,
+         .everybody = everybody ? &*everybody : nullptr,
+         .averages = period_.averages(gate_.cluster()->figures().databases(), clock::now())});
     table.tag = "SHOW";
     encode(table, out);
 }
@@ -142,10 +142,10 @@ awaitable<std::string> console::act(const core::console_question& asked, std::st
     if (verb == "resume") co_return resume(database);
     if (verb == "pause") co_return co_await pause(asked, std::move(database));
     if (verb == "reload") gate_.reload();
-    if (verb == "reconnect") gate_.reconnect(database);
+    if (verb == "reconnect") gate_.cluster()->reconnect(database);
     if (verb == "kill") {
-        gate_.pause(database);
-        gate_.end_sessions(database);
+        gate_.cluster()->pause(database);
+        gate_.cluster()->end_sessions(database);
     }
     co_return std::string{};
 }
@@ -153,28 +153,30 @@ awaitable<std::string> console::act(const core::console_question& asked, std::st
 /// Like PgBouncer's, it ends when its asker goes, or cancels it.
 awaitable<std::string> console::pause(const core::console_question& asked, std::string database)
 {
-    if (gate_.paused() && gate_.paused()->contains(database)) co_return "already suspended/paused";
-    gate_.pause(database);
-    if (co_await gate_.wait_until_unused(database, asked.is_wanted)) co_return std::string{};
-    gate_.resume(database);
+    if (gate_.cluster()->paused() && gate_.cluster()->paused()->contains(database))
+        co_return "already suspended/paused";
+    gate_.cluster()->pause(database);
+    if (co_await gate_.cluster()->wait_until_unused(database, asked.is_wanted))
+        co_return std::string{};
+    gate_.cluster()->resume(database);
     co_return "PAUSE was canceled before it completed";
 }
 
 /// Whether clients have used this database since the start: there is no list of others.
 bool console::knows(const std::string& database) const
 {
-    return std::ranges::count(gate_.figures().databases(), database, &core::database_counts::name) >
-           0;
+    return std::ranges::count(gate_.cluster()->figures().databases(), database,
+                              &core::database_counts::name) > 0;
 }
 
 std::string console::resume(const std::string& database)
 {
-    const auto& paused = gate_.paused();
+    const auto& paused = gate_.cluster()->paused();
     if (!paused || !paused->contains(database)) {
         return database.empty() ? "pooler is not paused/suspended"
                                 : fmt::format("database {} is not paused", database);
     }
-    gate_.resume(database);
+    gate_.cluster()->resume(database);
     return {};
 }
 

@@ -56,7 +56,7 @@ std::string_view name_of_mode(config::pool_mode mode)
 
 bool is_paused(const core::operations& gate, const std::string& database)
 {
-    const auto& paused = gate.paused();
+    const auto& paused = gate.cluster()->paused();
     return paused && (paused->contains(std::string{}) || paused->contains(database));
 }
 
@@ -134,7 +134,7 @@ std::vector<std::string> averages_of(const console_source& source, const std::st
 void add_statistics(result_table& table, const console_source& source, bool has_totals,
                     bool has_averages)
 {
-    for (const auto& each : source.gate.figures().databases()) {
+    for (const auto& each : source.gate.cluster()->figures().databases()) {
         std::vector<std::string> row{each.name};
         if (has_totals) std::ranges::move(totals_of(each), std::back_inserter(row));
         if (has_averages)
@@ -202,7 +202,7 @@ result_table clients_table(const console_source& source)
 result_table servers_table(const console_source& source)
 {
     auto table = line_table();
-    const auto& nodes = source.gate.view()->nodes;
+    const auto& nodes = source.gate.cluster()->view()->nodes;
     const auto add = [&](const std::string& user, const std::string& database, const char* state,
                          const core::link_facts& link, const std::string& client) {
         const auto& node = nodes[static_cast<std::size_t>(link.node)];
@@ -221,11 +221,11 @@ result_table servers_table(const console_source& source)
 
 result_table databases_table(const console_source& source)
 {
-    const auto& view = *source.gate.view();
+    const auto& view = *source.gate.cluster()->view();
     const auto& settings = *source.gate.settings();
     const auto main = static_cast<std::size_t>(std::max(view.primary, 0));
     std::map<std::string, std::uint64_t> counts;
-    for (const auto& each : source.gate.figures().databases()) counts[each.name] = 0;
+    for (const auto& each : source.gate.cluster()->figures().databases()) counts[each.name] = 0;
     for (const auto& each : source.everybody->sessions) counts[each.database] += each.links.size();
     for (const auto& each : source.everybody->parked) ++counts[each.database];
     auto table = table_of({"name", "host", "+port", "database", "force_user", "+pool_size",
@@ -278,7 +278,7 @@ result_table lists_table(const console_source& source)
     }
     const auto all = source.everybody->sessions.size();
     return table_of({"list", "+items"},
-                    {{"databases", to_string(source.gate.figures().databases().size())},
+                    {{"databases", to_string(source.gate.cluster()->figures().databases().size())},
                      {"users", to_string(users.size())},
                      {"pools", to_string(pools.size())},
                      {"free_clients", "0"},

@@ -75,8 +75,13 @@ def test_a_witness_answers_administrators(cluster):
         assert "logging_collector is disabled" in " ".join(ask(witness, "V", "l")[1])
         with pcp.Pcp(witness.pcp_port) as asker:
             assert asker.log_in().ask("L") == ("l", ["CommandComplete", "0"])
-            letter, texts = asker.ask("D", "0")
-            assert letter == "E" and "is a witness" in " ".join(texts), texts
+            assert asker.ask("N") == ("n", ["CommandComplete", "0"])
+            refusals = {"C": "is a witness", "D": "is a witness", "d": "is a witness", "O": "is a witness",
+                        "J": "node id 0 is not valid", "H": "invalid node id"}
+            for command, reason in refusals.items():
+                letter, texts = asker.ask(command, "0")
+                assert letter == "E" and reason in " ".join(texts), (command, texts)
+            assert "query cache is not enabled" in " ".join(asker.ask("G")[1])
         assert ask(witness, "T", "s") == ("t", ["CommandComplete"])
         assert harness.wait_for_end(witness.process) == 0
         harness.wait_until(lambda: states_of(duo.gates[0])[WITNESS] == "SHUTDOWN", "it has said goodbye")

@@ -76,15 +76,16 @@ void run_on(session_home& home, const std::function<void()>& work)
     done.get_future().wait();
 }
 
-std::unique_ptr<client_door> open_door(session_home& home, const std::vector<session_home*>& all,
-                                       const std::vector<listening_socket>& sockets)
+std::unique_ptr<client_acceptor> open_acceptor(session_home& home,
+                                               const std::vector<session_home*>& all,
+                                               const std::vector<listening_socket>& sockets)
 {
-    std::unique_ptr<client_door> door;
+    std::unique_ptr<client_acceptor> acceptor;
     run_on(home, [&] {
-        door = std::make_unique<client_door>(home, all, sockets);
-        door->open();
+        acceptor = std::make_unique<client_acceptor>(home, all, sockets);
+        acceptor->open();
     });
-    return door;
+    return acceptor;
 }
 
 int option(int socket, int level, int name)
@@ -117,8 +118,8 @@ TEST_CASE("Whichever worker accepts a client, the one with the fewest sessions s
     session_stage first;
     session_stage second;
     const std::vector<session_home*> homes{&first.home(), &second.home()};
-    // Only one door: its worker has to give half of its clients away.
-    auto door = open_door(first.home(), homes, sockets);
+    // Only one acceptor: its worker has to give half of its clients away.
+    auto acceptor = open_acceptor(first.home(), homes, sockets);
     std::vector<runtime::descriptor> clients;
     for (std::size_t i = 0; i < 2 * count; ++i) {
         clients.push_back(connect_to(sockets.front()));
@@ -128,7 +129,7 @@ TEST_CASE("Whichever worker accepts a client, the one with the fewest sessions s
     CHECK(second.home().session_count == count);
 
     clients.clear();
-    run_on(first.home(), [&] { door.reset(); });
+    run_on(first.home(), [&] { acceptor.reset(); });
     CHECK(first.has_ended());
     CHECK(second.has_ended());
 }
@@ -138,13 +139,13 @@ TEST_CASE("A client that there is no room for is told so")
     const auto sockets = open_sockets();
     session_stage stage;
     const std::vector<session_home*> homes{&stage.home()};
-    auto door = open_door(stage.home(), homes, sockets);
+    auto acceptor = open_acceptor(stage.home(), homes, sockets);
     constexpr std::size_t many = 1'000;  // as many as the stage's process may open files
     stage.home().session_count += many;
     CHECK(ask(connect_to(sockets.front())) == 'E');
     stage.home().session_count -= many;
     CHECK(ask(connect_to(sockets.front())) == 'N');
-    run_on(stage.home(), [&] { door.reset(); });
+    run_on(stage.home(), [&] { acceptor.reset(); });
 }
 
 TEST_CASE("A client that comes while open files are short is served when there are some again")
@@ -152,7 +153,7 @@ TEST_CASE("A client that comes while open files are short is served when there a
     const auto sockets = open_sockets();
     session_stage stage;
     const std::vector<session_home*> homes{&stage.home()};
-    auto door = open_door(stage.home(), homes, sockets);
+    auto acceptor = open_acceptor(stage.home(), homes, sockets);
     const auto client = connect_to(sockets.front());
     rlimit usual{};
     REQUIRE(::getrlimit(RLIMIT_NOFILE, &usual) == 0);
@@ -167,5 +168,5 @@ TEST_CASE("A client that comes while open files are short is served when there a
     REQUIRE(::setrlimit(RLIMIT_NOFILE, &usual) == 0);
     CHECK(early == '\0');
     CHECK(answer_within(client, std::chrono::seconds{10}) == 'N');
-    run_on(stage.home(), [&] { door.reset(); });
+    run_on(stage.home(), [&] { acceptor.reset(); });
 }

@@ -39,7 +39,7 @@ ha::watchdog_report two_members()
 }
 
 /// A gate with two servers and one busy session.
-class gate_stand_in final : public core::operations {
+class gate_stand_in final : public core::operations, public core::cluster_operations {
 public:
     explicit gate_stand_in(const std::string& more = {})
     {
@@ -75,6 +75,7 @@ max_pool = 1
         view_ = std::move(view);
     }
 
+    core::cluster_operations* cluster() const override { return cluster_; }
     const ha::cluster_view_ptr& view() const override { return view_; }
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
@@ -194,6 +195,7 @@ max_pool = 1
     ha::watchdog_report watchdog_report;
 
 private:
+    core::cluster_operations* cluster_ = this;
     boost::asio::io_context context_{1};
     runtime::task_group tasks_{context_.get_executor()};
     ha::cluster_view_ptr view_;

@@ -1,7 +1,8 @@
-// What commands may ask of the gate.
+// The administrator's commands on a cluster: attach, detach, promote, recover, pause.
 
-#include "core/gate.hpp"
+#include "core/cluster/cluster.hpp"
 
+#include "core/runtime/log.hpp"
 #include "core/session/worker/session_census.hpp"
 
 #include <algorithm>
@@ -15,11 +16,16 @@ using runtime::tuple_token;
 
 namespace {
 
-constexpr std::chrono::milliseconds leave_look_period{5};
+constexpr std::chrono::milliseconds poll_period{50};
+
+constexpr std::chrono::milliseconds short_poll_period{5};
+
+/// The time for open transactions in a forced promotion.
+constexpr std::chrono::milliseconds forced_promotion_limit{10'000};
 
 constexpr std::chrono::seconds settling_limit{10};
 
-/// So long the members of the watchdog may take for what an administrator wants.
+/// How long the watchdog may take to agree on an administrator's request.
 constexpr std::chrono::seconds decision_limit{15};
 
 constexpr std::chrono::minutes promotion_limit{10};
@@ -27,34 +33,34 @@ constexpr std::chrono::minutes promotion_limit{10};
 }  // namespace
 
 /// Returns when no session has a connection to the node any more.
-awaitable<ha::outcome> gate::drain(int node)
+awaitable<ha::outcome> cluster::drain(int node)
 {
     monitor_->restrict(node, ha::local_restriction::draining);
     const auto until = clock::now() + settings_->recovery_timeout;
-    runtime::timer pause{control_.get_executor()};
+    runtime::timer pause{process_.control.get_executor()};
     for (;;) {
         pool_.drop_node(node);  // what sessions have given back since
         if (pool_.link_count(node) == 0) co_return std::nullopt;
-        on_each_context([node](cluster_context& home) {
-            home.evict_idle_sessions(node, node_wait::connections);
+        on_each_context([node](cluster_context& context) {
+            context.evict_idle_sessions(node, node_wait::connections);
         });
         if (clock::now() >= until) {
             co_return ha::refusal{
                 .message = fmt::format("node {} was not detached", node),
                 .detail = "sessions still have connections to it after recovery_timeout"};
         }
-        pause.expires_after(smart_look_period);
+        pause.expires_after(poll_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
 }
 
-awaitable<ha::outcome> gate::detach(int node, bool gracefully)
+awaitable<ha::outcome> cluster::detach(int node, bool gracefully)
 {
     using enum ha::local_restriction;
     auto refused = monitor_->state().refuses_detach(node);
     if (refused) co_return refused;
     const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
-    if (gracefully || !watchdog_) {
+    if (gracefully || !process_.watchdog) {
         if (gracefully) refused = co_await drain(node);
         if (!refused) refused = co_await decide(wanted);
         if (refused && monitor_->state().restriction_of(node) == draining)
@@ -63,65 +69,68 @@ awaitable<ha::outcome> gate::detach(int node, bool gracefully)
     }
     // It holds here at once, and on the other nodes of the watchdog when there is a quorum.
     monitor_->restrict(node, detached);
-    tasks_.spawn([this, node] { return detach_for_all(node); });
+    process_.tasks.spawn([this, node] { return detach_for_all(node); });
     const auto until = clock::now() + settling_limit;
-    runtime::timer pause{control_.get_executor()};
+    runtime::timer pause{process_.control.get_executor()};
     while (monitor_->state().restriction_of(node) == detached) {
-        if (!watchdog_->has_leader() || clock::now() >= until) {
-            log(config::message_level::warning,
-                fmt::format("node {} is detached on this pgtorii only", node),
-                "The other nodes of the watchdog follow when there is a quorum.");
+        if (!process_.watchdog->has_leader() || clock::now() >= until) {
+            runtime::log::write(
+                config::message_level::warning, {},
+                {.message = fmt::format("node {} is detached on this pgtorii only", node),
+                 .detail = "The other watchdog nodes will detach it when there is a quorum."});
             break;
         }
-        pause.expires_after(leave_look_period);
+        pause.expires_after(short_poll_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
     co_return std::nullopt;
 }
 
 /// Ends when the record has the node as detached, or when it is attached again or promoted.
-awaitable<> gate::detach_for_all(int node)
+awaitable<> cluster::detach_for_all(int node)
 {
     const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
     const bool was_primary = failover_->may_be_primary(node);
-    runtime::timer pause{control_.get_executor()};
+    runtime::timer pause{process_.control.get_executor()};
     while (monitor_->state().restriction_of(node) == ha::local_restriction::detached) {
-        const bool has_quorum = watchdog_->has_leader() && failover_->has_current_record();
+        const bool has_quorum = process_.watchdog->has_leader() && failover_->has_current_record();
         if (has_quorum && !was_primary && failover_->may_be_primary(node)) {
-            log(config::message_level::warning, fmt::format("node {} is no longer detached", node),
-                "It was detached as a standby on this pgtorii only, and the other nodes of the "
-                "watchdog have made it the primary.");
+            runtime::log::write(
+                config::message_level::warning, {},
+                {.message = fmt::format("node {} is no longer detached", node),
+                 .detail = "It was detached as a standby on this pgtorii only, and the other "
+                           "watchdog nodes have promoted it."});
             monitor_->restrict(node, ha::local_restriction::none);
             co_return;
         }
         if (has_quorum && !co_await decide(wanted)) co_return;
-        pause.expires_after(10 * smart_look_period);
+        pause.expires_after(10 * poll_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
 }
 
-awaitable<ha::outcome> gate::attach(int node)
+awaitable<ha::outcome> cluster::attach(int node)
 {
     if (auto refused = monitor_->state().refuses_attach(node)) co_return refused;
     const bool was_local = monitor_->state().restriction_of(node) != ha::local_restriction::none;
     monitor_->restrict(node, ha::local_restriction::none);
-    if (was_local && watchdog_ && !watchdog_->has_leader()) co_return std::nullopt;
+    if (was_local && process_.watchdog && !process_.watchdog->has_leader()) co_return std::nullopt;
     const ha::proposal wanted{.what = ha::proposal::kind::attach, .node = node};
     auto refused = co_await decide(wanted);
-    if (refused && watchdog_ && watchdog_->has_leader())
+    if (refused && process_.watchdog && process_.watchdog->has_leader())
         refused = ha::not_attachable(node, ha::node_status::down, refused->detail);
     co_return refused;
 }
 
-awaitable<ha::outcome> gate::decide(ha::proposal wanted)
+awaitable<ha::outcome> cluster::decide(ha::proposal wanted)
 {
-    if (!watchdog_) co_return co_await decide_here(wanted);
+    if (!process_.watchdog) co_return co_await decide_here(wanted);
     const bool is_promotion = wanted.what == ha::proposal::kind::promote;
     const auto limit = is_promotion ? promotion_limit : decision_limit;
-    co_return co_await watchdog_->propose(wanted, limit);
+    co_return co_await process_.watchdog->propose(wanted, limit);
 }
 
-awaitable<ha::outcome> gate::decide_here(ha::proposal wanted)
+awaitable<ha::outcome> cluster::decide_here(ha::proposal wanted)
 {
     using kind = ha::admin_request::kind;
     return failover_->request(
@@ -129,48 +138,43 @@ awaitable<ha::outcome> gate::decide_here(ha::proposal wanted)
                  : wanted.what == ha::proposal::kind::detach ? kind::detach
                                                              : kind::attach,
          .node = wanted.node,
-         .until_left = wanted.is_forced ? hasty_limit : settings_->recovery_timeout});
+         .until_left = wanted.is_forced ? forced_promotion_limit : settings_->recovery_timeout});
 }
 
-awaitable<> gate::answer_console(console_question asked, std::function<void(std::string)> deliver)
-{
-    deliver(co_await console_(std::move(asked)));
-}
-
-void gate::publish_paused(std::set<std::string> names)
+void cluster::publish_paused(std::set<std::string> names)
 {
     paused_ =
         names.empty() ? nullptr : std::make_shared<const std::set<std::string>>(std::move(names));
-    on_each_context([paused = paused_](cluster_context& home) { home.publish(paused); });
+    on_each_context([paused = paused_](cluster_context& context) { context.publish(paused); });
 }
 
-void gate::pause(const std::string& database)
+void cluster::pause(const std::string& database)
 {
     auto names = paused_ ? *paused_ : std::set<std::string>{};
     names.insert(database);
     publish_paused(std::move(names));
 }
 
-awaitable<bool> gate::wait_until_unused(std::string database, std::function<bool()> is_wanted)
+awaitable<bool> cluster::wait_until_unused(std::string database, std::function<bool()> is_wanted)
 {
-    runtime::timer look{control_.get_executor()};
+    runtime::timer look{process_.control.get_executor()};
     for (;;) {
         if (!paused_ || !paused_->contains(database) || !is_wanted()) co_return false;
         // What was given back since.
         pool_.drop_parked(database);
-        on_each_context([database](cluster_context& home) {
-            home.idle.drop_if([&database](const server_link& link) {
+        on_each_context([database](cluster_context& context) {
+            context.idle.drop_if([&database](const server_link& link) {
                 return database.empty() || link.home()->database == database;
             });
         });
         if (pool_.link_count_of(database) == 0) co_return true;
-        look.expires_after(smart_look_period);
+        look.expires_after(poll_period);
         const auto passed = co_await look.async_wait(tuple_token);
         static_cast<void>(passed);
     }
 }
 
-void gate::resume(const std::string& database)
+void cluster::resume(const std::string& database)
 {
     if (!paused_) return;
     auto names = *paused_;
@@ -178,104 +182,96 @@ void gate::resume(const std::string& database)
     publish_paused(std::move(names));
 }
 
-void gate::reconnect(const std::string& database)
+void cluster::resume_all()
 {
-    if (!database.empty()) {
-        shared_.leave_database(database);
-        return;
-    }
-    pool_.renew();
-    on_each_context([&pool = pool_](cluster_context& home) {
-        home.idle.drop_if([&pool](const server_link& link) { return pool.is_outdated(link); });
-    });
+    if (paused_) publish_paused({});
 }
 
-void gate::end_sessions(const std::string& database)
+void cluster::reconnect(const std::string& database)
 {
-    on_each_context([database](cluster_context& home) { home.end_sessions_of(database); });
+    if (database.empty())
+        renew_connections();
+    else
+        leave_database(database);
+}
+
+void cluster::end_sessions(const std::string& database)
+{
+    on_each_context([database](cluster_context& context) { context.end_sessions_of(database); });
 }
 
 /// An administrator may ask for something right after he has stopped a server: waits until it is
 /// known what has become of it, and another one has taken its place.
-awaitable<> gate::settle()
+awaitable<> cluster::settle()
 {
     const auto until = clock::now() + settling_limit;
-    runtime::timer pause{control_.get_executor()};
+    runtime::timer pause{process_.control.get_executor()};
     while ((!view_->is_settled() || failover_->is_at_work()) && clock::now() < until) {
         for (const auto& node : view_->nodes) {
             if (node.is_doubtful) monitor_->kick(node.id, ha::trouble::unspecified);
         }
-        pause.expires_after(smart_look_period);
+        pause.expires_after(poll_period);
         const auto passed = co_await pause.async_wait(tuple_token);
         static_cast<void>(passed);
     }
 }
 
-awaitable<ha::outcome> gate::recover(int node)
+awaitable<ha::outcome> cluster::recover(int node)
 {
     co_await settle();
     co_return co_await recovery_->recover(view_, settings_, node);
 }
 
-awaitable<ha::outcome> gate::promote(int node, std::chrono::milliseconds until_left)
+awaitable<ha::outcome> cluster::promote(int node, std::chrono::milliseconds until_left)
 {
     co_await settle();
     // Held back until a quorum returns, the request would change the primary unexpectedly.
     const auto until = clock::now() + decision_limit;
-    runtime::timer pause{control_.get_executor()};
-    while (watchdog_ && !watchdog_->has_leader()) {
+    runtime::timer pause{process_.control.get_executor()};
+    while (process_.watchdog && !process_.watchdog->has_leader()) {
         if (clock::now() >= until) co_return ha::not_promotable("the watchdog has no leader");
-        pause.expires_after(smart_look_period);
+        pause.expires_after(poll_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
     if (view_->primary == node) co_return ha::already_primary(node);  // while this request waited
-    const ha::proposal wanted{
-        .what = ha::proposal::kind::promote, .node = node, .is_forced = until_left == hasty_limit};
+    const ha::proposal wanted{.what = ha::proposal::kind::promote,
+                              .node = node,
+                              .is_forced = until_left == forced_promotion_limit};
     co_return co_await decide(wanted);
 }
 
 /// For a switchover, after a view that lets no transaction begin there. Each worker has that view
 /// before it is asked for its sessions; and what they send after that goes by it (see link_for).
-awaitable<std::string> gate::wait_until_left(int node, std::chrono::milliseconds limit)
+awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
     const auto until = clock::now() + limit;
-    runtime::timer pause{control_.get_executor()};
+    runtime::timer pause{process_.control.get_executor()};
     for (;;) {
         const auto everybody = co_await take_census();
         if (!everybody) co_return "the sessions could not be counted";
         const auto found = std::ranges::find(everybody->sessions, node, &session_facts::bound_node);
         if (found == everybody->sessions.end()) co_return "";
-        on_each_context([node](cluster_context& home) {
-            home.evict_idle_sessions(node, node_wait::transactions);
+        on_each_context([node](cluster_context& context) {
+            context.evict_idle_sessions(node, node_wait::transactions);
         });
         if (clock::now() >= until) {
             co_return fmt::format("session {} of user \"{}\" from {} keeps node {}: {}", found->pid,
                                   found->user, found->client_host, node,
                                   found->bound_by.empty() ? "a statement" : found->bound_by);
         }
-        pause.expires_after(leave_look_period);
+        pause.expires_after(short_poll_period);
         const auto passed = co_await pause.async_wait(tuple_token);
         static_cast<void>(passed);
     }
 }
 
-ha::outcome gate::rotate_log()
-{
-    return rotate_log_of(*settings_);
-}
-
-awaitable<ha::outcome> gate::tell_members(ha::member_order what)
-{
-    if (!watchdog_) co_return std::nullopt;
-    co_return co_await watchdog_->tell_members(what);
-}
-
-awaitable<std::optional<census>> gate::take_census()
+awaitable<std::optional<census>> cluster::take_census()
 {
     const auto until = clock::now() + census_wait_limit;
-    const auto done = std::make_shared<runtime::timer>(control_.get_executor(), until);
-    const auto taking =
-        start_census(services_, [this, done] { asio::post(control_, [done] { done->cancel(); }); });
+    const auto done = std::make_shared<runtime::timer>(process_.control.get_executor(), until);
+    const auto taking = start_census(process_.services, [this, done] {
+        asio::post(process_.control, [done] { done->cancel(); });
+    });
     while (!taking->is_complete() && clock::now() < until) {
         const auto woken = co_await done->async_wait(tuple_token);
         static_cast<void>(woken);

@@ -1,0 +1,289 @@
+#include "core/cluster/cluster.hpp"
+
+#include "core/cache/shared_results.hpp"
+#include "core/catalog/catalog_service.hpp"
+#include "core/links/connection_budget.hpp"
+#include "core/runtime/log.hpp"
+#include "core/session/worker/unfinished_writes.hpp"
+#include "ha/consensus/agreed_record.hpp"
+
+#include <algorithm>
+#include <unordered_map>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::awaitable;
+
+namespace {
+
+/// node_connection_limit_list, which was checked when it was read.
+std::unordered_map<int, std::size_t> node_limits_of(const config::settings& settings)
+{
+    std::unordered_map<int, std::size_t> limits;
+    for (const auto& [node, count] : config::connection_limits(settings.node_connection_limit_list))
+        limits[std::stoi(node)] = count;
+    return limits;
+}
+
+turn_limits turn_limits_of(const config::settings& settings)
+{
+    const auto children = static_cast<std::size_t>(settings.num_init_children);
+    const auto pools_of_child = static_cast<std::size_t>(std::max(settings.max_pool, 1));
+    return {.count_max = children * pools_of_child,
+            .count_max_of_pool = children,
+            .queue_count_max = static_cast<std::size_t>(settings.query_wait_queue_max),
+            .of_users = config::connection_limits(settings.user_connection_limit_list),
+            .of_databases = config::connection_limits(settings.database_connection_limit_list),
+            .of_nodes = node_limits_of(settings)};
+}
+
+routing::written_table_clock::limits table_limits_of(const config::settings& settings)
+{
+    return {.table_count_max = static_cast<std::size_t>(settings.track_table_mutation_table_size),
+            .cold_start = settings.track_table_mutation_cold_start_duration,
+            .staleness_max = settings.track_table_mutation_max_staleness};
+}
+
+/// How long an idle connection is kept. Zero means no limit.
+std::chrono::seconds idle_life_of(const config::settings& settings)
+{
+    const auto [shorter, longer] =
+        std::minmax(settings.child_life_time, settings.connection_life_time);
+    return shorter.count() > 0 ? shorter : longer;
+}
+
+}  // namespace
+
+cluster::cluster(process_parts process, cluster_status& status, settings_ptr settings,
+                 login_rules_ptr login, const runtime::tls_contexts& tls, bool discards_status)
+    : process_(std::move(process)),
+      status_(status),
+      settings_(std::move(settings)),
+      login_(std::move(login)),
+      pool_(turn_limits_of(*settings_)),
+      causal_(
+          [this] { boost::asio::post(process_.control, [this] { causal_watch_->on_wake(); }); }),
+      tables_(table_limits_of(*settings_), clock::now()),
+      users_(process_.control, settings_,
+             [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); }),
+      cache_(query_cache::make(*settings_, process_.services.worker_count,
+                               [this] { return causal_.request(); }))
+{
+    auto& control = process_.control;
+    auto* const watchdog = process_.watchdog;
+    monitor_ = std::make_unique<ha::monitor>(
+        control, settings_, status.checks,
+        watchdog ? ha::record_of(watchdog->newest()) : ha::load_record(*settings_),
+        [this](const ha::cluster_view_ptr&) { publish_view(); });
+    view_ = allowed_view();
+    const ha::failover::sessions clients{
+        .leave = [this](int node,
+                        std::chrono::milliseconds limit) { return wait_until_left(node, limit); },
+        .synchronize = process_.synchronize_workers};
+    failover_ =
+        std::make_unique<ha::failover>(control.get_executor(), *settings_, *monitor_,
+                                       status.failovers, clients, watchdog, discards_status);
+    recovery_ = std::make_unique<ha::recovery>(control, status.recovery,
+                                               [this](int node) { return attach(node); });
+    causal_watch_ = std::make_unique<ha::causal_watch>(control, settings_, causal_, [this] {
+        on_each_context([](cluster_context& context) { context.on_causal_sample(); });
+    });
+    if (cache_ && settings_->memqcache_method == config::cache_store::memcached)
+        cache_->shared = std::make_unique<shared_results>(control, *settings_);
+    users_.reconfigure(settings_, login_->names_roles);
+    use_tls(tls);
+    causal_watch_->on_view(*view_);
+    users_.on_view(view_);
+}
+
+std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
+{
+    cluster_services shared{
+        .cache = cache_.get(),
+        .counters = status_.counters,
+        .generations = generations_,
+        .causal = causal_,
+        .tables = tables_,
+        .pins = status_.pins,
+        .users = users_,
+        .iteration_count = iteration_count_,
+        .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
+        .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
+        .report_connected = [this](int node) { monitor_->session_connected(node); },
+        .recall_idle = [this] { recall_idle(); },
+        .leave_database = [this](const std::string& name) { leave_database(name); }};
+    auto made = std::make_unique<cluster_context>(home, pool_, std::move(shared), view_);
+    contexts_.push_back(made.get());
+    return made;
+}
+
+void cluster::start()
+{
+    failover_->start();
+    monitor_->start();
+    users_.start();
+    if (cache_ && cache_->shared) cache_->shared->start();
+}
+
+awaitable<> cluster::stop_failover()
+{
+    recovery_->stop();
+    co_await recovery_->join();
+    failover_->stop();
+    co_await failover_->join();
+}
+
+awaitable<> cluster::stop_monitoring()
+{
+    monitor_->stop();
+    co_await monitor_->join();
+    causal_watch_->stop();
+    co_await causal_watch_->join();
+    users_.stop();
+    co_await users_.join();
+    if (cache_ && cache_->shared) {
+        cache_->shared->stop();
+        co_await cache_->shared->join();
+    }
+}
+
+void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
+{
+    settings_ = std::move(settings);
+    const auto running = std::exchange(login_, std::move(login));
+    for (const auto& [user, known] : running->credentials) {
+        const auto now = login_->find(user);
+        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
+    }
+    for (const auto& [user, known] : running->server_credentials) {
+        const auto now = login_->find_for_servers(user);
+        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
+    }
+    monitor_->reconfigure(settings_);
+    failover_->reconfigure(*settings_);
+    causal_watch_->reconfigure(settings_);
+    tables_.set_limits(table_limits_of(*settings_));
+    pool_.set_limits(turn_limits_of(*settings_));
+    users_.reconfigure(settings_, login_->names_roles);
+}
+
+void cluster::use_tls(const runtime::tls_contexts& tls)
+{
+    monitor_->use_tls(tls.servers);
+    recovery_->use_tls(tls.servers);
+    failover_->use_tls(tls);
+    causal_watch_->use_tls(tls.servers);
+    users_.use_tls(tls.servers);
+}
+
+/// With managed failover, the watchdog decides whether the clients of this node may write.
+ha::cluster_view_ptr cluster::allowed_view()
+{
+    const auto& seen = monitor_->view();
+    if (!process_.watchdog || !monitor_->state().config().failover.is_managed) return seen;
+    return ha::restricted_view(seen, process_.watchdog->permission(), ++view_count_);
+}
+
+void cluster::publish_view()
+{
+    const auto view = allowed_view();
+    bool is_other_server = false;  // at the primary's address
+    for (const auto& node : view->nodes) {
+        const auto id = static_cast<std::size_t>(node.id);
+        const auto& before = id < view_->nodes.size() ? view_->nodes[id] : node;
+        if (node.id == view->primary)
+            is_other_server = node.generation_min != before.generation_min;
+        // One that is ending waits for those who are still there.
+        if (!node.is_valid() || node.is_closed || node.generation != before.generation)
+            pool_.drop_node(node.id);
+        check_budget(node);
+    }
+    // What the last primary alone had is lost. Its sessions may have read it until they are told.
+    const bool is_another = cache_ && (view_->primary != view->primary || is_other_server);
+    if (is_another) cache_->forget_all();
+    view_ = view;
+    pool_.set_primary(view->primary);
+    causal_watch_->on_view(*view);  // before sessions see it: see causal_watch
+    users_.on_view(view);
+    on_each_context([view, ended = is_another ? cache_.get() : nullptr](cluster_context& context) {
+        context.publish(view);
+        if (!ended) return;
+        pending_writes everything;
+        everything.add(ended->tables.of({}, {}));
+        everything.begin();
+    });
+}
+
+/// Warns once for each connection limit that a node reports.
+void cluster::check_budget(const ha::node_view& node)
+{
+    if (node.connection_count_max == 0) return;
+    const auto index = static_cast<std::size_t>(node.id);
+    if (checked_counts_.size() <= index) checked_counts_.resize(index + 1);
+    if (std::exchange(checked_counts_[index], node.connection_count_max) ==
+        node.connection_count_max) {
+        return;
+    }
+    if (const auto short_of = find_budget_shortage(*settings_, node)) {
+        runtime::log::write(
+            config::message_level::warning, {},
+            {.message = short_of->message, .detail = short_of->detail, .hint = short_of->hint});
+    }
+}
+
+void cluster::renew_connections()
+{
+    pool_.renew();
+    on_each_context([this](cluster_context& context) {
+        context.idle.drop_if([this](const server_link& link) { return pool_.is_outdated(link); });
+    });
+}
+
+void cluster::recall_idle()
+{
+    for (auto* const each : contexts_) {
+        if (each->idle.count() == 0) continue;
+        each->loop.post([each] { each->idle.release_all(each->loop.now()); });
+    }
+}
+
+void cluster::leave_database(const std::string& database)
+{
+    on_each_context([this, database](cluster_context& context) {
+        context.idle.drop_if(
+            [&database](const server_link& link) { return link.home()->database == database; });
+        // The shared pool comes second: until now this worker may have released connections to it.
+        pool_.leave_database(database, context.loop.now());
+    });
+}
+
+/// Opens min_pool_size connections to each node before clients need them.
+void cluster::open_missing_links()
+{
+    const auto wanted = static_cast<std::size_t>(settings_->min_pool_size);
+    if (!settings_->connection_cache) return;
+    for (auto& [pool, node] : pool_.missing_links(wanted)) {
+        if (!view_->is_valid(node) || is_paused(pool->database)) continue;
+        auto* const there = contexts_[next_opener_++ % contexts_.size()];
+        there->loop.post([there, of = pool, at = node] { there->catalog().open_spare(of, at); });
+    }
+}
+
+void cluster::sweep(clock::time_point now)
+{
+    if (pool_.has_strangers()) recall_idle();
+    pool_.drop_ended();
+    pool_.expire(now, idle_life_of(*settings_), static_cast<std::size_t>(settings_->min_pool_size),
+                 settings_->server_lifetime);
+    open_missing_links();
+    for (auto* const each : contexts_) {
+        if (each->idle.count() == 0 && each->unfinished().count() == 0) continue;
+        each->loop.post([each, now] {
+            each->idle.release_unused_since(now - sweep_period);
+            each->unfinished().look();
+        });
+    }
+}
+
+}  // namespace pgtorii::core

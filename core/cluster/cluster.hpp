@@ -1,0 +1,153 @@
+#pragma once
+
+#include "core/cluster/cluster_operations.hpp"
+#include "core/runtime/task_group.hpp"
+#include "core/session/worker/cluster_context.hpp"
+#include "ha/causal/causal_watch_io.hpp"
+#include "ha/failover/failover_io.hpp"
+#include "ha/monitor/monitor_io.hpp"
+#include "ha/recovery/recovery_io.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
+
+#include <boost/asio/io_context.hpp>
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// What a cluster publishes for the SHOW commands, which read it on any thread.
+struct cluster_status {
+    node_counters counters;
+    pin_board pins;
+    ha::check_board checks;
+    ha::recovery_board recovery;
+    ha::failover_board failovers;
+};
+
+/// What exists once for a primary and its standbys: the view, monitoring, failover and recovery,
+/// the connection pool and the query cache. Control thread only, unless a function says otherwise.
+/// Each worker has a cluster_context, to which this class posts every change.
+class cluster final : public cluster_operations {
+public:
+    /// The parts of the process that a cluster uses. They outlive it.
+    struct process_parts {
+        boost::asio::io_context& control;
+        runtime::task_group& tasks;  ///< Cancelled at the end of the shutdown.
+        const gate_services& services;
+        ha::watchdog* watchdog;  ///< Null if use_watchdog is off.
+        /// Returns when every worker has run what was posted to it before.
+        std::function<runtime::awaitable<>()> synchronize_workers;
+    };
+
+    /// `discards_status` is the option -D.
+    cluster(process_parts process, cluster_status& status, settings_ptr settings,
+            login_rules_ptr login, const runtime::tls_contexts& tls, bool discards_status);
+
+    /// Creates a worker's part, before start(). The caller keeps it until all workers have stopped.
+    std::unique_ptr<cluster_context> make_context(session_home& home);
+    void start();
+    /// The first step of stopping: ends recovery and failover, which need the watchdog.
+    runtime::awaitable<> stop_failover();
+    /// The second step: ends the monitor and the other background connections.
+    runtime::awaitable<> stop_monitoring();
+
+    /// The caller publishes the settings to the contexts, in one step with each session_home.
+    void reconfigure(settings_ptr settings, login_rules_ptr login);
+    /// The caller publishes the TLS contexts to the workers.
+    void use_tls(const runtime::tls_contexts& tls);
+    /// Closes all present server connections as soon as they are idle. Any thread.
+    void renew_connections();
+    /// Closes ended and expired idle connections, and opens those that min_pool_size requires. Call
+    /// it every sweep_period.
+    void sweep(clock::time_point now);
+    static constexpr std::chrono::seconds sweep_period{1};
+    void resume_all();
+
+    // For the watchdog.
+    ha::cluster_evidence evidence() const { return monitor_->state().evidence(); }
+    /// Publishes the monitor's view, as far as the watchdog permits writes.
+    void publish_view();
+    void adopt(const ha::agreed_state& agreed) { failover_->adopt(agreed); }
+    /// Carries out a request on this node, which is the leader or has no watchdog.
+    runtime::awaitable<ha::outcome> decide_here(ha::proposal wanted);
+
+    // For administrators: cluster_administration.cpp.
+    const ha::cluster_view_ptr& view() const override { return view_; }
+    runtime::awaitable<std::optional<census>> take_census() override;
+    const figures_board& figures() const override { return process_.services.figures; }
+    std::vector<node_counts> counters() const override { return status_.counters.snapshot(); }
+    link_counts count_links() const override { return pool_.count_links(); }
+    query_cache* cache() const override { return cache_.get(); }
+    std::vector<pin_board::pin> pins() const override { return status_.pins.all(); }
+    std::vector<ha::check_statistics> check_statistics() const override
+    {
+        return status_.checks.all();
+    }
+    std::vector<ha::failover_record> failovers() const override { return status_.failovers.all(); }
+    ha::failover_totals failover_totals() const override { return status_.failovers.totals(); }
+    runtime::awaitable<ha::outcome> attach(int node) override;
+    runtime::awaitable<ha::outcome> detach(int node, bool gracefully) override;
+    runtime::awaitable<ha::outcome> promote(int node,
+                                            std::chrono::milliseconds until_left) override;
+    runtime::awaitable<ha::outcome> recover(int node) override;
+    void pause(const std::string& database) override;
+    void resume(const std::string& database) override;
+    const paused_databases& paused() const override { return paused_; }
+    runtime::awaitable<bool> wait_until_unused(std::string database,
+                                               std::function<bool()> is_wanted) override;
+    void reconnect(const std::string& database) override;
+    void end_sessions(const std::string& database) override;
+
+private:
+    ha::cluster_view_ptr allowed_view();
+    void check_budget(const ha::node_view& node);
+    void open_missing_links();
+    void recall_idle();
+    void leave_database(const std::string& database);
+
+    runtime::awaitable<ha::outcome> drain(int node);
+    runtime::awaitable<> detach_for_all(int node);
+    runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
+    runtime::awaitable<> settle();
+    runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
+    void publish_paused(std::set<std::string> names);
+    bool is_paused(const std::string& database) const
+    {
+        return paused_ && (paused_->contains(std::string{}) || paused_->contains(database));
+    }
+
+    template <class Function>
+    void on_each_context(Function function)
+    {
+        for (auto* const each : contexts_) each->loop.post([each, function] { function(*each); });
+    }
+
+    process_parts process_;
+    cluster_status& status_;
+    settings_ptr settings_;
+    login_rules_ptr login_;
+    link_pool pool_;
+    catalog_generations generations_;
+    ha::causal_board causal_;
+    routing::written_table_clock tables_;
+    user_directory users_;
+    std::atomic<std::uint32_t> iteration_count_{0};
+    std::unique_ptr<query_cache> cache_;  // null if memory_cache_enabled is off
+    ha::cluster_view_ptr view_;
+    std::uint64_t view_count_ = 0;  // of views that the watchdog has restricted
+    paused_databases paused_;
+    std::vector<cluster_context*> contexts_;  // by worker
+    std::unique_ptr<ha::monitor> monitor_;
+    std::unique_ptr<ha::failover> failover_;
+    std::unique_ptr<ha::recovery> recovery_;
+    std::unique_ptr<ha::causal_watch> causal_watch_;
+    std::vector<int> checked_counts_;  // by node: its connection_count_max, as last checked
+    std::size_t next_opener_ = 0;      // the worker that opens the next spare connection
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,76 @@
+#pragma once
+
+#include "core/cache/query_cache.hpp"
+#include "core/runtime/executor.hpp"
+#include "core/session/worker/console_question.hpp"
+#include "core/state/census.hpp"
+#include "core/state/node_counters.hpp"
+#include "core/state/pin_board.hpp"
+#include "core/state/session_figures.hpp"
+#include "ha/monitor/check_statistics.hpp"
+#include "ha/view/cluster_view.hpp"
+#include "ha/view/failover_history.hpp"
+#include "ha/view/refusal.hpp"
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// What an administrator can ask of a cluster, through PCP, REST or the console. Control thread
+/// only. A function returns at once unless it is an awaitable.
+class cluster_operations {
+public:
+    virtual ~cluster_operations() = default;
+
+    virtual const ha::cluster_view_ptr& view() const = 0;
+    /// Lists the sessions and server connections of all workers. Returns nullopt if a worker does
+    /// not answer within ten seconds.
+    virtual runtime::awaitable<std::optional<census>> take_census() = 0;
+
+    virtual const figures_board& figures() const = 0;
+    /// Counts of statements sent to servers, indexed by node id.
+    virtual std::vector<node_counts> counters() const = 0;
+    virtual link_counts count_links() const = 0;
+    /// Returns null if memory_cache_enabled is off.
+    virtual query_cache* cache() const = 0;
+    /// The pinned sessions, oldest first.
+    virtual std::vector<pin_board::pin> pins() const = 0;
+    /// Health check statistics, indexed by node id. The last nodes may be missing.
+    virtual std::vector<ha::check_statistics> check_statistics() const = 0;
+    /// The failover history, oldest first.
+    virtual std::vector<ha::failover_record> failovers() const = 0;
+    virtual ha::failover_totals failover_totals() const = 0;
+
+    /// Lets sessions use a node again, as soon as it answers.
+    virtual runtime::awaitable<ha::outcome> attach(int node) = 0;
+    /// Keeps sessions off a node until it is attached. With `gracefully`, new sessions avoid the
+    /// node, and it is detached when its last connection is closed. If that takes longer than
+    /// recovery_timeout, the node stays attached.
+    virtual runtime::awaitable<ha::outcome> detach(int node, bool gracefully) = 0;
+    /// Makes a standby the primary. If the present primary is up, sessions leave it without an
+    /// error, or nothing changes. `until_left` is the time that open transactions may take.
+    virtual runtime::awaitable<ha::outcome> promote(int node,
+                                                    std::chrono::milliseconds until_left) = 0;
+    /// Rebuilds a node that is down as a copy of the primary, which may take hours. The recovery
+    /// continues if the awaiting task is cancelled.
+    virtual runtime::awaitable<ha::outcome> recover(int node) = 0;
+
+    /// Holds back new transactions of a database until resume(). An empty name means all databases.
+    virtual void pause(const std::string& database) = 0;
+    virtual void resume(const std::string& database) = 0;
+    virtual const paused_databases& paused() const = 0;
+    /// Waits until a paused database has no server connection; in session pooling, until its
+    /// clients have left. Returns false if it is resumed first or `is_wanted` returns false.
+    virtual runtime::awaitable<bool> wait_until_unused(std::string database,
+                                                       std::function<bool()> is_wanted) = 0;
+    /// Closes the server connections of a database as soon as they are idle. An empty name means
+    /// all databases.
+    virtual void reconnect(const std::string& database) = 0;
+    virtual void end_sessions(const std::string& database) = 0;
+};
+
+}  // namespace pgtorii::core
