@@ -28,10 +28,10 @@ void defer_accept(int listener)
     ::setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, sizeof seconds);
 }
 
-/// For a connection that there is no room for at all: PostgreSQL's own words, best effort.
+/// Sends PostgreSQL's error for too many clients, without blocking.
 void refuse(int socket)
 {
-    // The system breaks off a connection that is closed with its client's words unread.
+    // The kernel resets a connection that is closed with unread data.
     std::array<std::byte, 1024> unread;
     [[maybe_unused]] const auto taken = runtime::receive_some(socket, unread);
     protocol::message_buffer words;
@@ -103,7 +103,7 @@ void client_acceptor::hand_over(arrival client)
     }
     const auto limits = client_limits_of(*home_.settings, home_.services.descriptor_count_max,
                                          home_.services.client_count);
-    // Those who have to make room are gone in a moment.
+    // The count includes unauthenticated clients that are about to be closed.
     if (count >= limits.connection_count) {
         refuse(client.socket.get());
         return;

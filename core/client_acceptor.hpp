@@ -23,7 +23,7 @@ public:
                     const std::vector<listening_socket>& sockets);
 
     void open() { task_.start(); }
-    /// No client is accepted any more. Those that have gone to other workers stand in their queues.
+    /// Stops accepting. Clients handed to other workers may still be in those workers' queues.
     void close() { sockets_.clear(); }
 
 private:

@@ -62,10 +62,10 @@ verb verb_of(std::span<char* const> words)
     if (words.empty()) return verb::start;
     const std::string word = words.front();
     if (words.size() > 1) {
-        throw bad_usage{fmt::format("too many arguments: \"{}\" behind \"{}\"", words[1], word)};
+        throw bad_usage{fmt::format("too many arguments: \"{}\" after \"{}\"", words[1], word)};
     }
     if (verb_with_arguments(word))
-        throw bad_usage{fmt::format("\"{}\" must be the first word", word)};
+        throw bad_usage{fmt::format("\"{}\" must be the first argument", word)};
     if (word == "stop") return verb::stop;
     if (word == "check") return verb::check;
     if (word == "reload") return verb::reload;
@@ -197,7 +197,7 @@ command_line parse_command_line(std::span<const char* const> arguments, const su
     if (named == verb::start) return asked;
     if (asked.what != verb::start) {
         throw bad_usage{fmt::format(
-            "\"{}\" does not go with --check-config, --print-sample-config or --print-manual",
+            "\"{}\" cannot be used with --check-config, --print-sample-config or --print-manual",
             rest.front())};
     }
     asked.what = named;

@@ -36,7 +36,7 @@ constexpr unsigned first_inherited = STDERR_FILENO + 1;
     while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
     }
     if (WIFEXITED(status)) ::_exit(WEXITSTATUS(status));
-    std::fprintf(stderr, "FATAL:  the detached process was ended by signal %d (%s)\n",
+    std::fprintf(stderr, "FATAL:  the detached process was terminated by signal %d (%s)\n",
                  WTERMSIG(status), ::strsignal(WTERMSIG(status)));
     ::_exit(exit_fatal);
 }

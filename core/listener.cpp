@@ -258,7 +258,7 @@ std::optional<listen_failure> listening_socket::find_unix_obstacle(const std::st
         if (group.empty()) return std::nullopt;
         const auto id = id_of_group(group);
         if (::geteuid() == 0 || id == ::getegid() || ::group_member(id) != 0) return std::nullopt;
-        return listen_failure{fmt::format("this user is not in group \"{}\"", group),
+        return listen_failure{fmt::format("current user is not a member of group \"{}\"", group),
                               "Correct unix_socket_group."};
     } catch (const listen_failure& wrong) {
         return wrong;

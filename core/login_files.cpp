@@ -60,9 +60,10 @@ std::vector<config::diagnostic> find_unused_login_files(const command_line& call
     std::vector<config::diagnostic> found;
     const auto look_beside = [&](const char* name, const fs::path& used, char option) {
         if (!is_present(directory / name) || is_same_file(directory / name, used)) return;
-        found.push_back({severity::warning, directory / name, 0,
-                         fmt::format("the file is not used: -{} names {}", option, used.string()),
-                         fmt::format("Leave out -{} to use it, or remove it.", option)});
+        found.push_back(
+            {severity::warning, directory / name, 0,
+             fmt::format("file is not used, because -{} specifies {}", option, used.string()),
+             fmt::format("Omit -{} to use the file, or remove the file.", option)});
     };
     look_beside(pcp_file_name, call.pcp_file, 'F');
     if (values.enable_pool_hba) {
@@ -71,8 +72,8 @@ std::vector<config::diagnostic> find_unused_login_files(const command_line& call
         const bool matters =
             is_same_file(call.hba_file.parent_path(), directory) && asks_for_proof(call.hba_file);
         found.push_back({matters ? severity::warning : severity::notice, call.hba_file, 0,
-                         "enable_pool_hba is off: the file does not count",
-                         matters ? "Write enable_pool_hba = on, or remove the file." : ""});
+                         "enable_pool_hba is off, so the file is not used",
+                         matters ? "Set enable_pool_hba = on, or remove the file." : ""});
     }
     return found;
 }

@@ -119,7 +119,7 @@ core::settings_ptr load_again(const core::command_line& call, const config::sett
     const auto fresh = load(call, &running);
     if (!fresh) {
         say(message_level::warning,
-            "the configuration was not reloaded: the running values stay in effect");
+            "configuration was not reloaded: the current values stay in effect");
         return nullptr;
     }
     auto outcome = config::reload(running, *fresh);
@@ -190,8 +190,8 @@ int bear_witness(const core::command_line& call, const core::settings_ptr& value
                  std::optional<core::detachment>& detached)
 {
     if (!values->use_watchdog) {
-        throw pgtorii::ha::watchdog_refusal{"a witness needs a watchdog, and use_watchdog is off",
-                                            "Give it the pgpool.conf of the other nodes."};
+        throw pgtorii::ha::watchdog_refusal{"cannot run as a witness: use_watchdog is off",
+                                            "Use the pgpool.conf of the other watchdog nodes."};
     }
     const auto config = pgtorii::ha::read_watchdog_config(*values, call.config_file.string());
     const auto pid_file = take_place(call, *values);
@@ -263,7 +263,7 @@ int end_with(int code)
 int print_manual(const std::string& name)
 {
     const auto page = pgtorii::admin::manual_page(name);
-    if (!page) throw core::bad_usage{fmt::format("there is no page \"{}\" in the manual", name)};
+    if (!page) throw core::bad_usage{fmt::format("manual page \"{}\" does not exist", name)};
     std::cout << *page;
     return 0;
 }

@@ -12,41 +12,43 @@ namespace {
 
 constexpr call_form forms[] = {
     {"", "[-f FILE] [-F FILE] [-a FILE] [-k FILE] [-n] [-D] [-C] [-d]", "", "start"},
-    {"stop", "[-f FILE] [-m MODE]", "", "end the running pgtorii"},
-    {"reload", "[-f FILE]", "", "read the configuration again"},
+    {"stop", "[-f FILE] [-m MODE]", "", "stop the running pgtorii"},
+    {"reload", "[-f FILE]", "", "reload the configuration files"},
     {"check", "[-f FILE] [-F FILE] [-a FILE] [-k FILE]", "",
-     "ask the servers, too, and tell what will not work"},
-    {"init", "", "[OPTION]... CONNINFO", "write the files for a running cluster (init --help)"},
+     "check the configuration against the running servers"},
+    {"init", "", "[OPTION]... CONNINFO",
+     "create configuration files for a running cluster (init --help)"},
     {"route", "", "--config FILE [OPTION]... [INPUT]...",
-     "tell where statements would go (route --help)"},
-    {"passwd", "", "[OPTION]... [PASSWORD]", "make a password for pool_passwd (passwd --help)"},
-    {"upgrade-config", "", "OLD", "write an old pgpool.conf anew to standard output"},
+     "show how statements would be routed (route --help)"},
+    {"passwd", "", "[OPTION]... [PASSWORD]",
+     "encrypt or hash a password for pool_passwd (passwd --help)"},
+    {"upgrade-config", "", "OLD", "convert an old pgpool.conf and print it"},
     {"import-pgbouncer", "", "[OPTION]... FILE",
-     "make a pgpool.conf of a pgbouncer.ini (import-pgbouncer --help)"},
+     "convert a pgbouncer.ini to a pgpool.conf (import-pgbouncer --help)"},
 };
 
 constexpr option_row options[] = {
-    {'a', "hba-file", "FILE", "rules of who gets in", "pool_hba.conf"},
-    {'f', "config-file", "FILE", "the configuration", "pgpool.conf"},
-    {'F', "pcp-file", "FILE", "users of PCP and their hashes", "pcp.conf"},
-    {'k', "key-file", "FILE", "key of encrypted passwords ($PGPOOLKEYFILE, pool_key, ~/.pgpoolkey)",
-     ""},
+    {'a', "hba-file", "FILE", "client authentication rules", "pool_hba.conf"},
+    {'f', "config-file", "FILE", "main configuration file", "pgpool.conf"},
+    {'F', "pcp-file", "FILE", "PCP users and password hashes", "pcp.conf"},
+    {'k', "key-file", "FILE",
+     "key for encrypted passwords ($PGPOOLKEYFILE, pool_key, ~/.pgpoolkey)", ""},
     {'n', "dont-detach", nullptr, "stay in the foreground, log to standard error", ""},
-    {'D', "discard-status", nullptr, "forget the saved states of the servers", ""},
-    {'C', "clear-oidmaps", nullptr, "forget the query cache's tables (memcached only)", ""},
+    {'D', "discard-status", nullptr, "discard the saved node status", ""},
+    {'C', "clear-oidmaps", nullptr, "clear the query cache's table maps (memcached only)", ""},
     {'d', "debug", nullptr, "log debug messages", ""},
     {'x', "debug-assertions", nullptr, "accepted; internal checks are always on", ""},
-    {'m', "mode", "MODE", "how to stop: smart (default), fast or immediate", ""},
-    {'h', "help", nullptr, "this text", ""},
-    {'v', "version", nullptr, "the version", ""},
+    {'m', "mode", "MODE", "shutdown mode: smart (default), fast or immediate", ""},
+    {'h', "help", nullptr, "show this help", ""},
+    {'v', "version", nullptr, "show the version", ""},
     {option_witness, "witness", nullptr,
-     "only vote in the watchdog: without servers and clients, for a third host", ""},
+     "run as a watchdog witness, which votes but has no backends or clients", ""},
     {option_check_config, "check-config", nullptr,
-     "tell what is wrong in all these files; exit code 1 if they can't be used", ""},
-    {option_print_sample_config, "print-sample-config", nullptr,
-     "write a commented pgpool.conf to standard output", ""},
+     "check the configuration files; exit with 1 if they cannot be used", ""},
+    {option_print_sample_config, "print-sample-config", nullptr, "print a commented pgpool.conf",
+     ""},
     {option_print_manual, "print-manual", "PAGE",
-     "write a page of the manual: pgtorii.1, pgtorii-config.5, parameters.md, completion.bash", ""},
+     "print a manual page: pgtorii.1, pgtorii-config.5, parameters.md, completion.bash", ""},
 };
 
 std::string joined(std::string_view program, const call_form& form)
@@ -74,7 +76,7 @@ std::string usage_text(const std::string& program)
 {
     const auto name = std::filesystem::path{program}.filename().string();
     auto text = fmt::format(
-        "pgtorii {} - one gate in front of a PostgreSQL cluster, in place of Pgpool-II {}\n\n"
+        "pgtorii {} - connection pooler and load balancer for PostgreSQL, replaces Pgpool-II {}\n\n"
         "Usage:\n",
         pgtorii_version, pgpool_version);
     for (const auto& each : forms) {
@@ -90,9 +92,10 @@ std::string usage_text(const std::string& program)
         text += fmt::format("  {}--{:<21} {}{}\n", letter, fmt::format("{}{}", each.name, value),
                             each.meaning, file);
     }
-    text += fmt::format("\nFiles that no option names are taken from beside pgpool.conf.\nOthers "
-                        "are in {} if there is a pgpool.conf, else in {}.\n",
-                        own_directory, configuration_directory);
+    text +=
+        fmt::format("\nFiles without an option are read from the directory of pgpool.conf.\nThe "
+                    "default directory is {} if it has a pgpool.conf, otherwise {}.\n",
+                    own_directory, configuration_directory);
     return text;
 }
 

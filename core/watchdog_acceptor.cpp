@@ -18,10 +18,9 @@ watchdog_acceptor::watchdog_acceptor(runtime::executor home, const ha::watchdog_
         listening_socket::open_tcp(config.listen_addresses, config.listen_port, steady_backlog);
     if (sockets.opened.empty()) {
         const auto* const cause =
-            sockets.failures.empty() ? "it has no address" : sockets.failures.front().what();
-        throw listen_failure{fmt::format("the watchdog can't listen: {}", cause),
-                             "wd_listen_address names this host's own address, if hostnameN is "
-                             "none."};
+            sockets.failures.empty() ? "no address is configured" : sockets.failures.front().what();
+        throw listen_failure{fmt::format("could not listen for watchdog connections: {}", cause),
+                             "Set wd_listen_address if hostnameN is not an address of this host."};
     }
     listeners_ = std::move(sockets.opened);
 }

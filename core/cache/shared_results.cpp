@@ -245,8 +245,8 @@ awaitable<> shared_results::serve()
             is_silent_ = true;
             give_up();
             if (tasks_.is_stopped()) break;
-            log(config::message_level::warning, "memcached does not answer",
-                "Servers answer all reads until it does.");
+            log(config::message_level::warning, "memcached is not responding",
+                "Reads bypass the query cache until it responds.");
             co_await rest_until(clock::now() + rest_after_failure);
         }
     }
@@ -292,7 +292,7 @@ awaitable<bool> shared_results::open()
     const auto found = co_await addresses_.resolve(began + limit);
     if (!found) {
         is_silent_ = true;
-        tell_of_absence("the host name does not resolve");
+        tell_of_absence("could not resolve host name");
         co_return false;
     }
     const auto made = std::make_shared<runtime::control_connection>(control_.get_executor());
@@ -313,7 +313,7 @@ awaitable<bool> shared_results::open()
     const bool is_answered = co_await ask(first);
     if (made->is_late()) is_silent_ = true;
     is_reachable_ = is_answered && connection_;
-    if (!is_reachable()) tell_of_absence("it does not answer");
+    if (!is_reachable()) tell_of_absence("no response");
     co_return is_reachable();
 }
 
@@ -324,7 +324,7 @@ void shared_results::tell_of_absence(std::string_view why)
     quiet_until_ = now + absence_reminder;
     log(config::message_level::warning,
         fmt::format("could not connect to memcached on \"{}:{}\": {}", hostname_, port_, why),
-        "Servers answer all reads until there is a connection.");
+        "Reads bypass the query cache until the connection is established.");
 }
 
 /// Sends all at once and takes their answers in order. False: the connection is of no use any more,

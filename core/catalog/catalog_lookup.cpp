@@ -90,7 +90,7 @@ task<> catalog_lookup::run()
     } catch (const std::exception& thrown) {
         runtime::log::write(
             config::message_level::error, {},
-            {.message = "a catalog look-up ended by an internal error", .detail = thrown.what()});
+            {.message = "catalog lookup failed with an internal error", .detail = thrown.what()});
         outcome = look_up_failure::no_server;
     }
     deadline_.disarm();
@@ -229,8 +229,7 @@ catalog_lookup::failure catalog_lookup::on_message(const protocol::message_view&
                 {.process_kind = "CHILD",
                  .user = order_.pool->user,
                  .database = order_.pool->database},
-                {.message = fmt::format("server {} did not answer a question about its catalog",
-                                        order_.node),
+                {.message = fmt::format("catalog lookup failed on node {}", order_.node),
                  .detail = text});
         }
         return said.is_fatal() ? look_up_failure::no_server : look_up_failure::refused_text;

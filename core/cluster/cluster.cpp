@@ -194,12 +194,13 @@ void cluster::publish_view()
         const auto& before = id < view_->nodes.size() ? view_->nodes[id] : node;
         if (node.id == view->primary)
             is_other_server = node.generation_min != before.generation_min;
-        // One that is ending waits for those who are still there.
+        // A server that is shutting down waits for its connections to close.
         if (!node.is_valid() || node.is_closed || node.generation != before.generation)
             pool_.drop_node(node.id);
         check_budget(node);
     }
-    // What the last primary alone had is lost. Its sessions may have read it until they are told.
+    // Commits that only the old primary had are lost. Sessions may cache them until their worker
+    // receives this view, so each worker invalidates the cache again.
     const bool is_another = cache_ && (view_->primary != view->primary || is_other_server);
     if (is_another) cache_->forget_all();
     view_ = view;

@@ -39,7 +39,7 @@ awaitable<ha::outcome> cluster::drain(int node)
     const auto until = clock::now() + settings_->recovery_timeout;
     runtime::timer pause{process_.control.get_executor()};
     for (;;) {
-        pool_.drop_node(node);  // what sessions have given back since
+        pool_.drop_node(node);  // connections released since the last pass
         if (pool_.link_count(node) == 0) co_return std::nullopt;
         on_each_context([node](cluster_context& context) {
             context.evict_idle_sessions(node, node_wait::connections);
@@ -47,7 +47,7 @@ awaitable<ha::outcome> cluster::drain(int node)
         if (clock::now() >= until) {
             co_return ha::refusal{
                 .message = fmt::format("node {} was not detached", node),
-                .detail = "sessions still have connections to it after recovery_timeout"};
+                .detail = "Sessions still have connections to it after recovery_timeout."};
         }
         pause.expires_after(poll_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
@@ -67,7 +67,7 @@ awaitable<ha::outcome> cluster::detach(int node, bool gracefully)
             monitor_->restrict(node, none);
         co_return refused;
     }
-    // It holds here at once, and on the other nodes of the watchdog when there is a quorum.
+    // The detach applies here at once, and on the other watchdog nodes when there is a quorum.
     monitor_->restrict(node, detached);
     process_.tasks.spawn([this, node] { return detach_for_all(node); });
     const auto until = clock::now() + settling_limit;
@@ -160,7 +160,7 @@ awaitable<bool> cluster::wait_until_unused(std::string database, std::function<b
     runtime::timer look{process_.control.get_executor()};
     for (;;) {
         if (!paused_ || !paused_->contains(database) || !is_wanted()) co_return false;
-        // What was given back since.
+        // Closes the connections released since the last pass.
         pool_.drop_parked(database);
         on_each_context([database](cluster_context& context) {
             context.idle.drop_if([&database](const server_link& link) {
@@ -200,8 +200,8 @@ void cluster::end_sessions(const std::string& database)
     on_each_context([database](cluster_context& context) { context.end_sessions_of(database); });
 }
 
-/// An administrator may ask for something right after he has stopped a server: waits until it is
-/// known what has become of it, and another one has taken its place.
+/// Waits until the state of every node is known and no failover is running. A command may arrive
+/// right after the administrator has stopped a server.
 awaitable<> cluster::settle()
 {
     const auto until = clock::now() + settling_limit;
@@ -240,8 +240,9 @@ awaitable<ha::outcome> cluster::promote(int node, std::chrono::milliseconds unti
     co_return co_await decide(wanted);
 }
 
-/// For a switchover, after a view that lets no transaction begin there. Each worker has that view
-/// before it is asked for its sessions; and what they send after that goes by it (see link_for).
+/// Waits, in a switchover, until no session is bound to the node. Returns why not, or an empty
+/// string. The view already admits no new transaction there, and each worker receives that view
+/// before it is asked for its sessions.
 awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
     const auto until = clock::now() + limit;
@@ -255,8 +256,8 @@ awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseco
             context.evict_idle_sessions(node, node_wait::transactions);
         });
         if (clock::now() >= until) {
-            co_return fmt::format("session {} of user \"{}\" from {} keeps node {}: {}", found->pid,
-                                  found->user, found->client_host, node,
+            co_return fmt::format("session {} of user \"{}\" from {} is still using node {}: {}",
+                                  found->pid, found->user, found->client_host, node,
                                   found->bound_by.empty() ? "a statement" : found->bound_by);
         }
         pause.expires_after(short_poll_period);

@@ -71,25 +71,25 @@ std::optional<budget_shortage> find_budget_shortage(const config::settings& sett
     const auto wanted = (is_listed ? *listed : link_count) + own_count;
     if (wanted <= node.connection_count_max) return std::nullopt;
     budget_shortage found;
-    found.message = fmt::format("node {} lets in {} connections, and up to {} may be opened to it",
+    found.message = fmt::format("node {} accepts {} connections, but pgtorii may open up to {}",
                                 node.id, node.connection_count_max, wanted);
     const auto of_clients =
         is_listed ? fmt::format("node_connection_limit_list allows {} for clients", *listed)
                   : fmt::format("num_init_children * max_pool = {} * {} = {} for clients",
                                 settings.num_init_children, pool_count, link_count);
-    found.detail = fmt::format("{}, and {} for pgtorii itself; the server's max_connections less "
-                               "what it keeps for superusers is {}.",
+    found.detail = fmt::format("{}, and {} for pgtorii itself; the server's max_connections minus "
+                               "its reserved connections is {}.",
                                of_clients, own_count, node.connection_count_max);
     if (settings.max_client_connections > 0) {
         found.detail += fmt::format(" At most {} clients may connect (max_client_connections).",
                                     settings.max_client_connections);
     }
     found.hint =
-        is_listed ? "Raise max_connections there, or lower the limit in "
-                    "node_connection_limit_list: clients beyond it wait in order."
-                  : "Raise max_connections there, or lower num_init_children or max_pool, or give "
-                    "this node a limit in node_connection_limit_list: clients beyond it wait in "
-                    "order.";
+        is_listed
+            ? "Raise max_connections on the server, or lower the limit in "
+              "node_connection_limit_list. Clients over the limit are queued."
+            : "Raise max_connections on the server, lower num_init_children or max_pool, or give "
+              "this node a limit in node_connection_limit_list. Clients over the limit are queued.";
     return found;
 }
 

@@ -84,13 +84,15 @@ void link_login::feed(std::span<const std::byte> received)
 link_login::step link_login::next()
 {
     answer_.wipe();
-    if (received_bytes_ > message_bytes_max) return fail("the server says too much during login");
+    if (received_bytes_ > message_bytes_max)
+        return fail(fmt::format("server sent more than {} bytes during connection startup",
+                                message_bytes_max));
     for (;;) {
         const auto rest = std::span<const std::byte>{received_}.subspan(used_);
         const auto header = protocol::peek_header(rest);
         if (!header) return step::need_more;
         if (protocol::check_server_header(*header) || header->total() > message_bytes_max) {
-            return fail("the server sent a malformed message");
+            return fail("server sent a malformed message");
         }
         if (rest.size() < header->total()) return step::need_more;
         message_ = rest.first(header->total());
@@ -142,14 +144,14 @@ link_login::step link_login::on_message(char type)
         return on_ready();
     default: break;
     }
-    return fail("the server sent an unexpected message during login");
+    return fail("server sent an unexpected message during connection startup");
 }
 
 link_login::step link_login::on_ready()
 {
     // Nothing may follow that nobody has asked for, nor may it be ready before it has read all.
     if (used_ != received_.size() || !link_.output.is_empty())
-        return fail("the server sent more than was asked for");
+        return fail("server sent unrequested data during connection startup");
     if (!is_trigger_told_ && may_have_login_trigger(link_)) {
         if (question_count_ < trigger_questions.size()) {
             answer_.query(trigger_questions[question_count_++]);
@@ -194,17 +196,18 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
     case 'N':
     case 'A': return step::need_more;
     case 'Z': return on_ready();
-    default: return fail("the server sent an unexpected message during login");
+    default: return fail("server sent an unexpected message during connection startup");
     }
 }
 
 link_login::step link_login::on_challenge(std::span<const std::byte> body)
 {
     const auto asked = protocol::read_authentication(body);
-    if (!asked) return fail("the server sent a malformed message");
+    if (!asked) return fail("server sent a malformed message");
     using code = protocol::authentication_code;
     if (asked->is(code::ok)) {
-        if (!proof_.may_end()) return fail("the server has not proven its identity");
+        if (!proof_.may_end())
+            return fail("server accepted the connection without completing SCRAM authentication");
         link_.is_authenticated = true;  // our welcome has an AuthenticationOk of its own
         return step::need_more;
     }
@@ -220,9 +223,7 @@ link_login::step link_login::prove(const protocol::authentication_message& asked
 {
     const auto made = link_.home()->credential->answer(proof_, asked, user_, answer_);
     using proof_step = protocol::login_proof::step;
-    if (!made)
-        return fail("the server's part of the password exchange is wrong: " +
-                    made.error().message());
+    if (!made) return fail("invalid authentication message from server: " + made.error().message());
     switch (*made) {
     case proof_step::answered:
         outcome_.is_proven = true;
@@ -235,7 +236,7 @@ link_login::step link_login::prove(const protocol::authentication_message& asked
 
 link_login::step link_login::on_keys(const result<protocol::scram_client_keys>& keys)
 {
-    if (!keys) return fail("no keys could be derived: " + keys.error().message());
+    if (!keys) return fail("could not derive SCRAM keys: " + keys.error().message());
     if (const auto failure = proof_.on_keys(*keys, answer_)) return fail(failure.message());
     return step::answer;
 }
@@ -254,7 +255,7 @@ link_login::step link_login::on_unprovable(const protocol::authentication_messag
     }
     const auto* const method = *outcome_.asked == challenge::scram ? "SCRAM"
                                : *outcome_.asked == challenge::md5 ? "md5"
-                                                                   : "a password in clear text";
+                                                                   : "a clear text password";
     outcome_.error.message = fmt::format("failed to authenticate with backend using {}", method);
     outcome_.error.detail =
         fmt::format("valid password not found for user \"{}\" and server {}", user_, link_.node());

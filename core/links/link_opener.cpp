@@ -43,8 +43,8 @@ void link_opener::note_login()
         config::message_level::log,
         {.process_kind = "CHILD", .user = of.user, .database = of.database},
         {.message = fmt::format("database \"{}\" has a login event trigger", of.database),
-         .detail = fmt::format("Each session of user \"{}\" keeps server connections of its own, "
-                               "and does not use the query cache.",
+         .detail = fmt::format("Each session of user \"{}\" keeps its own server connections and "
+                               "does not use the query cache.",
                                of.user)});
 }
 

@@ -19,7 +19,7 @@ std::string fingerprint_of(credential::kind what, std::string_view text)
     static const auto key = [] {
         std::array<unsigned char, 32> made{};
         if (RAND_bytes(made.data(), static_cast<int>(made.size())) != 1)
-            throw std::runtime_error{"no random numbers to be had"};
+            throw std::runtime_error{"could not generate random numbers"};
         return made;
     }();
     std::string message{static_cast<char>(what)};
@@ -30,7 +30,7 @@ std::string fingerprint_of(credential::kind what, std::string_view text)
                                     reinterpret_cast<const unsigned char*>(message.data()),
                                     message.size(), made.data(), &length);
     config::wipe(message);
-    if (!done) throw std::runtime_error{"the cryptographic library refuses HMAC-SHA-256"};
+    if (!done) throw std::runtime_error{"could not compute HMAC-SHA-256"};
     return {reinterpret_cast<const char*>(made.data()), length};
 }
 

@@ -124,7 +124,8 @@ public:
     {
         LDAP* opened = nullptr;
         const auto urls = urls_of(options);
-        check(::ldap_initialize(&opened, urls.c_str()), fmt::format("{} is no server", urls));
+        check(::ldap_initialize(&opened, urls.c_str()),
+              fmt::format("could not initialize LDAP for \"{}\"", urls));
         connection_.reset(opened);
         const int version = LDAP_VERSION3;
         set(LDAP_OPT_PROTOCOL_VERSION, &version);
@@ -133,7 +134,7 @@ public:
         set(LDAP_OPT_REFERRALS, LDAP_OPT_OFF);
         set(LDAP_OPT_CONNECT_CB, reading_.callbacks());
         if (options.starts_tls)
-            check(::ldap_start_tls_s(opened, nullptr, nullptr), "TLS could not be started");
+            check(::ldap_start_tls_s(opened, nullptr, nullptr), "could not start LDAP TLS session");
     }
 
     void log_in(const std::string& name, std::string_view password)
@@ -157,15 +158,16 @@ public:
             ::ldap_search_ext_s(connection_.get(), base.c_str(), scope_of(scope), filter.c_str(),
                                 attributes, 0, nullptr, nullptr, &limit_, entries_max, &answer);
         const std::unique_ptr<LDAPMessage, int (*)(LDAPMessage*)> found{answer, &::ldap_msgfree};
-        const auto what = fmt::format("the search for \"{}\" in \"{}\"", filter, base);
+        const auto what = fmt::format("LDAP search for \"{}\" in \"{}\"", filter, base);
         if (status != LDAP_SIZELIMIT_EXCEEDED) check(status, what + " failed");
         const int count = ::ldap_count_entries(connection_.get(), found.get());
         if (count != 1)
-            throw refusal{fmt::format("{} found {}", what, count < 1 ? "none" : "many")};
+            throw refusal{
+                fmt::format("{} found {}", what, count < 1 ? "no entry" : "more than one entry")};
         const std::unique_ptr<char, void (*)(void*)> name{
             ::ldap_get_dn(connection_.get(), ::ldap_first_entry(connection_.get(), found.get())),
             &::ldap_memfree};
-        if (!name) throw refusal{what + " found an entry without a name"};
+        if (!name) throw refusal{what + " found an entry without a DN"};
         return name.get();
     }
 
@@ -182,7 +184,7 @@ private:
 
     void set(int option, const void* value)
     {
-        check(::ldap_set_option(connection_.get(), option, value), "an option was refused");
+        check(::ldap_set_option(connection_.get(), option, value), "could not set LDAP option");
     }
 
     void check(int status, const std::string& what)

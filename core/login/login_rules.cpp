@@ -48,7 +48,7 @@ std::string make_installation_secret(const config::settings& settings, const log
         static const auto drawn = [] {
             std::string made(id_bytes, '\0');
             if (RAND_bytes(reinterpret_cast<unsigned char*>(made.data()), id_bytes) != 1)
-                throw std::runtime_error{"no random numbers to be had"};
+                throw std::runtime_error{"could not generate random numbers"};
             return made;
         }();
         id = drawn;
@@ -267,7 +267,7 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
                          config::in_quotes(user)),
              lacks_key ? "Verify that the pool key exists: -k, PGPOOLKEYFILE, pool_key beside "
                          "pgpool.conf, or ~/.pgpoolkey."
-                       : "It was not made with this pool key."});
+                       : "The password was not encrypted with this pool key."});
     }
     made->iteration_count = usual_iteration_count(*made);
     if (is_sound && passwords.is_sound) outcome.rules = std::move(made);

@@ -164,8 +164,8 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
         if (!co_await converse(with)) co_return nullptr;
         if (talk.is_refused()) {
             facts->is_whole = false;
-            log_look_up(config::message_level::warning, "auth_query was refused by the server",
-                        "Every user whom pool_passwd does not know is turned away.");
+            log_look_up(config::message_level::warning, "auth_query failed on the server",
+                        "Users that are not in pool_passwd are rejected.");
         } else if (talk.secret()) {
             facts->credential = credential::of_stored(talk.secret()->view());
         }
@@ -225,7 +225,7 @@ awaitable<bool> user_directory::open_channel_to(int node)
         if (channel_ != made) co_return false;
         co_return is_open;
     }
-    log_look_up(config::message_level::warning, "the server that knows the users can't be reached",
+    log_look_up(config::message_level::warning, "could not connect to server for user lookup",
                 fmt::format("Server {}: {}", node, failure.message()));
     if (channel_ == made) close_channel();
     co_return false;
@@ -239,7 +239,7 @@ awaitable<bool> user_directory::converse(channel_ptr with)
     with->connection->limit_to(clock::time_point::max());
     if (!failure) failure = with->talk.failure();
     if (!failure) co_return true;
-    log_look_up(config::message_level::warning, "a user could not be looked up", failure.message());
+    log_look_up(config::message_level::warning, "could not look up user", failure.message());
     if (with == channel_) close_channel();
     co_return false;
 }

@@ -50,7 +50,7 @@ pid_file_failure failure(std::string_view what, const std::filesystem::path& pat
     std::string hint;
     if (cause == ENOENT) {
         hint = fmt::format(
-            "Make the directory \"{}\", or set \"pid_file_name\" to a file in another one.",
+            "Create the directory \"{}\", or set \"pid_file_name\" to a file in another directory.",
             directory);
     } else if (cause == EACCES || cause == EROFS || cause == EPERM) {
         hint = fmt::format("Make \"{}\" writable for this user, or set \"pid_file_name\" to a file "

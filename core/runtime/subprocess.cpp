@@ -236,8 +236,8 @@ awaitable<shell_outcome> run_shell(executor home, shell_command command)
 std::string shell_outcome::text_of_failure() const
 {
     if (failure) return failure.message();
-    if (is_late) return "no end within its time limit";
-    if (signal_number != 0) return fmt::format("ended by signal {}", signal_number);
+    if (is_late) return "timed out";
+    if (signal_number != 0) return fmt::format("terminated by signal {}", signal_number);
     return fmt::format("exit code {}", exit_code);
 }
 

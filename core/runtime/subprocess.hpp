@@ -26,7 +26,7 @@ struct shell_outcome {
     std::string output;           ///< Its standard output.
 
     bool succeeded() const { return !failure && !is_late && exit_code == 0; }
-    /// What went wrong, for a log line: "exit code 3", "no end within its time limit".
+    /// What went wrong, for a log line: "exit code 3", "timed out".
     std::string text_of_failure() const;
 };
 

@@ -28,7 +28,7 @@ std::string text_of(const std::exception_ptr& failure, bool is_stopped)
     } catch (const std::exception& thrown) {
         return thrown.what();
     } catch (...) {
-        return "an exception of unknown type";
+        return "unknown exception";
     }
 }
 
@@ -53,7 +53,7 @@ void task_group::on_end(task_list::iterator task, const std::exception_ptr& fail
         const auto text = text_of(failure, is_stopped_);
         if (!text.empty()) {
             ++failure_count_;
-            const auto message = "an exception left a background task: " + text;
+            const auto message = "unhandled exception in background task: " + text;
             log::entry line{.message = message};
             log::write(config::message_level::error, {}, line);
         }

@@ -181,7 +181,7 @@ void set_key_exchange(SSL_CTX* context, const config::settings& values)
     log::write(config::message_level::warning, {},
                {.message = fmt::format("could not load DH parameters file \"{}\": {}", path,
                                        take_reason()),
-                .detail = "The parameters that are built in take their place."});
+                .detail = "The built-in parameters are used instead."});
 }
 
 tls_context_ptr make_for_clients(const config::settings& values, const std::string& passphrase)
@@ -240,9 +240,9 @@ void set_server_verification(SSL_CTX* context, const config::settings& values, s
         load_authorities(context, path_of(values, values.ssl_ca_cert),
                          path_of(values, values.ssl_ca_cert_dir));
     } else if (mode >= server_tls::verify_ca) {
-        throw tls_failure{"backend_ssl_mode asks for verified servers, and there is no root "
-                          "certificate to verify them by",
-                          "Set backend_ssl_ca_cert."};
+        throw tls_failure{
+            "backend_ssl_mode requires server verification, but no root certificate is configured",
+            "Set backend_ssl_ca_cert."};
     } else {
         return;
     }
@@ -267,7 +267,7 @@ tls_context_ptr make_for_servers(const config::settings& values, const std::stri
     SSL_CTX_set_default_read_buffer_len(context, server_read_bytes);
     // Zero means success here, for once.
     must(SSL_CTX_set_alpn_protos(context, protocol_names.data(), protocol_names.size()) == 0,
-         "could not set the protocol's name");
+         "could not set ALPN protocol name");
     return std::make_shared<const tls_context>(context, mode);
 }
 
@@ -284,7 +284,7 @@ tls_context_ptr make_for_members(const config::settings& values, const std::stri
     load_revocations(context, path_of(values, values.ssl_crl_file));
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
     must(SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) == 1,
-         "could not set the purpose of certificates");
+         "could not set certificate purpose");
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
     SSL_CTX_set_num_tickets(context, 0);
     return std::make_shared<const tls_context>(context);

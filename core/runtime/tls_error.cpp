@@ -21,7 +21,7 @@ public:
         case tls_errc::answer_unknown: return "received invalid response to SSL negotiation";
         case tls_errc::data_unencrypted: return "received unencrypted data after SSL response";
         }
-        return "unknown error of TLS";
+        return "unknown SSL error";
     }
 };
 

@@ -49,7 +49,7 @@ inline protocol::pg_error error_of_loss(const loss_situation& now, int node)
     if (now.may_be_committed && now.is_main) {
         told.sqlstate = "08007";
         told.detail =
-            "The statement was sent, and whether its transaction was committed is not known.";
+            "The statement was sent, but it is not known whether its transaction was committed.";
         told.hint = {};
     } else if (loss_of(now) == loss::failed) {
         told.sqlstate = "08006";

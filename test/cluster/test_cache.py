@@ -256,7 +256,7 @@ def test_a_memcached_that_is_slow_or_gone_holds_nobody_up(cluster):
         with harness.stalled(process.pid):
             assert client.query(ITEMS).rows == wanted
             assert client.query("UPDATE parent SET id = id").error is None
-            assert gate.log.wait_for("memcached does not answer")
+            assert gate.log.wait_for("memcached is not responding")
             assert client.query(ITEMS).rows == wanted
         warm(client, ITEMS, gate)
         harness.kill_tree(process)

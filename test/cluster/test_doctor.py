@@ -110,7 +110,7 @@ def test_secrets_that_do_not_log_in(cluster):
 
 def test_sums_of_connections(cluster):
     doctor = Doctor(cluster.primary, num_init_children=50, max_pool=4)
-    doctor.has_one("lets in 97 connections", "50 * 4 = 200", "Set num_init_children = 23.")
+    doctor.has_one("accepts 97 connections", "50 * 4 = 200", "Set num_init_children = 23.")
     assert "1 warnings" in doctor.summary
 
 

@@ -207,7 +207,7 @@ def test_rules_beside_the_configuration_count_and_are_named(cluster):
     with user.served() as log:
         assert "password authentication failed" in user.refusal(password="wrong")
         assert f"authentication uses {', '.join(names)}" in log.since()
-    unused = f"{names[0]}: warning: the file is not used: -a names {user.home}/other.conf"
+    unused = f"{names[0]}: warning: file is not used, because -a specifies {user.home}/other.conf"
     assert unused in user.run("pgtorii check -f pgpool.conf -a other.conf")
     with user.served("pgtorii -n -f pgpool.conf -a other.conf") as log:
         assert unused in log.since()

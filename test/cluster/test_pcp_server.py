@@ -164,7 +164,7 @@ def test_a_graceful_detach_cuts_nobody_off(cluster):
         busy.query("BEGIN")
         assert busy.query(PORT).one == standby
         assert pcp.ask("d", "1") == error("node 1 was not detached",
-                                          "sessions still have connections to it after recovery_timeout")
+                                          "Sessions still have connections to it after recovery_timeout.")
         harness.wait_until(lambda: gate.one(PORT) == int(standby), "it serves as before")
         pcp.send(packet("d", "1"))
         harness.wait_until(lambda: idle.query(PORT).one == primary, "who has nothing there leaves it")

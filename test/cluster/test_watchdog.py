@@ -349,7 +349,7 @@ def test_a_switchover_that_fails_lets_all_write_again():
             with leader.session() as busy, pcp.Pcp(trio.others(leader)[0].pcp_port) as administrator:
                 busy.run("CREATE TEMPORARY TABLE own ()")
                 letter, texts = administrator.log_in().ask("J", "1")
-                assert letter == "E" and "keeps node 0" in " ".join(texts), texts
+                assert letter == "E" and "is still using node 0" in " ".join(texts), texts
                 for gate in trio.gates:
                     writes(gate, 2)
                 busy.run("DROP TABLE own")

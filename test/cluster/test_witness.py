@@ -77,7 +77,7 @@ def test_a_witness_answers_administrators(cluster):
             assert asker.log_in().ask("L") == ("l", ["CommandComplete", "0"])
             assert asker.ask("N") == ("n", ["CommandComplete", "0"])
             refusals = {"C": "is a witness", "D": "is a witness", "d": "is a witness", "O": "is a witness",
-                        "J": "node id 0 is not valid", "H": "invalid node id"}
+                        "J": "node id 0 is not valid", "H": "node ID 0 does not exist"}
             for command, reason in refusals.items():
                 letter, texts = asker.ask(command, "0")
                 assert letter == "E" and reason in " ".join(texts), (command, texts)
@@ -92,7 +92,7 @@ def test_a_witness_needs_a_watchdog(cluster):
         gate.stop()
         ended = subprocess.run([gate.program, "-n", "--witness", "-f", gate.conf], capture_output=True, text=True,
                                timeout=harness.WAIT_LIMIT)
-        assert ended.returncode == 3 and "a witness needs a watchdog" in ended.stderr, ended
+        assert ended.returncode == 3 and "cannot run as a witness: use_watchdog is off" in ended.stderr, ended
 
 
 def test_the_last_of_two_with_the_witness_replaces_the_primary():

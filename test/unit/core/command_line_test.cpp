@@ -122,7 +122,7 @@ TEST_CASE("Our own verbs are options")
     CHECK(parse({"--check-config", "-f", "x"}).what == verb::check_config);
     CHECK(parse({"-f", "x", "--check-config"}).config_file == "/here/x");
     CHECK(parse({"--print-sample-config"}).what == verb::print_sample_config);
-    CHECK(complaint({"--check-config", "stop"}) == "\"stop\" does not go with --check-config, "
+    CHECK(complaint({"--check-config", "stop"}) == "\"stop\" cannot be used with --check-config, "
                                                    "--print-sample-config or --print-manual");
 }
 
@@ -130,7 +130,7 @@ TEST_CASE("A call that makes no sense names what is wrong")
 {
     CHECK(complaint({"start"}) == "unknown command \"start\"");
     CHECK(complaint({""}) == "unknown command \"\"");
-    CHECK(complaint({"stop", "reload"}) == "too many arguments: \"reload\" behind \"stop\"");
+    CHECK(complaint({"stop", "reload"}) == "too many arguments: \"reload\" after \"stop\"");
     CHECK(complaint({"-Z"}) == "unknown, ambiguous or misused option \"-Z\"");
     CHECK(complaint({"--debug-assertions", "-nZ"}) ==
           "unknown, ambiguous or misused option \"-Z\"");
@@ -179,6 +179,6 @@ TEST_CASE("route is a verb only as the first word, and what follows is its own")
     CHECK(parse({"import-pgbouncer", "old"}).what == verb::import_pgbouncer);
     CHECK(parse({"passwd", "-m", "x"}).verb_arguments == std::vector<std::string>{"-m", "x"});
     CHECK(parse({"route"}).verb_arguments.empty());
-    CHECK(complaint({"-f", "x", "route"}) == "\"route\" must be the first word");
+    CHECK(complaint({"-f", "x", "route"}) == "\"route\" must be the first argument");
     CHECK(complaint({"stop", "route"}) != "");
 }

@@ -99,7 +99,7 @@ TEST_CASE("A child that dies before it is ready is told about")
     REQUIRE(WIFEXITED(status));
     CHECK(WEXITSTATUS(status) == 3);
     CHECK(test::read_file(place / "errors")
-              .starts_with("FATAL:  the detached process was ended by signal 9"));
+              .starts_with("FATAL:  the detached process was terminated by signal 9"));
 }
 
 TEST_CASE("Signals have Pgpool-II's meaning")

@@ -210,7 +210,7 @@ TEST_CASE("More connections than a server lets in, and how many would fit")
     world here{"num_init_children = 32\nmax_pool = 4\n"};
     here.told(1).connection_count_max = 200;
     CHECK_THAT(here.findings(),
-               Catch::StartsWith("node 0 (db0:5432): warning: node 0 lets in 97 connections") &&
+               Catch::StartsWith("node 0 (db0:5432): warning: node 0 accepts 97 connections") &&
                    Catch::Contains("hint: Set num_init_children = 23. Alternatively: ") &&
                    !Catch::Contains("node 1"));
 }

@@ -30,7 +30,7 @@ TEST_CASE("A server that lets in fewer connections than may be opened is told of
     CHECK_FALSE(shortage(32, 4, 132));
     const auto found = shortage(32, 4, 131);
     REQUIRE(found);
-    CHECK(found->message == "node 1 lets in 131 connections, and up to 132 may be opened to it");
+    CHECK(found->message == "node 1 accepts 131 connections, but pgtorii may open up to 132");
     CHECK(found->detail.find("32 * 4 = 128 for clients, and 4 for pgtorii itself") !=
           std::string::npos);
     CHECK(found->detail.find("max_client_connections") == std::string::npos);
@@ -44,7 +44,7 @@ TEST_CASE("A limit of the node's own is what is held against the server's")
     CHECK_FALSE(shortage(32, 4, 52, 0, {"0:500", "1:50"}));
     const auto found = shortage(32, 4, 51, 0, {"0:500", "1:50"});
     REQUIRE(found);
-    CHECK(found->message == "node 1 lets in 51 connections, and up to 52 may be opened to it");
+    CHECK(found->message == "node 1 accepts 51 connections, but pgtorii may open up to 52");
     CHECK(found->detail.find("node_connection_limit_list allows 50 for clients, and 2 for") == 0);
     CHECK(found->hint.find("lower the limit in node_connection_limit_list") != std::string::npos);
     // One that is above the product changes nothing.

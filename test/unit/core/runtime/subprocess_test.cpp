@@ -58,7 +58,7 @@ TEST_CASE("A command's output and exit code are told")
     CHECK(outcome_of("/no/such/program 2>/dev/null").exit_code == 127);
     const auto killed = outcome_of("kill -TERM $$");
     CHECK(killed.signal_number == SIGTERM);
-    CHECK(killed.text_of_failure() == "ended by signal 15");
+    CHECK(killed.text_of_failure() == "terminated by signal 15");
 }
 
 TEST_CASE("A command has no input, no descriptor of ours, and signals as they were")
@@ -102,7 +102,7 @@ TEST_CASE("A late command is killed with all its children")
     const auto outcome = outcome_of("sleep 300 & echo $!; wait", 200ms);
     CHECK(outcome.is_late);
     CHECK_FALSE(outcome.succeeded());
-    CHECK(outcome.text_of_failure() == "no end within its time limit");
+    CHECK(outcome.text_of_failure() == "timed out");
     const auto child = std::stoi(outcome.output);
     for (int i = 0; i < 500 && is_there(child); ++i) ::usleep(10'000);
     CHECK_FALSE(is_there(child));

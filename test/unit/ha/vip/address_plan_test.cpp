@@ -289,7 +289,7 @@ TEST_CASE("An escalation goes on without a command that hangs")
     here.lead(1s);
     CHECK(here.has_address());
     CHECK(here.logs("wd_escalation_command has not finished yet"));
-    here.ends("escalate", "no end within its time limit");
+    here.ends("escalate", "timed out");
     CHECK(here.logs("watchdog escalation command exit abnormally"));
 }
 
