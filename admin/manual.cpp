@@ -73,10 +73,10 @@ std::string program_page()
         text += "\n";
     }
     text += ".fi\n.SH DESCRIPTION\n"
-            "pgtorii stands in front of a PostgreSQL cluster. Applications connect to it as if to "
-            "one server: it sends writes to the primary and reads to standbys, pools connections, "
-            "and follows or makes a new primary. It takes the command line, the configuration and "
-            "the PCP commands of Pgpool\\-II.\n";
+            "pgtorii is a proxy for a PostgreSQL cluster. Applications connect to it as if it were "
+            "a single server. It sends writes to the primary and reads to standbys, pools "
+            "connections, and performs or follows failovers. It accepts the command line, the "
+            "configuration files and the PCP commands of Pgpool\\-II.\n";
     for (const auto& each : core::call_forms()) {
         if (each.verb.empty()) continue;
         text += fmt::format(".TP\n\\fB{}\\fR\n{}\n", roff(each.verb), roff(each.meaning));
@@ -85,12 +85,13 @@ std::string program_page()
     text += help_section("INIT", init_help);
     text += help_section("ROUTE", route::options_help);
     text += help_section("PASSWD", passwd::verb_dialect.help);
-    text += ".SH FILES\n.TP\n/etc/pgtorii/pgpool.conf\nthe configuration; without this file, "
-            "/etc/pgpool2/pgpool.conf\n.TP\n/usr/share/doc/pgtorii\nthe manual\n"
-            ".SH SIGNALS\nSIGHUP reads the configuration again. SIGTERM stops when the last client "
-            "has left, SIGINT waits for open transactions up to shutdown_timeout, SIGQUIT stops at "
-            "once.\n"
-            ".SH SEE ALSO\n.BR pgtorii\\-config (5)\n";
+    text +=
+        ".SH FILES\n.TP\n/etc/pgtorii/pgpool.conf\nthe configuration file; if it does not exist, "
+        "/etc/pgpool2/pgpool.conf\n.TP\n/usr/share/doc/pgtorii\nthe manual\n"
+        ".SH SIGNALS\nSIGHUP reloads the configuration. SIGTERM stops pgtorii after the last "
+        "client has disconnected. SIGINT waits up to shutdown_timeout for open transactions. "
+        "SIGQUIT stops it immediately.\n"
+        ".SH SEE ALSO\n.BR pgtorii\\-config (5)\n";
     return text;
 }
 
@@ -98,8 +99,9 @@ std::string config_page()
 {
     std::string text =
         title("PGTORII\\-CONFIG", 5) +
-        ".SH NAME\npgtorii\\-config \\- parameters of pgpool.conf\n.SH DESCRIPTION\nA line is "
-        "\\fIname\\fR = \\fIvalue\\fR. Texts stand in single quotes. A # begins a comment. "
+        ".SH NAME\npgtorii\\-config \\- parameters of pgpool.conf\n.SH DESCRIPTION\nEach line has "
+        "the form "
+        "\\fIname\\fR = \\fIvalue\\fR. Put strings in single quotes. A # begins a comment. "
         "\\fBpgtorii \\-\\-print\\-sample\\-config\\fR writes a file with all parameters.\n";
     for (const auto& part : config::sections()) {
         text += fmt::format(".SH {}\n", roff(part.name));
@@ -141,13 +143,18 @@ std::string parameters_page()
 {
     std::string text = R"(# Parameters
 
-Each parameter of `pgpool.conf` with its default. `pgtorii --print-sample-config` writes the same as a file to edit, and
-`PGPOOL SHOW name` tells the value that counts. A number without a unit has the one that is named here. A name that ends in
-0 is written once for each server or host, with its number. Parameters in the last section are pgtorii's own.
+This page lists every parameter of `pgpool.conf` with its default value. `pgtorii --print-sample-config` prints the same
+list as a configuration file, and `PGPOOL SHOW name` shows the current value. A number without a unit is in the unit given
+here. A name that ends in 0 is set once for each node, with the node's ID in place of the 0. The parameters in the section
+[pgtorii](#pgtorii) do not exist in Pgpool-II.
+
+[Configuration files](configuration.md) describes the syntax and reloading, and
+[Differences from Pgpool-II](differences.md) lists the changes in behavior.
 )";
     std::string old_names;
     for (const auto& part : config::sections()) {
-        text += fmt::format("\n## {}\n\n| name | default | |\n|---|---|---|\n", part.name);
+        text +=
+            fmt::format("\n## {}\n\n| Name | Default | Description |\n|---|---|---|\n", part.name);
         for (const auto& row : part.rows) {
             const auto name = config::indexed_name(row, 0);
             if (!row.alias_of.empty()) {
@@ -162,7 +169,7 @@ Each parameter of `pgpool.conf` with its default. `pgtorii --print-sample-config
                                 meaning);
         }
     }
-    return text + fmt::format("\n## Old names\n\nThey work, too: {}.\n", old_names);
+    return text + fmt::format("\n## Old names\n\nThese names are still accepted: {}.\n", old_names);
 }
 
 /// Completes verbs, options and files.

@@ -145,15 +145,6 @@ void auth_lines::read_main(const std::string& path)
         [this](auth_line&& line, const place& where) { take_line(std::move(line), where); });
 }
 
-void auth_lines::read_text(const std::string& name, std::string_view text)
-{
-    bytes_read_ += text.size();
-    if (bytes_read_ > auth_bytes_max)
-        return stop({.file = name, .line = 0, .depth = 0}, "the file is too long");
-    read_lines(name, text, 0,
-               [this](auth_line&& line, const place& where) { take_line(std::move(line), where); });
-}
-
 /// Hands on the lines of a file that have fields, those that a backslash continues as one.
 void auth_lines::read_lines(const std::string& file, std::string_view bytes, int depth,
                             const line_taker& take)
@@ -189,8 +180,8 @@ void auth_lines::warn_of_comment(const place& where, file_text rest)
     const auto next = trimmed(rest.next_line().value_or(""));
     if (next.empty() || next.starts_with('#')) return;
     report(severity::warning, where.file, where.line,
-           "the comment ends in a backslash: PostgreSQL 14 and later take the next line for a part "
-           "of it, Pgpool-II and pgtorii do not",
+           "the comment ends in a backslash: PostgreSQL 14 and later continue it on the next line, "
+           "Pgpool-II and pgtorii do not",
            "Delete the backslash.");
 }
 
@@ -201,7 +192,7 @@ bool auth_lines::cut_line(const place& where, std::string_view text, auth_line& 
         report(severity::error, where.file, where.line, std::move(message));
         return false;
     };
-    if (text.find('\0') != text.npos) return refuse("the line has a zero byte");
+    if (text.find('\0') != text.npos) return refuse("the line contains a zero byte");
     cutter input(text);
     bool is_list = false;
     while (auto found = input.next()) {
@@ -209,21 +200,20 @@ bool auth_lines::cut_line(const place& where, std::string_view text, auth_line& 
             // Of LDAP, or the line is one of pool_passwd.
             const bool may_be_secret = lower_case(text).find("passw") != text.npos ||
                                        text.find(':') < text.find_first_of(" \t");
-            return refuse(fmt::format("a quote is not closed on its line{}",
+            return refuse(fmt::format("unterminated quoted string{}",
                                       may_be_secret ? "" : ": " + in_quotes(input.rest())));
         }
         const auto odd =
             found->token.is_quoted ? std::nullopt : find_odd_character(found->token.text);
         if (odd) {
-            report(
-                severity::error, where.file, where.line,
-                fmt::format("the line has {} where a plain character belongs", odd->name),
-                "Type it again, in a plain text editor. If it belongs to a name, put the name in "
-                "double quotes.");
+            report(severity::error, where.file, where.line,
+                   fmt::format("the line contains {} instead of an ASCII character", odd->name),
+                   "Retype the line in a plain text editor. If the character is part of a name, "
+                   "put the name in double quotes.");
             return false;
         }
         if (++token_count_ > tokens_max) {
-            stop(where, fmt::format("more than {} names", tokens_max));
+            stop(where, fmt::format("too many names (limit {})", tokens_max));
             return false;
         }
         if (!is_list) made.fields.emplace_back();
@@ -247,13 +237,13 @@ void auth_lines::take_line(auth_line&& line, const place& where)
     const bool is_include = is_word("include");
     if (!is_include && !is_word("include_if_exists") && !is_word("include_dir")) {
         if (lines_.size() == lines_max)
-            return stop(where, fmt::format("more than {} records", lines_max));
+            return stop(where, fmt::format("too many records (limit {})", lines_max));
         lines_.push_back(std::move(line));
         return;
     }
     if (line.fields[1].size() != 1) {
         report(severity::error, where.file, where.line,
-               fmt::format("{} names one file, not a list", first[0].text));
+               fmt::format("{} takes one file name, not a list", first[0].text));
         return;
     }
     const auto path = beside(where.file, line.fields[1][0].text);
@@ -288,9 +278,11 @@ void auth_lines::include_file(const std::string& path, const place& where, bool 
                               const line_taker& take)
 {
     if (where.depth >= auth_depth_max)
-        return stop(where, fmt::format("could not open {}: files are nested more than {} deep",
-                                       in_quotes(path), auth_depth_max));
-    if (++file_count_ > files_max) return stop(where, fmt::format("more than {} files", files_max));
+        return stop(where,
+                    fmt::format("could not open file {}: maximum nesting depth ({}) exceeded",
+                                in_quotes(path), auth_depth_max));
+    if (++file_count_ > files_max)
+        return stop(where, fmt::format("too many files (limit {})", files_max));
     std::string bytes;
     const int failure = load(path, bytes);
     if (failure == ENOENT && !must_exist) return;
@@ -329,7 +321,7 @@ bool auth_lines::report(severity level, const std::string& file, std::size_t lin
     diagnostics_.push_back({level, file, line, std::move(message), std::move(hint)});
     if (diagnostics_.size() < diagnostics_max) return true;
     diagnostics_.push_back(
-        {severity::error, file, line, "too many remarks: the rest is not read", {}});
+        {severity::error, file, line, "too many diagnostics: the rest of the file is skipped", {}});
     is_stopped_ = true;
     return false;
 }

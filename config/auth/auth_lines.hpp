@@ -50,8 +50,6 @@ public:
     explicit auth_lines(file_source source) : source_(std::move(source)) {}
 
     void read_main(const std::string& path);
-    /// `name` stands for the file; relative names start at its directory.
-    void read_text(const std::string& name, std::string_view text);
 
     const std::vector<auth_line>& lines() const { return lines_; }
     std::vector<diagnostic>& diagnostics() { return diagnostics_; }

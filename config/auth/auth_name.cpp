@@ -68,10 +68,11 @@ auth_name of_kind(auth_name::kind what, std::string_view text = {})
 result<name_expression, problem> name_expression::parse(std::string_view text)
 {
     const auto refuse = [&](std::string_view why) {
-        return problem{fmt::format("{} is no regular expression: {}", in_quotes(text), why),
+        return problem{fmt::format("invalid regular expression {}: {}", in_quotes(text), why),
                        "A name that begins with a slash is a regular expression."};
     };
-    if (text.size() > bytes_max) return refuse(fmt::format("it is longer than {}", bytes_max));
+    if (text.size() > bytes_max)
+        return refuse(fmt::format("it is longer than {} bytes", bytes_max));
     if (const auto ambiguity = find_ambiguity(text); !ambiguity.empty())
         return refuse(fmt::format("{} is not supported", printable(ambiguity)));
     auto compiled = std::make_shared<const RE2>(piece_of(text), expression_options());
@@ -116,8 +117,7 @@ result<auth_name, problem> user_name_of(const auth_token& token)
     if (token.text.starts_with('/')) return expression_of(token.text);
     if (token.is_keyword("all")) return of_kind(kind::all);
     if (!token.is_quoted && token.text.starts_with('+')) {
-        if (token.text.size() == 1)
-            return problem{"a plus sign has no role behind it", "Write +role."};
+        if (token.text.size() == 1) return problem{"missing role name after \"+\"", "Write +role."};
         return of_kind(kind::member, std::string_view{token.text}.substr(1));
     }
     return of_kind(kind::exact, token.text);

@@ -18,8 +18,9 @@ result<ident_maps::entry, problem> entry_of(const auth_line& line)
     const bool is_complete = line.fields.size() == 3;
     if (!is_complete ||
         std::ranges::any_of(line.fields, [](const auth_field& field) { return field.size() != 1; }))
-        return problem{"the line does not have three words",
-                       "A line is: map, name in the certificate, user."};
+        return problem{
+            "the line does not have exactly three fields",
+            "The fields are the map name, the name in the certificate, and the user name."};
     const auto& name = line.fields[1][0];
     const auto& user = line.fields[2][0];
     ident_maps::entry made;
@@ -37,8 +38,8 @@ result<ident_maps::entry, problem> entry_of(const auth_line& line)
     made.takes_group = made.expression && made.user.what == auth_name::kind::exact &&
                        made.user.text.find(group_mark) != std::string::npos;
     if (made.takes_group && !made.expression->has_group())
-        return problem{fmt::format("{} has a \\1, and {} no parentheses", in_quotes(user.text),
-                                   in_quotes(name.text)),
+        return problem{fmt::format("{} contains \\1, but {} has no parenthesized subexpression",
+                                   in_quotes(user.text), in_quotes(name.text)),
                        {}};
     return made;
 }
@@ -59,7 +60,7 @@ ident_maps_outcome read_entries(auth_lines& lines)
         expression_count += made->user.expression ? 1U : 0U;
         if (expression_count > expressions_max) {
             lines.report(severity::error, line.file, line.line,
-                         fmt::format("more than {} regular expressions", expressions_max));
+                         fmt::format("too many regular expressions (limit {})", expressions_max));
             break;
         }
         entries.push_back(std::move(*made));
@@ -104,14 +105,6 @@ ident_maps_outcome load_ident_maps(const std::string& path, file_source source)
 {
     auth_lines lines{std::move(source)};
     lines.read_main(path);
-    return read_entries(lines);
-}
-
-ident_maps_outcome load_ident_maps_text(const std::string& name, std::string_view text,
-                                        file_source source)
-{
-    auth_lines lines{std::move(source)};
-    lines.read_text(name, text);
     return read_entries(lines);
 }
 

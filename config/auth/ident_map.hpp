@@ -49,8 +49,5 @@ struct ident_maps_outcome {
 /// Reads the file and those that it names; bounds as for pool_hba.conf.
 ident_maps_outcome load_ident_maps(const std::string& path,
                                    file_source source = file_source::of_disk());
-/// The same for a text; `name` stands for the file.
-ident_maps_outcome load_ident_maps_text(const std::string& name, std::string_view text,
-                                        file_source source = file_source::of_disk());
 
 }  // namespace pgtorii::config

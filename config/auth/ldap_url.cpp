@@ -73,7 +73,7 @@ bool read_server(std::string_view text, ldap_options& into)
 
 std::optional<problem> read_ldap_url(std::string_view text, ldap_options& into)
 {
-    const problem wrong{"the LDAP URL can't be read",
+    const problem wrong{"could not parse LDAP URL",
                         "Write ldap://host:port/base?attribute?scope?filter."};
     const auto lower = lower_case(text);
     into.is_ldaps = lower.starts_with("ldaps://");

@@ -116,16 +116,16 @@ pool_key_outcome read_pool_key(const std::string& path)
         made.diagnostics.push_back({severity::error,
                                     path,
                                     0,
-                                    fmt::format("could not read the key file {}: {}",
-                                                in_quotes(path), std::strerror(file.failure)),
+                                    fmt::format("could not read key file {}: {}", in_quotes(path),
+                                                std::strerror(file.failure)),
                                     {}});
         return made;
     }
     if (file.is_open_to_others || file.is_open_to_group)
         made.diagnostics.push_back(
             {severity::warning, path, 0,
-             fmt::format("the key file {} is open to its group or to others", in_quotes(path)),
-             "Let only its owner read it: chmod 0600."});
+             fmt::format("key file {} has group or world access", in_quotes(path)),
+             "Restrict access to the owner with chmod 0600."});
     const file_text text(file.bytes.view());
     if (text.refusal()) {
         made.diagnostics.push_back(
@@ -136,16 +136,13 @@ pool_key_outcome read_pool_key(const std::string& path)
     line = line.substr(0, line.find('\n')).substr(0, pool_key_bytes_max);
     // pg_enc has encrypted with it, if it was there then.
     if (line.ends_with('\r'))
-        made.diagnostics.push_back({severity::warning, path, 0,
-                                    "the key ends in a carriage return, which belongs to it",
-                                    "If the passwords were encrypted without it, save the file "
-                                    "with Unix line ends."});
+        made.diagnostics.push_back(
+            {severity::warning, path, 0,
+             "the key ends in a carriage return, which is treated as part of the key",
+             "If the passwords were encrypted without it, save the file with Unix line endings."});
     if (line.empty())
-        made.diagnostics.push_back({severity::error,
-                                    path,
-                                    0,
-                                    fmt::format("the key file {} is empty", in_quotes(path)),
-                                    {}});
+        made.diagnostics.push_back(
+            {severity::error, path, 0, fmt::format("key file {} is empty", in_quotes(path)), {}});
     else
         made.key.emplace(line);
     return made;

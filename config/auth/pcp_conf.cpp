@@ -29,24 +29,25 @@ line_outcome read_line(std::string_view line)
 {
     const auto colon = line.rfind(':');
     if (colon == line.npos || colon == 0)
-        return {.entry = {}, .failure = {"the line is not user:hash", hash_advice}};
+        return {.entry = {}, .failure = {"the line is not in the format user:hash", hash_advice}};
     const auto user = trimmed(line.substr(0, colon));
     auto hash = trimmed(line.substr(colon + 1));
     if (const auto odd = find_odd_character(hash); odd && odd->is_blank)
         hash = trimmed(hash.substr(0, odd->at));  // pasted with a no-break space behind it
     if (hash.size() == hash_digits + 3 && hash.starts_with("md5"))
-        return {.entry = {},
-                .failure = {fmt::format("the hash of user {} is one for pool_passwd, with the name "
-                                        "in it",
-                                        in_quotes(user)),
-                            hash_advice}};
+        return {
+            .entry = {},
+            .failure = {
+                fmt::format(
+                    "the hash of user {} is in pool_passwd format, which includes the user name",
+                    in_quotes(user)),
+                hash_advice}};
     const bool is_hash =
         hash.size() == hash_digits && hash.find_first_not_of("0123456789abcdefABCDEF") == hash.npos;
     if (!is_hash)
         return {
             .entry = {},
-            .failure = {fmt::format("what stands behind user {} is no MD5 hash: it does not have "
-                                    "{} hex digits",
+            .failure = {fmt::format("invalid MD5 hash for user {}: expected {} hexadecimal digits",
                                     in_quotes(user), hash_digits),
                         hash_advice}};
     auto lower = lower_case(hash);
@@ -77,16 +78,16 @@ pcp_users_outcome load_pcp_conf(const std::string& path)
              path,
              0,
              fmt::format("could not read {}: {}", in_quotes(path),
-                         file.is_cut ? "it is too long" : std::strerror(file.failure)),
+                         file.is_cut ? "the file is too large" : std::strerror(file.failure)),
              {}});
         return failed;
     }
     auto made = load_pcp_conf_text(path, file.bytes.view());
     if (file.is_open_to_others && !made.users.all().empty())
-        made.diagnostics.push_back({severity::warning, path, 0,
-                                    "the file is open to everybody, and its hashes are as good as "
-                                    "passwords",
-                                    "Let only its owner and group read it: chmod 0640."});
+        made.diagnostics.push_back(
+            {severity::warning, path, 0,
+             "the file has world access, and its hashes are equivalent to passwords",
+             "Restrict access to the owner and group with chmod 0640."});
     return made;
 }
 
@@ -106,7 +107,7 @@ pcp_users_outcome load_pcp_conf_text(const std::string& name, std::string_view t
             if (!is_utf8(outcome.entry.user))
                 made.diagnostics.push_back(
                     {severity::warning, name, number,
-                     fmt::format("the name {} is not in UTF-8", in_quotes(outcome.entry.user)),
+                     fmt::format("the name {} is not valid UTF-8", in_quotes(outcome.entry.user)),
                      "Save the file as UTF-8."});
             made.users.add(std::move(outcome.entry));
         } else if (made.diagnostics.size() < diagnostics_max) {

@@ -128,7 +128,7 @@ private:
     const auth_token& one(std::string_view what)
     {
         const auto& field = next(what);
-        if (field.size() != 1) refuse(fmt::format("{} is one word, not a list", what));
+        if (field.size() != 1) refuse(fmt::format("{} must be a single value, not a list", what));
         return field[0];
     }
 
@@ -141,12 +141,11 @@ private:
             if (!name) throw bad_record{name.error()};
             warn_of_name(what, token);
             if (name->what == auth_name::kind::expression && ++expression_count_ > expressions_max)
-                refuse(fmt::format("more than {} regular expressions", expressions_max));
+                refuse(fmt::format("too many regular expressions (limit {})", expressions_max));
             made.push_back(std::move(*name));
         }
         if (made.empty())
-            warnings_.push_back(
-                {fmt::format("the list of {} is empty, and matches nobody", what), {}});
+            warnings_.push_back({fmt::format("{} list is empty and never matches", what), {}});
         return made;
     }
 
@@ -159,13 +158,15 @@ private:
                 {fmt::format("{} {} {}", what, in_quotes(text), why), std::move(hint)});
         };
         if (!is_utf8(text))
-            warn("is not in UTF-8, as most clients send names", "Save the file as UTF-8.");
+            warn("is not valid UTF-8, the encoding that most clients use",
+                 "Save the file as UTF-8.");
         if (token.is_quoted) return;
         if (text == "*" || (text != "all" && lower_case(text) == "all"))
-            warn("is taken for a name",
-                 "For any, write all. For the name, put it in double quotes.");
+            warn("is interpreted as a literal name",
+                 "To match any name, write all. To match this name, put it in double quotes.");
         if (text.size() > 1 && text.front() == '\'' && text.back() == '\'')
-            warn("has single quotes in its name", "Write it without them, or in double quotes.");
+            warn("has single quotes in its name",
+                 "Remove the single quotes, or use double quotes.");
     }
 
     hba_address address()
@@ -183,8 +184,8 @@ private:
             return network(*parsed, text.substr(slash + 1), is_mapped);
         if (parsed) return masked(*parsed, is_mapped);
         if (slash != text.npos)
-            refuse(fmt::format("{} is no address with a mask", in_quotes(text)),
-                   fmt::format("A host name has no mask: write {}.", printable(base)));
+            refuse(fmt::format("{} is not a valid CIDR address", in_quotes(text)),
+                   fmt::format("A host name cannot have a mask. Write {}.", printable(base)));
         check_host_name(text);
         return host_name{lower_case(text)};
     }
@@ -195,9 +196,9 @@ private:
         if (const auto parsed = ip_address::parse(text)) return parsed;
         const bool is_number = text.find_first_not_of("0123456789.") == text.npos;
         if (is_number && is_octal(text))
-            refuse(
-                fmt::format("{} has numbers with leading zeros, which are octal", in_quotes(text)),
-                "Write it without leading zeros.");
+            refuse(fmt::format("{} has numbers with leading zeros, which are interpreted as octal",
+                               in_quotes(text)),
+                   "Write it without leading zeros.");
         in_addr found{};
         if (!is_number || ::inet_aton(std::string{text}.c_str(), &found) == 0) return std::nullopt;
         std::array<std::uint8_t, ip_address::ipv4_bytes> bytes{};
@@ -229,19 +230,19 @@ private:
             refuse(fmt::format("invalid CIDR mask {} of address {}", in_quotes(prefix),
                                base.to_text()),
                    prefix.find('.') != prefix.npos
-                       ? fmt::format("Write a blank before the mask: {} {}.", base.to_text(),
+                       ? fmt::format("Separate the mask with a space: {} {}.", base.to_text(),
                                      printable(prefix))
-                       : "It is a number of bits: up to 32 for IPv4, 128 for IPv6.");
+                       : "The mask is a number of bits: at most 32 for IPv4, 128 for IPv6.");
         return *made;
     }
 
     ip_network masked(const ip_address& base, bool is_mapped)
     {
-        const auto& token = one("the mask of the address");
+        const auto& token = one("the IP mask");
         const auto mask = ip_address::parse(token.text);
         if (!mask)
             refuse(fmt::format("invalid IP mask {}", in_quotes(token.text)),
-                   "Write the mask behind the address, or address/bits.");
+                   "Write the mask after the address, or use the form address/bits.");
         // An IPv4 address in IPv6 form has a mask in IPv6 form, all ones where ours has nothing.
         auto effective = *mask;
         if (base.is_ipv4() && is_mapped && !mask->is_ipv4()) {
@@ -252,7 +253,7 @@ private:
                     std::span<const std::uint8_t, ip_address::ipv4_bytes>{bytes.subspan(head)}};
         }
         const auto made = ip_network::of_mask(base, effective);
-        if (!made) refuse("address and mask are not of one family");
+        if (!made) refuse("IP address and mask are of different address families");
         return *made;
     }
 
@@ -290,10 +291,10 @@ void warn_of_kind(auth_lines& lines, const hba_record& record, bool has_tls)
 {
     if (record.kind == hba_kind::hostssl && !has_tls)
         lines.report(severity::warning, record.file, record.line,
-                     "a hostssl record can't match, since ssl is off");
+                     "hostssl record cannot match because ssl is off");
     if (record.kind == hba_kind::hostgssenc)
         lines.report(severity::warning, record.file, record.line,
-                     "a hostgssenc record can't match, since there is no GSS encryption");
+                     "hostgssenc record cannot match because GSSAPI encryption is not supported");
 }
 
 pool_hba_outcome read_records(auth_lines& lines, const std::string& name, bool has_tls)
@@ -315,8 +316,9 @@ pool_hba_outcome read_records(auth_lines& lines, const std::string& name, bool h
     pool_hba_outcome made;
     made.diagnostics = std::move(lines.diagnostics());
     if (records.empty() && !made.has_errors())
-        made.diagnostics.push_back({severity::error, name, 0, "the file has no record",
-                                    "Without one, nobody could log in."});
+        made.diagnostics.push_back({severity::error, name, 0, "the file contains no records",
+                                    "Add a record, or set enable_pool_hba to off. Without a "
+                                    "record, no client can connect."});
     if (!made.has_errors()) made.rules = pool_hba{std::move(records)};
     return made;
 }
@@ -338,14 +340,6 @@ pool_hba_outcome load_pool_hba(const std::string& path, bool has_tls, file_sourc
     auth_lines lines{std::move(source)};
     lines.read_main(path);
     return read_records(lines, path, has_tls);
-}
-
-pool_hba_outcome load_pool_hba_text(const std::string& name, std::string_view text, bool has_tls,
-                                    file_source source)
-{
-    auth_lines lines{std::move(source)};
-    lines.read_text(name, text);
-    return read_records(lines, name, has_tls);
 }
 
 }  // namespace pgtorii::config

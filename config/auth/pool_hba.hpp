@@ -170,8 +170,5 @@ struct pool_hba_outcome {
 /// of records that can't match. Bounds: see auth_lines, and 1,000 regular expressions.
 pool_hba_outcome load_pool_hba(const std::string& path, bool has_tls,
                                file_source source = file_source::of_disk());
-/// The same for a text; `name` stands for the file.
-pool_hba_outcome load_pool_hba_text(const std::string& name, std::string_view text, bool has_tls,
-                                    file_source source = file_source::of_disk());
 
 }  // namespace pgtorii::config

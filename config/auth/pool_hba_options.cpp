@@ -34,7 +34,7 @@ struct option_row {
 
 std::optional<problem> wrong_value(std::string_view value, std::string hint)
 {
-    return problem{fmt::format("{} is no value of this option", in_quotes(value)), std::move(hint)};
+    return problem{fmt::format("invalid option value {}", in_quotes(value)), std::move(hint)};
 }
 
 std::optional<problem> set_switch(bool& target, std::string_view value)
@@ -69,14 +69,14 @@ std::optional<problem> set_ldap_scheme(hba_record& record, std::string_view valu
 std::optional<problem> set_client_certificate(hba_record& record, std::string_view value)
 {
     if (record.kind != hba_kind::hostssl)
-        return problem{"clientcert is for hostssl records only", {}};
+        return problem{"clientcert can only be used in hostssl records", {}};
     if (value == "verify-full") {
         record.certificate = client_certificate::verify_full;
     } else if (value == "verify-ca" && record.method != hba_method::cert) {
         record.certificate = client_certificate::verify_ca;
     } else {
         return wrong_value(value, record.method == hba_method::cert
-                                      ? "With the method cert only verify-full makes sense."
+                                      ? "Authentication method cert allows only verify-full."
                                       : "Write verify-ca or verify-full.");
     }
     return std::nullopt;
@@ -85,7 +85,7 @@ std::optional<problem> set_client_certificate(hba_record& record, std::string_vi
 std::optional<problem> set_certificate_name(hba_record& record, std::string_view value)
 {
     if (record.kind != hba_kind::hostssl)
-        return problem{"clientname is for hostssl records only", {}};
+        return problem{"clientname can only be used in hostssl records", {}};
     if (value != "CN" && value != "DN") return wrong_value(value, "Write CN or DN.");
     record.name_in_certificate =
         value == "DN" ? certificate_name::distinguished_name : certificate_name::common_name;
@@ -152,21 +152,23 @@ option_outcome apply_option(hba_record& record, std::string_view text)
     // Up to 3.6 the one option was the service, and the official sample still says so.
     if (equals == text.npos && record.method == hba_method::pam) {
         record.pam_service = text;
-        return {.warning = problem{fmt::format("{} is taken for the PAM service", in_quotes(text)),
-                                   fmt::format("Write pamservice={}.", printable(text))}};
+        return {.warning = problem{
+                    fmt::format("{} is interpreted as the PAM service name", in_quotes(text)),
+                    fmt::format("Write pamservice={}.", printable(text))}};
     }
     // It may be the rest of a password, which no message shows.
     if (record.ldap && !record.ldap->bind_password.empty() && !is_option(text.substr(0, equals)))
-        return {.error = problem{"what stands behind ldapbindpasswd is no option",
-                                 "Put a password with blanks or commas in double quotes."}};
+        return {.error =
+                    problem{"the text after ldapbindpasswd is not a valid option",
+                            "Put a password that contains spaces or commas in double quotes."}};
     if (equals == text.npos)
-        return {.error = problem{fmt::format("{} is no option", in_quotes(text)),
+        return {.error = problem{fmt::format("invalid authentication option {}", in_quotes(text)),
                                  "Options are written name=value."}};
     const auto name = text.substr(0, equals);
     for (const auto& row : option_rows) {
         if (row.name != name) continue;
         if ((row.methods & bit(record.method)) == 0) {
-            problem wrong{fmt::format("option {} does not belong to the method {}", name,
+            problem wrong{fmt::format("option {} is not valid for authentication method {}", name,
                                       word_of(record.method)),
                           {}};
             if (row.on_others == elsewhere::error) return {.error = std::move(wrong)};
@@ -185,26 +187,28 @@ option_outcome check_options(const hba_record& record)
     if (record.method == hba_method::cert && !has_tls_certificates) {
         const bool can_be_tls =
             record.kind == hba_kind::host || record.kind == hba_kind::hostnogssenc;
-        return {.warning = problem{can_be_tls ? "without TLS, the method cert refuses everybody"
-                                              : "the method cert refuses everybody here",
-                                   "Write hostssl."}};
+        return {.warning = problem{
+                    can_be_tls ? "authentication method cert rejects all connections without TLS"
+                               : "authentication method cert rejects all connections of this type",
+                    "Write hostssl."}};
     }
     if (record.method != hba_method::ldap) return {};
     const auto& ldap = *record.ldap;
     const auto refuse = [](std::string why) {
         return option_outcome{.error = problem{std::move(why), {}}};
     };
-    if (ldap.server.empty()) return refuse("the method ldap needs ldapserver or ldapurl");
+    if (ldap.server.empty())
+        return refuse("authentication method ldap requires ldapserver or ldapurl");
     const bool has_affixes = !ldap.prefix.empty() || !ldap.suffix.empty();
     const bool has_search = ldap.searches() || !ldap.bind_name.empty() ||
                             !ldap.bind_password.empty() || !ldap.search_attribute.empty() ||
                             !ldap.search_filter.empty();
     if (has_affixes && has_search)
-        return refuse("ldapprefix and ldapsuffix don't go with the options of a search");
+        return refuse("cannot use ldapprefix or ldapsuffix together with search+bind options");
     if (!has_affixes && !ldap.searches())
-        return refuse("the method ldap needs ldapbasedn, ldapprefix or ldapsuffix");
+        return refuse("authentication method ldap requires ldapbasedn, ldapprefix or ldapsuffix");
     if (!ldap.search_attribute.empty() && !ldap.search_filter.empty())
-        return refuse("of ldapsearchattribute and ldapsearchfilter only one can be set");
+        return refuse("cannot use ldapsearchattribute together with ldapsearchfilter");
     return {};
 }
 

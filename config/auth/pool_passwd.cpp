@@ -93,40 +93,42 @@ private:
     {
         if (trimmed(line).empty()) return;
         if (line.size() > line_bytes_max)
-            return warn(number, "the line is too long: it is left out");
+            return warn(number, "the line is too long and is ignored");
         if (line.find('\0') != line.npos)
-            return warn(number, "the line has a zero byte: it is left out");
+            return warn(number, "the line contains a zero byte and is ignored");
         auto fields = fields_of(line);
         join_verifier(fields);
         if (fields.size() < 2 || fields[0].empty())
-            return warn(number, "the line is not user:password: it is left out",
-                        line.starts_with('#') ? "There are no comments in this file." : "");
+            return warn(number, "the line is not in the format user:password and is ignored",
+                        line.starts_with('#') ? "This file does not support comments." : "");
         // Pgpool-II reads user:password:backend_user:backend_password too, and uses the first two.
         if (fields.size() != 2 && fields.size() != 4)
-            return warn(number, "the line has a wrong number of fields: it is left out",
-                        "A colon within a name or a password has a backslash before it.");
+            return warn(number, "the line has the wrong number of fields and is ignored",
+                        "Escape a colon in a name or password with a backslash.");
         const auto user = fields[0].view();
         if (trimmed(user) != user)
-            warn(number, fmt::format("the name {} begins or ends with a blank, which counts",
-                                     in_quotes(user)));
+            warn(number,
+                 fmt::format(
+                     "the name {} begins or ends with white space, which is part of the name",
+                     in_quotes(user)));
         if (const auto odd = find_odd_character(user); odd && odd->is_blank)
-            warn(number, fmt::format("the name {} has {} in it", in_quotes(user), odd->name),
-                 "If it is not meant, type the line again.");
+            warn(number, fmt::format("the name {} contains {}", in_quotes(user), odd->name),
+                 "If this is unintended, retype the line.");
         if (user.size() > 1 && user.front() == '"' && user.back() == '"')
-            warn(number, fmt::format("the name {} has quotes, which count", in_quotes(user)),
+            warn(number,
+                 fmt::format("the name {} has quotes, which are part of the name", in_quotes(user)),
                  "Write user:password without quotes.");
         if (!is_utf8(line))
-            warn(
-                number,
-                fmt::format(
-                    "the line of user {} is not in UTF-8, as most clients send names and passwords",
-                    in_quotes(user)),
-                "Save the file as UTF-8.");
+            warn(number,
+                 fmt::format(
+                     "the entry of user {} is not valid UTF-8, the encoding that most clients use",
+                     in_quotes(user)),
+                 "Save the file as UTF-8.");
         if (fields[1].empty())
             warn(number, fmt::format("user {} has an empty password", in_quotes(user)));
         if (!made_.entries.add(std::string(user), entry_of(number, user, fields[1].view())))
-            warn(number,
-                 fmt::format("user {} has an entry further up, which counts", in_quotes(user)));
+            warn(number, fmt::format("duplicate entry for user {}: the earlier entry is used",
+                                     in_quotes(user)));
     }
 
     /// No hash and no encrypted password has blanks at its ends; a password may have them.
@@ -137,13 +139,15 @@ private:
             return stored;
         if (looks_like_hash(bare))
             warn(number,
-                 fmt::format("the password of user {} looks like a hash, and is taken as it stands",
-                             in_quotes(user)),
-                 "A hash is md5 and 32 digits, as pgtorii passwd --md5 prints it.");
+                 fmt::format(
+                     "the password of user {} looks like a hash, but is treated as plain text",
+                     in_quotes(user)),
+                 "An MD5 hash is md5 followed by 32 hexadecimal digits, as printed by pgtorii "
+                 "passwd --md5.");
         else if (bare != field)
-            warn(number,
-                 fmt::format("the password of user {} begins or ends with a blank, which counts",
-                             in_quotes(user)));
+            warn(number, fmt::format("the password of user {} begins or ends with white space, "
+                                     "which is part of the password",
+                                     in_quotes(user)));
         return password_entry_of(field);
     }
 
@@ -214,12 +218,12 @@ pool_passwd_outcome load_pool_passwd(const std::string& path)
     if (file.failure != 0)
         return failed(file.failure == ENOENT ? severity::warning : severity::error,
                       std::strerror(file.failure));
-    if (file.is_cut) return failed(severity::error, "it is too long");
+    if (file.is_cut) return failed(severity::error, "the file is too large");
     auto made = load_pool_passwd_text(path, file.bytes.view());
     if (file.is_open_to_others)
         made.diagnostics.push_back({severity::warning, path, 0,
-                                    "the file of passwords is open to everybody",
-                                    "Let only its owner and group read it: chmod 0640."});
+                                    "the password file has world access",
+                                    "Restrict access to the owner and group with chmod 0640."});
     return made;
 }
 

@@ -16,27 +16,25 @@ using findings = std::vector<finding>;
 void check_modes(const settings& values, findings& found)
 {
     const auto refuse_mode = [&](const char* mode) {
-        found.push_back(
-            {severity::error,
-             "backend_clustering_mode",
-             {fmt::format("backend_clustering_mode = {} is not supported: pgtorii does not copy "
-                          "writes to several servers itself",
-                          mode),
-              "Let PostgreSQL replicate, and use streaming_replication, logical_replication or "
-              "raw."}});
+        found.push_back({severity::error,
+                         "backend_clustering_mode",
+                         {fmt::format("backend_clustering_mode = {} is not supported: pgtorii does "
+                                      "not replicate writes",
+                                      mode),
+                          "Set up replication in PostgreSQL, and use streaming_replication, "
+                          "logical_replication or raw."}});
     };
     if (values.backend_clustering_mode == clustering_mode::native_replication)
         refuse_mode("native_replication");
     if (values.backend_clustering_mode == clustering_mode::snapshot_isolation)
         refuse_mode("snapshot_isolation");
     if (!values.replication_mode) return;
-    found.push_back(
-        {severity::error,
-         "replication_mode",
-         {"replication_mode = on was native replication: Pgpool-II up to 4.1 sent writes to all "
-          "servers, and pgtorii sends them to one",
-          "Let PostgreSQL replicate first. Then delete the line, and write "
-          "backend_clustering_mode = streaming_replication."}});
+    found.push_back({severity::error,
+                     "replication_mode",
+                     {"replication_mode = on is not supported: it enabled native replication up to "
+                      "Pgpool-II 4.1, and pgtorii does not replicate writes",
+                      "Set up replication in PostgreSQL first. Then delete the line, and write "
+                      "backend_clustering_mode = streaming_replication."}});
 }
 
 void check_backends(const settings& values, findings& found)
@@ -67,8 +65,8 @@ void check_node_limits(const settings& values, findings& found)
         if (is_node) continue;
         found.push_back({severity::error,
                          "node_connection_limit_list",
-                         {fmt::format("there is no node \"{}\"", node),
-                          "Name a backend by its number, as in 1:20."}});
+                         {fmt::format("node \"{}\" does not exist", node),
+                          "Specify a backend by its node ID, as in 1:20."}});
     }
 }
 
@@ -76,22 +74,22 @@ void check_node_limits(const settings& values, findings& found)
 void check_reserve(const settings& values, findings& found)
 {
     if (values.reserved_connections < values.num_init_children) return;
-    found.push_back({severity::warning,
-                     "reserved_connections",
-                     {"reserved_connections is not below num_init_children: every client will be "
-                      "refused",
-                      "As many clients may connect as num_init_children is greater."}});
+    found.push_back(
+        {severity::warning,
+         "reserved_connections",
+         {"reserved_connections is not less than num_init_children: every client will be refused",
+          "The client limit is num_init_children minus reserved_connections."}});
 }
 
 void check_logins(const settings& values, findings& found)
 {
     if (values.enable_pool_hba || values.backend_ssl_cert.empty()) return;
-    found.push_back({severity::warning,
-                     "backend_ssl_cert",
-                     {"a server whose pg_hba.conf asks for a certificate gets ours, and with "
-                      "enable_pool_hba = off nobody asks the client for anything",
-                      "Set enable_pool_hba to on, and say in pool_hba.conf how clients prove "
-                      "themselves."}});
+    found.push_back(
+        {severity::warning,
+         "backend_ssl_cert",
+         {"with backend_ssl_cert set and enable_pool_hba = off, clients are not authenticated if a "
+          "server uses certificate authentication",
+          "Set enable_pool_hba to on, and configure client authentication in pool_hba.conf."}});
 }
 
 void check_database_names(const settings& values, findings& found)
@@ -101,7 +99,8 @@ void check_database_names(const settings& values, findings& found)
         if (name == "*" || is_database_allowed(values, name)) continue;
         found.push_back({severity::warning,
                          "database_alias_list",
-                         {fmt::format("clients may not ask for the alias {}", in_quotes(name)),
+                         {fmt::format("clients are not allowed to connect to database alias {}",
+                                      in_quotes(name)),
                           "See allowed_database_list and denied_database_list."}});
     }
 }
@@ -117,18 +116,19 @@ void check_watchdog(const settings& values, findings& found)
                           "Set hostname0, wd_port0 and pgpool_port0, and so on for each node."}});
     if (values.use_watchdog && values.wd_ssl &&
         (values.ssl_cert.empty() || values.ssl_key.empty() || values.ssl_ca_cert.empty()))
-        found.push_back({severity::error,
-                         "wd_ssl",
-                         {"wd_ssl is on, but ssl_cert, ssl_key and ssl_ca_cert are not all set",
-                          "Name the certificate of this host, its key, and the authority that has "
-                          "signed the certificates of all members."}});
+        found.push_back(
+            {severity::error,
+             "wd_ssl",
+             {"wd_ssl is on, but ssl_cert, ssl_key and ssl_ca_cert are not all set",
+              "Set ssl_cert and ssl_key to this host's certificate and key, and ssl_ca_cert to the "
+              "CA that signed the certificates of all watchdog nodes."}});
     if (values.use_watchdog && values.wd_lifecheck_method == lifecheck::external)
         found.push_back({severity::warning,
                          "wd_lifecheck_method",
-                         {"wd_lifecheck_method = external has no effect: no outside tool can say "
-                          "which members are alive",
-                          "The members find out by themselves. Write heartbeat, or query to have "
-                          "their client ports tried, too."}});
+                         {"wd_lifecheck_method = external has no effect: external life checks are "
+                          "not supported",
+                          "Watchdog nodes always exchange heartbeats. Set wd_lifecheck_method to "
+                          "heartbeat, or to query to also test their client ports."}});
     if (values.wd_lifecheck_method != lifecheck::heartbeat) return;
     for (std::size_t i = 0; i < values.heartbeats.size(); ++i) {
         const auto& address = values.heartbeats[i];
@@ -165,10 +165,10 @@ void check_sizes(const settings& values, findings& found)
          values.max_spare_children > values.num_init_children))
         found.push_back({severity::error,
                          "process_management_mode",
-                         {"min_spare_children, max_spare_children and num_init_children do not "
-                          "ascend",
-                          "With process_management_mode = dynamic, min_spare_children is below "
-                          "max_spare_children, which is at most num_init_children."}});
+                         {"min_spare_children, max_spare_children and num_init_children are not in "
+                          "ascending order",
+                          "With process_management_mode = dynamic, min_spare_children must be less "
+                          "than max_spare_children, which must not exceed num_init_children."}});
 }
 
 }  // namespace
@@ -191,7 +191,7 @@ std::vector<finding> cross_check(const settings& values)
 std::vector<diagnostic> warn_if_no_backend(const settings& values, const std::string& file)
 {
     if (std::ranges::any_of(values.backends, &backend::configured)) return {};
-    return {{severity::warning, file, 0, "no backend is configured: clients will be turned away",
+    return {{severity::warning, file, 0, "no backend is configured: clients will be refused",
              "Set backend_hostname0 and backend_port0."}};
 }
 

@@ -67,7 +67,7 @@ bool is_template(std::string_view text)
     return std::ranges::any_of(marks, [&](auto mark) { return text.starts_with(mark); });
 }
 
-constexpr const char* template_advice = "This is a template: fill it in first.";
+constexpr const char* template_advice = "The file is a template. Replace its placeholders first.";
 
 /// What a value that can't be guessed has to look like.
 std::string hint_on_value(std::string_view name, std::string_view text)
@@ -78,7 +78,7 @@ std::string hint_on_value(std::string_view name, std::string_view text)
     const auto first = text.substr(0, text.find_first_of(" \t"));
     const bool may_have_unit = found.row->unit != unit::none && !first.empty();
     if (first.size() < text.size() && !may_have_unit && meant_value(name, first))
-        return "If it is a comment, write # before it.";
+        return "If the text is a comment, put # before it.";
     settings scratch;
     const auto failure = assign(scratch, *found.row, 0, name, text);
     return failure ? failure->hint : "";
@@ -149,7 +149,7 @@ diagnostic syntax_error(const std::string& file, std::size_t number, std::string
 {
     diagnostic remark{severity::error, file, number,
                       fmt::format("syntax error at {}", shown_line(line)),
-                      "A line is: name = value."};
+                      "The expected format is: name = value."};
     for (const std::string_view mark : {"//", "--", ";", "/*"}) {
         if (line.starts_with(mark)) remark.hint = "A comment begins with #.";
     }
@@ -167,7 +167,7 @@ diagnostic syntax_error(const std::string& file, std::size_t number, std::string
 /// which no remark may show.
 std::optional<problem> other_file(file_text lines)
 {
-    constexpr std::string_view advice = "Name the pgpool.conf instead.";
+    constexpr std::string_view advice = "Specify the path of pgpool.conf instead.";
     auto line = trimmed(lines.next_line().value_or("#"));
     while ((line.empty() || line.starts_with('#')) && !lines.rest().empty())
         line = trimmed(lines.next_line().value_or(""));
@@ -279,8 +279,8 @@ bool file_reader::is_line_plain(const lexer& input, const std::string& file, con
     if (!odd) return true;
     const auto meant = plain_line(line);
     diagnostic remark{severity::error, file, first.line,
-                      fmt::format("the line has {} where a plain character belongs", odd->name),
-                      meant.empty() ? "Type the line again, in a plain text editor." : ""};
+                      fmt::format("the line contains {} instead of an ASCII character", odd->name),
+                      meant.empty() ? "Retype the line in a plain text editor." : ""};
     if (!meant.empty()) remark.instead = meant;
     report(std::move(remark));
     return false;
@@ -294,11 +294,11 @@ void file_reader::read_setting(lexer& input, const std::string& file, const toke
     if (read.given.kind == token_kind::newline || read.given.kind == token_kind::end) {
         // Old samples leave some values empty; such a name has no effect anyway.
         if (is_former_name(name.text)) return add_entry(read, "");
-        return report({severity::error, file, name.line,
-                       fmt::format("{} has no value", in_quotes(name.text)),
-                       takes_text(name.text)
-                           ? fmt::format("For an empty text, write {} = ''.", printable(name.text))
-                           : "Write a value behind the name, or delete the line."});
+        return report(
+            {severity::error, file, name.line, fmt::format("{} has no value", in_quotes(name.text)),
+             takes_text(name.text)
+                 ? fmt::format("For an empty string, write {} = ''.", printable(name.text))
+                 : "Write a value after the name, or delete the line."});
     }
     if (const auto wrong = complaint_of(read)) {
         if (const auto meant = judge(read, *wrong)) add_entry(read, *meant);
@@ -311,7 +311,8 @@ void file_reader::read_setting(lexer& input, const std::string& file, const toke
 void file_reader::add_entry(const setting& read, const std::string& value)
 {
     if (entries_.size() == entries_max)
-        return stop(read.file, read.name.line, fmt::format("more than {} settings", entries_max));
+        return stop(read.file, read.name.line,
+                    fmt::format("too many settings (limit {})", entries_max));
     const bool shares_line = is_on_line_of_last(read.file, read.name.line);
     if (shares_line) entries_.back().shares_line = true;
     entries_.push_back({read.name.text, value, read.file, read.name.line, shares_line});
@@ -332,17 +333,16 @@ std::optional<std::string> file_reader::complaint_of(const setting& read)
     if (kind == token_kind::unterminated)
         return fmt::format("the value of {} has no closing quote", name);
     if (kind == token_kind::equals || kind == token_kind::stray)
-        return fmt::format("{} can't begin the value of {}",
-                           holds_secret(read.name.text, read.text()) ? "this text"
-                                                                     : in_quotes(read.given.text),
-                           name);
+        return fmt::format(
+            "unexpected {} at the start of the value of {}",
+            holds_secret(read.name.text, read.text()) ? "text" : in_quotes(read.given.text), name);
     lexer ahead = read.input;
     const token next = ahead.next();
     if (next.kind == token_kind::newline || next.kind == token_kind::end) return std::nullopt;
     if (next.kind == token_kind::name &&
         (is_known(next.text) || ahead.next().kind == token_kind::equals))
         return std::nullopt;
-    return fmt::format("unexpected {} behind the value of {}",
+    return fmt::format("unexpected {} after the value of {}",
                        holds_secret(read.name.text, read.text())
                            ? "text"
                            : in_quotes(read.input.rest_of_line(next.begin)),
@@ -370,10 +370,10 @@ std::optional<std::string> file_reader::judge(setting& read, const std::string& 
     if (is_taken) {
         remark.level = severity::warning;
         remark.message =
-            fmt::format("the value of {} is taken as {}", in_quotes(name), in_quotes(*meant));
+            fmt::format("the value of {} is interpreted as {}", in_quotes(name), in_quotes(*meant));
     }
     if (const auto whole = read.take_whole_value()) {
-        remark.message = fmt::format("the value of {} goes on in the next line", in_quotes(name));
+        remark.message = fmt::format("the value of {} continues on the next line", in_quotes(name));
         remark.hint = fmt::format("Write it on one line{}",
                                   holds_secret(name, *whole)
                                       ? "."
@@ -384,9 +384,9 @@ std::optional<std::string> file_reader::judge(setting& read, const std::string& 
         if (*meant == text && line.ends_with('\'') && !holds_secret(name, text))
             remark.hint = fmt::format("Put the value in single quotes: {}.", printable(line));
     } else if (read.given.kind == token_kind::unterminated) {
-        remark.hint = "A quoted value ends on its line; write '' for a quote in it.";
+        remark.hint = "A quoted value must end on the same line. Write '' for a quote inside it.";
     } else if (read.given.kind == token_kind::quoted) {
-        remark.hint = "Nothing but a comment may stand behind the closing quote.";
+        remark.hint = "Only a comment may follow the closing quote.";
     } else {
         remark.hint = hint_on_value(name, text);
     }
@@ -401,7 +401,8 @@ void file_reader::include(const std::string& file, const token& given, int depth
                     fmt::format("could not include {}: maximum nesting depth ({}) exceeded",
                                 in_quotes(given.text), depth_max));
     if (++include_count_ > includes_max)
-        return stop(file, given.line, fmt::format("more than {} included files", includes_max));
+        return stop(file, given.line,
+                    fmt::format("too many included files (limit {})", includes_max));
     std::filesystem::path path(given.text);
     if (path.is_relative()) path = std::filesystem::path(file).parent_path() / path;
     std::string bytes;
@@ -410,8 +411,8 @@ void file_reader::include(const std::string& file, const token& given, int depth
     report({severity::error, file, given.line,
             fmt::format("could not open included file {}: {}", in_quotes(path.string()),
                         std::strerror(failure)),
-            "A relative path starts at the directory of the including file; patterns and "
-            "directories can't be included."});
+            "A relative path starts at the directory of the including file. Wildcards and "
+            "directories are not supported."});
 }
 
 /// Appends a file to `bytes`. Gives 0 or an errno value.
@@ -441,7 +442,7 @@ void file_reader::report(diagnostic remark)
     diagnostics_.push_back(std::move(remark));
     if (diagnostics_.size() < diagnostics_max) return;
     const auto& last = diagnostics_.back();
-    stop(last.file, last.line, "too many remarks: the rest is not read");
+    stop(last.file, last.line, "too many diagnostics: the rest of the file is skipped");
 }
 
 void file_reader::stop(const std::string& file, std::size_t line, std::string message)

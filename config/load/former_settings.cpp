@@ -51,17 +51,16 @@ constexpr former_name former_names[] = {
     {"master_slave_mode", fate::mode},
     {"master_slave_sub_mode", fate::mode},
     {"parallel_mode", fate::removed_unless_off,
-     "It spread the rows of a table over the servers. Bring them together in one PostgreSQL "
-     "first."},
+     "Parallel mode distributed the rows of a table across servers. Merge them into one PostgreSQL "
+     "server first."},
     {"enable_query_cache", fate::removed,
-     "Delete it: the query cache of today is memory_cache_enabled."},
-    {"print_timestamp", fate::removed,
-     "Delete it: log_line_prefix says what a log line begins with."},
-    {"print_user", fate::removed, "Delete it: log_line_prefix says what a log line begins with."},
+     "Delete the line. The query cache is now enabled by memory_cache_enabled."},
+    {"print_timestamp", fate::removed, "Delete the line and use log_line_prefix instead."},
+    {"print_user", fate::removed, "Delete the line and use log_line_prefix instead."},
     {"debug_level", fate::removed,
-     "Delete it. For debug messages, write log_min_messages = debug1."},
+     "Delete the line. For debug messages, write log_min_messages = debug1."},
     {"allow_inet_domain_socket", fate::removed,
-     "Delete it: listen_addresses says where clients connect."},
+     "Delete the line and use listen_addresses instead."},
     {"backend_socket_dir", fate::removed},
     {"pcp_timeout", fate::removed},
     {"pgpool2_hostname", fate::removed},
@@ -150,10 +149,11 @@ std::optional<successor> former_settings::successor_of(const file_entry& entry) 
     switch (former->what) {
     case fate::renamed:
         if (entry.name == "black_function_list" && is_old_default(entry.value))
-            return successor{.message =
-                                 "\"black_function_list\" has its old default, and is not needed",
-                             .settings = {},
-                             .hint = "Delete it: the catalog tells which functions write."};
+            return successor{
+                .message = "\"black_function_list\" has its old default, and is not needed",
+                .settings = {},
+                .hint =
+                    "Delete the line. Functions that write are detected from the system catalog."};
         return renamed(entry, std::string(former->today), entry.value);
     case fate::numbered: {
         auto made = renamed(entry, numbered_name(*former, entry.name), entry.value);
@@ -178,12 +178,12 @@ successor former_settings::renamed(const file_entry& entry, const std::string& n
                                    const std::string& value) const
 {
     if (has(name))
-        return {.message = fmt::format("\"{}\" is an old name of \"{}\", which is set, too: it "
-                                       "does not count",
-                                       entry.name, name),
+        return {.message =
+                    fmt::format("\"{}\" is ignored: it is an old name of \"{}\", which is also set",
+                                entry.name, name),
                 .settings = {},
                 .hint = {}};
-    successor made{.message = fmt::format("\"{}\" is called \"{}\" now", entry.name, name),
+    successor made{.message = fmt::format("\"{}\" was renamed to \"{}\"", entry.name, name),
                    .settings = {{name, value}},
                    .hint = {}};
     const auto* const row = find_named(name).row;
@@ -197,7 +197,7 @@ std::optional<successor> former_settings::reworded(const file_entry& entry)
 {
     const auto found = former_word_in(entry.name, entry.value);
     if (!found) return std::nullopt;
-    return successor{.message = fmt::format("{} is called {} now", found->old, found->today),
+    return successor{.message = fmt::format("{} was renamed to {}", found->old, found->today),
                      .settings = {{entry.name, found->value}},
                      .hint = {}};
 }
@@ -205,7 +205,7 @@ std::optional<successor> former_settings::reworded(const file_entry& entry)
 /// Up to 4.1 three switches made the mode; both of the main ones off was what is called raw now.
 successor former_settings::mode_of(const file_entry& entry) const
 {
-    successor made{.message = fmt::format("\"{}\" is a part of \"{}\" now", entry.name, mode_name),
+    successor made{.message = fmt::format("\"{}\" was replaced by \"{}\"", entry.name, mode_name),
                    .settings = {},
                    .hint = {}};
     const bool is_main = entry.name == "master_slave_mode";
@@ -258,7 +258,7 @@ void former_settings::add_watchdog_parts(const file_entry& entry, successor& mad
     if (made.settings.empty()) return;
     const auto add = [&](const char* name, std::string_view value) {
         if (has(name) || value.empty()) return;
-        made.message += fmt::format(", and goes with \"{}\"", name);
+        made.message += fmt::format(", and also sets \"{}\"", name);
         made.settings.emplace_back(name, value);
     };
     // An address for heartbeats needs a host name, which samples left empty.
@@ -266,7 +266,7 @@ void former_settings::add_watchdog_parts(const file_entry& entry, successor& mad
     if (entry.name == "wd_heartbeat_port" && !has_host && !is_on("use_watchdog")) {
         made.settings.clear();
         made.message =
-            fmt::format("\"{}\" belongs to heartbeat_hostname0 now, which is not set", entry.name);
+            fmt::format("\"{}\" now requires heartbeat_hostname0, which is not set", entry.name);
     }
     const auto port = has("port") ? value_of("port") : "9999";
     if (entry.name == "wd_port") add("pgpool_port0", port);

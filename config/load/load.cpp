@@ -57,7 +57,8 @@ public:
         std::vector<std::pair<const file_entry*, successor>> of_older_versions;
         for (const auto& entry : entries) {
             if (outcome_.diagnostics.size() + of_older_versions.size() >= diagnostics_max) {
-                report(severity::error, entry, {"too many remarks: the rest is not read", {}});
+                report(severity::error, entry,
+                       {"too many diagnostics: the rest of the file is skipped", {}});
                 return std::move(outcome_);
             }
             if (auto today = former.successor_of(entry))
@@ -104,7 +105,7 @@ private:
         auto value = entry.value;
         if (row.kind == kind::boolean && means_on(value)) {
             report(severity::warning, entry,
-                   {fmt::format("{} is taken for on", in_quotes(value)), {}},
+                   {fmt::format("{} is interpreted as on", in_quotes(value)), {}},
                    std::vector{written_setting(name, "on")});
             value = "on";
         }
@@ -112,7 +113,7 @@ private:
             return report(severity::error, entry,
                           {fmt::format("{} may mean {} or {}", in_quotes(value),
                                        value.substr(0, value.find('.')), without_points(value)),
-                           "Write a whole number without a point."});
+                           "Write an integer without a decimal point or separators."});
         if (auto failure = assign(outcome_.values, row, found.index, name, value))
             return refuse(entry, *failure);
         warn_of_odd_character(row, entry);
@@ -163,14 +164,14 @@ private:
     {
         if (!is_utf8(entry.value))
             report(severity::warning, entry,
-                   {fmt::format("the value of {} is not in UTF-8", in_quotes(entry.name)),
-                    "Save the file as UTF-8, unless the servers' names are in another encoding."});
+                   {fmt::format("the value of {} is not valid UTF-8", in_quotes(entry.name)),
+                    "Save the file as UTF-8, unless names on the servers use another encoding."});
         const auto odd = find_odd_character(entry.value);
         if (!odd || !odd->is_blank || (row.kind != kind::text && row.kind != kind::text_list))
             return;
         report(severity::warning, entry,
-               {fmt::format("the value of {} has {} in it", in_quotes(entry.name), odd->name),
-                "If it is not meant, type the value again."});
+               {fmt::format("the value of {} contains {}", in_quotes(entry.name), odd->name),
+                "If this is unintended, retype the value."});
     }
 
     void warn_of_repeated()
@@ -179,13 +180,13 @@ private:
         for (std::size_t i = 0; i < std::min(repeated_.size(), told_max); ++i) {
             const auto& [first, last] = repeated_[i];
             report(severity::warning, *last,
-                   {fmt::format("{} is set in line {}, too: this line counts",
+                   {fmt::format("{} is also set in line {}: this line overrides it",
                                 in_quotes(last->name), first->line),
                     "Delete one of them."});
         }
         if (repeated_.size() > told_max)
             report(severity::warning, *repeated_[told_max].last,
-                   {fmt::format("{} more lines set again what is set above them",
+                   {fmt::format("{} more lines override earlier settings",
                                 repeated_.size() - told_max),
                     {}});
     }
@@ -198,7 +199,7 @@ private:
                 continue;
             if (outcome_.has_errors()) break;  // the line of the port may be one of them
             report(severity::warning, *places_.at(fmt::format("backend_hostname{}", i)),
-                   {fmt::format("backend {} does not exist: it has no port", i),
+                   {fmt::format("backend {} is ignored because it has no port", i),
                     fmt::format("Set backend_port{} too.", i)});
         }
         finish(values.backends, &backend::backend_port);

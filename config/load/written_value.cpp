@@ -188,7 +188,7 @@ bool is_ambiguous_number(std::string_view text)
 
 std::string advice_to_write(std::span<const std::string> lines)
 {
-    if (lines.empty()) return "Delete it.";
+    if (lines.empty()) return "Delete the line.";
     std::string advice = "Write ";
     for (std::size_t i = 0; i < lines.size(); ++i) {
         const std::string_view line = lines[i];

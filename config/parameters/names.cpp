@@ -46,13 +46,12 @@ named_parameter find_named(std::string_view name)
     const bool is_number =
         !digits.empty() && digits.find_first_not_of("0123456789") == std::string_view::npos;
     if (!is_number)
-        found.failure = {
-            fmt::format("invalid index value for parameter {}", in_quotes(name)),
-            fmt::format("A number stands behind {0}: {0}0, {0}1 and so on.", row->name)};
+        found.failure = {fmt::format("invalid index value for parameter {}", in_quotes(name)),
+                         fmt::format("Append a number to {0}: {0}0, {0}1 and so on.", row->name)};
     else if (read.ec != std::errc() || found.index > index_max(*row))
         found.failure = {fmt::format("invalid index {} for configuration parameter \"{}\"",
                                      std::string(digits.substr(0, 20)), row->name),
-                         fmt::format("The index is between 0 and {}.", index_max(*row))};
+                         fmt::format("The index must be between 0 and {}.", index_max(*row))};
     return found;
 }
 

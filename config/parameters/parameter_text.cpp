@@ -29,9 +29,10 @@ std::string limits_of(const parameter& row)
     const auto bound = [&](std::int64_t number) {
         return row.is_octal ? fmt::format("{:#o}", number) : std::to_string(number);
     };
-    std::string text = row.maximum == int_max || row.maximum == int64_max
-                           ? fmt::format(" From {}", bound(row.minimum))
-                           : fmt::format(" {} to {}", bound(row.minimum), bound(row.maximum));
+    std::string text =
+        row.maximum == int_max || row.maximum == int64_max
+            ? fmt::format(" Minimum: {}", bound(row.minimum))
+            : fmt::format(" Range: {} to {}", bound(row.minimum), bound(row.maximum));
     if (row.unit != unit::none)
         text += fmt::format(", in {}{}", plural_of(row.unit),
                             row.takes_suffix ? "" : " (written without a unit)");

@@ -11,7 +11,7 @@ constexpr parameter health_check_rows[] = {
         .plain_number(),
     slot<&settings::backends, &backend::health_check_period>(
         "health_check_period", "0",
-        "Per-node override of health_check_period for the backend with this node id."),
+        "Per-node override of health_check_period for the backend with this node ID."),
     row<&settings::health_check_timeout>(
         "health_check_timeout", "20",
         "Time after which a health-check connection attempt is given up; 0 disables the timeout.")
@@ -19,12 +19,12 @@ constexpr parameter health_check_rows[] = {
         .plain_number(),
     slot<&settings::backends, &backend::health_check_timeout>(
         "health_check_timeout", "20",
-        "Per-node override of health_check_timeout for the backend with this node id."),
+        "Per-node override of health_check_timeout for the backend with this node ID."),
     row<&settings::health_check_user>("health_check_user", "", "User for health-check connections.")
         .at_reload(),
     slot<&settings::backends, &backend::health_check_user>(
         "health_check_user", "",
-        "Per-node override of health_check_user for the backend with this node id."),
+        "Per-node override of health_check_user for the backend with this node ID."),
     row<&settings::health_check_password>(
         "health_check_password", "",
         "Password for the health-check user (plain, TEXT-, AES- or md5-prefixed); empty means look "
@@ -33,28 +33,28 @@ constexpr parameter health_check_rows[] = {
         .password(),
     slot<&settings::backends, &backend::health_check_password>(
         "health_check_password", "",
-        "Per-node override of health_check_password for the backend with this node id.")
+        "Per-node override of health_check_password for the backend with this node ID.")
         .password(),
     row<&settings::health_check_database>("health_check_database", "postgres",
                                           "Database for health checks; empty means postgres.")
         .at_reload(),
     slot<&settings::backends, &backend::health_check_database>(
         "health_check_database", "postgres",
-        "Per-node override of health_check_database for the backend with this node id."),
+        "Per-node override of health_check_database for the backend with this node ID."),
     row<&settings::health_check_max_retries>(
         "health_check_max_retries", "0",
-        "Failed attempts tolerated before the backend counts as down.")
+        "Number of retries of a failed health check before the backend is marked down.")
         .at_reload(),
     slot<&settings::backends, &backend::health_check_max_retries>(
         "health_check_max_retries", "0",
-        "Per-node override of health_check_max_retries for the backend with this node id."),
+        "Number of retries of a failed health check before the backend is marked down."),
     row<&settings::health_check_retry_delay>("health_check_retry_delay", "1",
                                              "Pause between retries of a failed health check.")
         .at_reload()
         .plain_number(),
     slot<&settings::backends, &backend::health_check_retry_delay>(
         "health_check_retry_delay", "1",
-        "Per-node override of health_check_retry_delay for the backend with this node id."),
+        "Per-node override of health_check_retry_delay for the backend with this node ID."),
     row<&settings::connect_timeout>("connect_timeout", "10000",
                                     "Time limit for the connect call to a backend, for ordinary "
                                     "sessions as well as health checks; 0 means none.")
@@ -62,7 +62,7 @@ constexpr parameter health_check_rows[] = {
         .plain_number(),
     slot<&settings::backends, &backend::connect_timeout>(
         "connect_timeout", "10000",
-        "Per-node override of connect_timeout for the backend with this node id."),
+        "Per-node override of connect_timeout for the backend with this node ID."),
     row<&settings::health_check_test>("health_check_test", "off",
                                       "Testing aid: lets a backend_down_request file in the work "
                                       "directory fake backend failures for the health check.")
@@ -97,15 +97,14 @@ constexpr parameter failover_rows[] = {
         .at_reload(),
     row<&settings::failover_on_backend_error>(
         "failover_on_backend_error", "on",
-        "After an error on a session's connection to a backend, one failed check is enough to call "
-        "it down.")
+        "After an error on a session's server connection, marks the backend down after one failed "
+        "health check, without retries.")
         .at_reload(),
     row<&settings::failover_on_backend_shutdown>(
         "failover_on_backend_shutdown", "off",
-        "Starts a failover when a backend reports an administrative or crash shutdown error code "
-        "(57P01, 57P02) to a session, and counts a health check that finds the server shutting "
-        "down "
-        "or starting up as failed.")
+        "Counts a server that is shutting down or starting up as failing its health check, and "
+        "marks it down without retries if it has reported the shutdown (57P01, 57P02) to a "
+        "session.")
         .at_reload(),
     row<&settings::follow_primary_command>(
         "follow_primary_command", "",
@@ -114,7 +113,8 @@ constexpr parameter failover_rows[] = {
         .at_reload(),
     row<&settings::search_primary_node_timeout>(
         "search_primary_node_timeout", "5min",
-        "How long to look for a primary at startup and after a failover; 0 means forever.")
+        "Time without a primary after which a warning is logged; the search continues. 0 disables "
+        "the warning.")
         .at_reload(),
 };
 
@@ -149,7 +149,8 @@ constexpr parameter online_recovery_rows[] = {
         .password(),
     row<&settings::recovery_timeout>(
         "recovery_timeout", "90s",
-        "How long online recovery waits for clients to leave and for the recovered node to start.")
+        "How long online recovery waits for the recovered node to start, and how long a switchover "
+        "or a graceful detach waits for sessions.")
         .at_reload(),
     row<&settings::recovery_user>(
         "recovery_user", "", "Superuser for online recovery connections; empty means postgres.")

@@ -9,7 +9,7 @@ constexpr word log_targets[] = {{"stderr", 0}, {"syslog", 0}};
 constexpr parameter logs_rows[] = {
     row<&settings::client_min_messages>(
         "client_min_messages", "notice",
-        "Lowest message level sent to clients, as notices: of log entries for their session.")
+        "Lowest level of a session's log messages that are also sent to its client, as notices.")
         .in_session(),
     row<&settings::log_backend_messages>(
         "log_backend_messages", "none",
@@ -45,20 +45,18 @@ constexpr parameter logs_rows[] = {
         .at_reload(),
     row<&settings::log_hostname>(
         "log_hostname", "off",
-        "Writes host names in the place of client addresses, in the log and in SHOW.")
+        "Shows host names instead of client addresses, in the log and in SHOW.")
         .at_reload(),
     row<&settings::log_line_prefix>("log_line_prefix", "%m: %a pid %p: ",
-                                    "Template put before every log line; knows %a %p %P %t %m %d "
-                                    "%u %l %%, and PostgreSQL's %c %h %r, with optional padding "
-                                    "digits.")
+                                    "Prefix of every log line; supports %a %p %P %t %m %d %u %l "
+                                    "%%, and PostgreSQL's %c %h %r, with optional padding digits.")
         .at_reload(),
     row<&settings::log_min_messages>(
         "log_min_messages", "warning",
         "Lowest message level written to the server log (LOG sorts between ERROR and FATAL).")
         .in_session(),
-    row<&settings::log_pcp_processes>(
-        "log_pcp_processes", "off",
-        "Controls whether normal start and exit of PCP worker processes is logged.")
+    row<&settings::log_pcp_processes>("log_pcp_processes", "off",
+                                      "Logs the start and end of each PCP connection.")
         .at_reload()
         .from("4.5"),
     row<&settings::log_per_node_statement>(
@@ -73,9 +71,9 @@ constexpr parameter logs_rows[] = {
         .at_reload()
         .in(unit::kilobytes)
         .range(0, 2097151),
-    row<&settings::log_statement>(
-        "log_statement", "off",
-        "Logs every SQL statement received; of one above analyze_bytes_max, the beginning.")
+    row<&settings::log_statement>("log_statement", "off",
+                                  "Logs every SQL statement received; statements longer than "
+                                  "analyze_bytes_max are truncated.")
         .in_session(),
     row<&settings::log_truncate_on_rotation>("log_truncate_on_rotation", "off",
                                              "On time-based rotation, overwrites an existing log "

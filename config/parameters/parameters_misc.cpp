@@ -25,10 +25,9 @@ constexpr parameter ssl_rows[] = {
         "ssl_dh_params_file", "",
         "File with Diffie-Hellman parameters; built-in ones are used when empty or unusable.")
         .at_reload(),
-    row<&settings::ssl_ecdh_curve>(
-        "ssl_ecdh_curve", "prime256v1",
-        "Groups for ECDH key exchange, separated by colons; prime256v1 allows "
-        "X25519 too (P-256 is that curve alone).")
+    row<&settings::ssl_ecdh_curve>("ssl_ecdh_curve", "prime256v1",
+                                   "Groups for ECDH key exchange, separated by colons. prime256v1 "
+                                   "also allows X25519; P-256 allows only that curve.")
         .at_reload(),
     row<&settings::ssl_key>(
         "ssl_key", "",
@@ -49,17 +48,18 @@ constexpr parameter ssl_rows[] = {
 constexpr parameter query_cache_rows[] = {
     row<&settings::cache_safe_memqcache_table_list>(
         "cache_safe_memqcache_table_list", "",
-        "Patterns of views and unlogged tables whose results may be cached nevertheless.")
+        "Patterns of views and unlogged tables whose results may be cached.")
         .at_reload(),
     row<&settings::cache_unsafe_memqcache_table_list>(
         "cache_unsafe_memqcache_table_list", "",
-        "Patterns of tables whose results must never be cached; wins over the safe list.")
+        "Patterns of tables whose results are never cached; overrides "
+        "cache_safe_memqcache_table_list.")
         .at_reload(),
     row<&settings::memory_cache_enabled>("memory_cache_enabled", "off",
                                          "Turns on the SELECT result cache."),
     row<&settings::memqcache_auto_cache_invalidation>(
         "memqcache_auto_cache_invalidation", "on",
-        "Drops cached results automatically when a table that they depend on is modified.")
+        "Invalidates cached results automatically when a table that they depend on is modified.")
         .at_reload(),
     row<&settings::memqcache_cache_block_size>(
         "memqcache_cache_block_size", "1MB",
@@ -69,10 +69,11 @@ constexpr parameter query_cache_rows[] = {
         .without_effect("results are not stored in blocks: memqcache_maxcache limits their size"),
     row<&settings::memqcache_expire>("memqcache_expire", "0",
                                      "Lifetime of cached results; 0 keeps them until invalidated."),
-    row<&settings::memqcache_max_num_cache>("memqcache_max_num_cache", "1000000",
-                                            "The most results that the cache keeps in memory."),
+    row<&settings::memqcache_max_num_cache>(
+        "memqcache_max_num_cache", "1000000",
+        "Maximum number of results in the in-memory query cache."),
     row<&settings::memqcache_maxcache>("memqcache_maxcache", "400kB",
-                                       "Largest result that is cached.")
+                                       "Maximum size of a cached result.")
         .in(unit::bytes),
     row<&settings::memqcache_memcached_host>("memqcache_memcached_host", "localhost",
                                              "Host of the memcached server."),
@@ -85,7 +86,7 @@ constexpr parameter query_cache_rows[] = {
         "Directory in which table-to-cache-entry maps are kept for invalidation.")
         .without_effect("invalidation needs no files"),
     row<&settings::memqcache_total_size>("memqcache_total_size", "64MB",
-                                         "Size of the cache in memory.")
+                                         "Size of the in-memory query cache.")
         .in(unit::bytes)
         .range(0, int64_max),
 };
@@ -103,7 +104,7 @@ constexpr parameter relation_cache_and_misc_rows[] = {
         "enable_shared_relcache", "on",
         "Shares cached system-catalog lookups among sessions through the query-cache storage, even "
         "when the query cache itself is off.")
-        .without_effect("sessions always share what the catalog has answered"),
+        .without_effect("catalog lookups are always shared between sessions"),
     row<&settings::work_dir>("logdir", "",
                              "Old spelling of work_dir; from 4.7 an alias that logs a warning and "
                              "is ignored when empty.")
@@ -118,8 +119,8 @@ constexpr parameter relation_cache_and_misc_rows[] = {
                                           "Node that catalog lookups are sent to.")
         .at_reload(),
     row<&settings::relcache_size>("relcache_size", "256",
-                                  "Times num_init_children, so many names of each database are "
-                                  "remembered with what the catalog says of them."),
+                                  "Multiplied by num_init_children, the maximum number of names in "
+                                  "the catalog cache of each database."),
     row<&settings::work_dir>("work_dir", "/var/log/postgresql",
                              "Directory for the pgpool_status file.")
         .from("4.7"),
@@ -128,21 +129,21 @@ constexpr parameter relation_cache_and_misc_rows[] = {
 constexpr parameter pgtorii_rows[] = {
     row<&settings::auto_promote>(
         "auto_promote", "off",
-        "When the primary is lost, promotes a standby by SQL and leads the others to it; "
-        "failover_command and follow_primary_command, where they are set, take its place.")
+        "Promotes a standby with SQL when the primary fails, and repoints the other standbys to "
+        "it. failover_command and follow_primary_command, if set, replace these steps.")
         .at_reload()
         .ours(),
     row<&settings::failover_candidate>(
         "failover_candidate", "lsn",
-        "The standby that takes over: lsn is the one with the most WAL, main the one with the "
-        "lowest id, as Pgpool-II has it.")
+        "Which standby is promoted: lsn chooses the one with the most WAL; main chooses the lowest "
+        "node ID, as Pgpool-II does.")
         .at_reload()
         .ours(),
     row<&settings::cluster_manager>(
         "cluster_manager", "builtin",
-        "Who promotes servers: builtin is pgtorii, with failover_command or auto_promote; patroni "
-        "is Patroni, which is asked at patroni_urls; none is any other manager, and pgtorii adopts "
-        "the server that it promotes.")
+        "What performs failover. builtin: pgtorii, with failover_command or auto_promote. patroni: "
+        "Patroni, reached at patroni_urls. none: another cluster manager; pgtorii follows the "
+        "primary that it promotes.")
         .at_reload()
         .ours(),
     row<&settings::patroni_urls>(
@@ -164,49 +165,48 @@ constexpr parameter pgtorii_rows[] = {
         "File of root certificates for https in patroni_urls. If empty, the system's are used.")
         .at_reload()
         .ours(),
-    row<&settings::failover_max_lag>("failover_max_lag", "-1",
-                                     "Most WAL that a standby may be known to lack and still be "
-                                     "promoted automatically. -1 means "
-                                     "1MB with auto_promote, and no limit with a failover_command.")
+    row<&settings::failover_max_lag>(
+        "failover_max_lag", "-1",
+        "Maximum known replication lag of a standby that is promoted automatically. -1 means 1MB "
+        "with auto_promote, and no limit with a failover_command.")
         .in(unit::bytes)
         .range(-1, int64_max)
         .at_reload()
         .ours(),
-    row<&settings::failover_startup_grace>(
-        "failover_startup_grace", "30s",
-        "Time after the start of pgtorii during which auto_promote does not replace a primary that "
-        "has not answered yet.")
+    row<&settings::failover_startup_grace>("failover_startup_grace", "30s",
+                                           "Time after startup during which auto_promote does not "
+                                           "replace a primary that has not responded yet.")
         .range(0, 86400)
         .at_reload()
         .ours(),
     row<&settings::fence_command>(
         "fence_command", "",
-        "Shell command that makes sure that a lost primary takes no more writes; takes the "
-        "failover placeholders. Nobody is promoted before it has ended with exit code 0.")
+        "Shell command that fences a failed primary, so that it accepts no more writes; takes the "
+        "failover placeholders. No standby is promoted until it exits with status 0.")
         .at_reload()
         .ours(),
-    row<&settings::failover_hold_timeout>(
-        "failover_hold_timeout", "30s",
-        "Longest wait of a client for a primary, while there is none or a switchover is under way.")
+    row<&settings::failover_hold_timeout>("failover_hold_timeout", "30s",
+                                          "Maximum time that a client waits for a primary, while "
+                                          "there is none or a switchover is in progress.")
         .range(1, 3600)
         .at_reload()
         .ours(),
     row<&settings::ssl_min_protocol_version>(
         "ssl_min_protocol_version", "TLSv1.2",
-        "The oldest version of TLS that is spoken, with clients and with servers.")
+        "Minimum TLS protocol version for client and server connections.")
         .at_reload()
         .ours(),
     row<&settings::backend_ssl_mode>(
         "backend_ssl_mode", "auto",
-        "TLS to servers: disable, prefer, require, verify-ca and verify-full are as in libpq's "
-        "sslmode (but a handshake that fails is never followed by plain text); auto is prefer "
-        "where ssl is on, and disable where it is off.")
+        "TLS mode of server connections. disable, prefer, require, verify-ca and verify-full work "
+        "as in libpq's sslmode, except that a failed handshake never falls back to an unencrypted "
+        "connection. auto means prefer if ssl is on, and disable otherwise.")
         .at_reload()
         .ours(),
     row<&settings::backend_ssl_ca_cert>(
         "backend_ssl_ca_cert", "",
-        "CA certificate file for servers, in place of ssl_ca_cert and ssl_ca_cert_dir; system: the "
-        "authorities that this machine trusts. Where one is set, servers are verified in every "
+        "CA certificate file for verifying servers; overrides ssl_ca_cert and ssl_ca_cert_dir. The "
+        "value system uses the system's trusted CAs. If a CA is set, servers are verified in every "
         "mode.")
         .at_reload()
         .ours(),
@@ -214,8 +214,9 @@ constexpr parameter pgtorii_rows[] = {
                                          "Certificate revocation list file for servers.")
         .at_reload()
         .ours(),
-    row<&settings::backend_ssl_cert>("backend_ssl_cert", "",
-                                     "Certificate file that is shown to servers which ask for one.")
+    row<&settings::backend_ssl_cert>(
+        "backend_ssl_cert", "",
+        "Client certificate file that is presented to servers that request one.")
         .at_reload()
         .ours(),
     row<&settings::backend_ssl_key>("backend_ssl_key", "", "Private key file of backend_ssl_cert.")
@@ -223,162 +224,160 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::wd_ssl>(
         "wd_ssl", "off",
-        "Members of the watchdog talk by TLS and show each other ssl_cert, which must be signed by "
-        "ssl_ca_cert and made out to the member's hostname. The same on all members.")
+        "Uses TLS between watchdog nodes. Each node presents ssl_cert, which must be signed by "
+        "ssl_ca_cert and issued for the node's hostname. Must be the same on all watchdog nodes.")
         .ours(),
     row<&settings::worker_threads>(
-        "worker_threads", "0", "Threads that serve clients; 0 makes one for each processor core.")
+        "worker_threads", "0", "Number of threads that serve clients; 0 starts one per CPU core.")
         .range(0, 1024)
         .ours(),
     row<&settings::query_wait_timeout>("query_wait_timeout", "2min",
-                                       "Longest wait of a client for a server connection when all "
-                                       "of them are in use; 0 waits without limit.")
+                                       "Maximum time that a client waits for a server connection "
+                                       "when all are in use; 0 disables the timeout.")
         .at_reload()
         .ours(),
-    row<&settings::analyze_bytes_max>(
-        "analyze_bytes_max", "64kB",
-        "A longer statement is not parsed: it goes to the primary as it is.")
+    row<&settings::analyze_bytes_max>("analyze_bytes_max", "64kB",
+                                      "Maximum length of a statement that is parsed. Longer "
+                                      "statements are sent to the primary unchanged.")
         .in(unit::bytes)
         .range(1024, 16777216)
         .at_reload()
         .ours(),
     row<&settings::fact_cache_size>(
         "fact_cache_size", "8MB",
-        "Memory of each thread for what it has learnt of statements by parsing them; half as much "
-        "again holds what tells shared prepared statements apart.")
+        "Size of each worker thread's cache of statement analysis results. Related caches for "
+        "prepared statements and session state checks use up to five eighths of this amount in "
+        "addition.")
         .in(unit::bytes)
         .ours(),
-    row<&settings::max_client_connections>("max_client_connections", "0",
-                                           "Clients beyond this number are refused, but not their "
-                                           "cancel requests; 0 leaves the limit to the open files "
-                                           "that the system allows.")
+    row<&settings::max_client_connections>(
+        "max_client_connections", "0",
+        "Maximum number of client connections. Further clients are refused, but cancel requests "
+        "are still accepted. With 0, only the system's open file limit applies.")
         .at_reload()
         .ours(),
     row<&settings::causal_reads>(
         "causal_reads", "off",
-        "Reads see what was written before: by the same session (session), or through this process "
-        "(global). Standbys serve only what they have replayed.")
+        "Makes reads see earlier writes of the same session (session) or of all sessions of this "
+        "process (global). A standby serves a read only after it has replayed those writes.")
         .at_reload()
         .ours(),
     row<&settings::causal_reads_poll>(
         "causal_reads_poll", "10ms",
-        "How often servers are asked for their WAL positions while a causal read needs them.")
+        "Interval at which servers are polled for their LSN while a causal read needs it.")
         .range(1, 10000)
         .at_reload()
         .ours(),
     row<&settings::causal_reads_timeout>(
         "causal_reads_timeout", "100ms",
-        "Longest wait of a causal read for a standby that has replayed what it must see; then the "
-        "primary serves it. 0 does not wait.")
+        "Maximum time that a causal read waits for a standby to replay the required WAL before it "
+        "is sent to the primary; 0 disables waiting.")
         .range(0, 3600000)
         .at_reload()
         .ours(),
     row<&settings::repair_bytes_max>(
         "repair_bytes_max", "64kB",
-        "A read that a standby refuses because it writes (SQLSTATE 25006) is run again on the "
-        "primary when its messages are not longer than this; 0 turns that off.")
+        "Maximum size of a request that is retried on the primary after a standby rejects it as a "
+        "write (SQLSTATE 25006); 0 disables the retry.")
         .in(unit::bytes)
         .range(0, 16777216)
         .at_reload()
         .ours(),
     row<&settings::repair_memory_size>(
         "repair_memory_size", "1000",
-        "Statements that were found to write by a standby's refusal and are remembered as writes.")
+        "Maximum number of statements that are remembered as writes after a standby rejected them.")
         .range(0, 1000000)
         .at_reload()
         .ours(),
-    row<&settings::repair_memory_expire>(
-        "repair_memory_expire", "1h",
-        "How long a statement is remembered as a write after a standby has refused it; 0 is for "
-        "ever.")
+    row<&settings::repair_memory_expire>("repair_memory_expire", "1h",
+                                         "How long a statement is remembered as a write after a "
+                                         "standby rejected it; 0 means indefinitely.")
         .at_reload()
         .ours(),
-    row<&settings::catalog_wait_timeout>(
-        "catalog_wait_timeout", "1s",
-        "Longest wait of a statement for the catalog's answer about the names in it; then it goes "
-        "to the primary.")
+    row<&settings::catalog_wait_timeout>("catalog_wait_timeout", "1s",
+                                         "Maximum time that a statement waits for a catalog lookup "
+                                         "before it is sent to the primary.")
         .range(0, 60000)
         .at_reload()
         .ours(),
     row<&settings::catalog_check_interval>(
         "catalog_check_interval", "10s",
-        "How often the primary is asked whether the catalog of a database in use has changed. DDL "
-        "on a direct connection is noticed within twice this time.")
+        "Interval at which the primary is checked for catalog changes in the databases in use. DDL "
+        "on a direct connection is detected within twice this time.")
         .range(100, 86400000)
         .at_reload()
         .ours(),
     row<&settings::pool_mode>(
         "pool_mode", "session",
-        "How long a session keeps its server connections: to its end (session), to the end of its "
-        "transaction (transaction) or of its statement (statement; BEGIN is refused). What a "
-        "session has set and prepared goes with it.")
+        "When a session releases its server connections: when it ends (session), after each "
+        "transaction (transaction), or after each statement (statement; BEGIN is rejected). Its "
+        "settings and prepared statements are replayed on its next connection.")
         .at_reload()
         .ours(),
     row<&settings::user_pool_mode_list>(
         "user_pool_mode_list", "",
-        "Pool modes of single users, as user:mode; before database_pool_mode_list and pool_mode.")
+        "Per-user pool modes, as user:mode; overrides database_pool_mode_list and pool_mode.")
         .pairs_with(word_lists::pool_modes)
         .at_reload()
         .ours(),
     row<&settings::database_pool_mode_list>(
         "database_pool_mode_list", "",
-        "Pool modes of single databases, as database:mode; before pool_mode.")
+        "Per-database pool modes, as database:mode; overrides pool_mode.")
         .pairs_with(word_lists::pool_modes)
         .at_reload()
         .ours(),
     row<&settings::pin_unknown_functions>(
         "pin_unknown_functions", "audit",
-        "After a session has run a function of users whose source does not show that it leaves "
-        "nothing, the server is asked what it has left (audit), or the session keeps a shared "
-        "connection (pin), or the function is trusted to change no setting (trust).")
+        "What happens after a session calls a user-defined function that might change session "
+        "state. audit: a session state check runs on the server. pin: the session is pinned to its "
+        "server connection. trust: the function is assumed to change no setting.")
         .at_reload()
         .ours(),
     row<&settings::memqcache_memcached_authkey>(
         "memqcache_memcached_authkey", "",
-        "Secret by which results in memcached are signed: the same for all who share them. Empty: "
-        "nobody shares them.")
+        "Secret that signs results in memcached; must be the same on all pgtorii instances that "
+        "share results. If empty, results are not shared.")
         .password()
         .ours(),
     row<&settings::pin_sequence_numbers>(
         "pin_sequence_numbers", "off",
-        "Where server connections are shared: a session that has taken numbers from a sequence "
-        "keeps its connection, so that currval() and lastval() tell them in later transactions, "
-        "too. off: only for users and databases where that was asked for before.")
+        "In transaction or statement pooling, pins a session that has obtained a sequence value, "
+        "so that currval() and lastval() work in later transactions. If off, the connection is "
+        "kept only briefly, and only for users and databases that have needed this before.")
         .at_reload()
         .ours(),
     row<&settings::query_wait_queue_max>(
         "query_wait_queue_max", "0",
-        "The most clients that may wait for a server connection: one more is refused at once. 0: "
-        "any number.")
+        "Maximum number of clients that wait for a server connection; further clients are refused "
+        "immediately. 0 means no limit.")
         .range(0, 1'000'000)
         .at_reload()
         .ours(),
     row<&settings::min_pool_size>(
         "min_pool_size", "0",
-        "So many connections to each server, of each user and database that is in use (or was in "
-        "the last five minutes), are opened in advance and stay open while they are idle.")
+        "Number of connections to each server that are opened in advance and kept open while idle, "
+        "for each user and database that was in use in the last five minutes.")
         .range(0, 10'000)
         .at_reload()
         .ours(),
     row<&settings::user_connection_limit_list>(
         "user_connection_limit_list", "",
-        "The most connections to a server for single users, as user:number; the sessions beyond "
-        "wait.")
+        "Per-user limits on connections to each server, as user:number. Further sessions wait.")
         .pairs_with_counts()
         .at_reload()
         .ours(),
     row<&settings::database_connection_limit_list>(
         "database_connection_limit_list", "",
-        "The most connections to a server for single databases, as database:number; the sessions "
-        "beyond wait.")
+        "Per-database limits on connections to each server, as database:number. Further sessions "
+        "wait.")
         .pairs_with_counts()
         .at_reload()
         .ours(),
     row<&settings::node_connection_limit_list>(
         "node_connection_limit_list", "",
-        "The most connections to single servers, as node id:number. Reads go elsewhere when a "
-        "standby has no more; for the primary, sessions wait. Of the primary's, two are kept for "
-        "look-ups in the catalog.")
+        "Per-node limits on server connections, as node ID:number. When a standby is at its limit, "
+        "reads go to another node; when the primary is, sessions wait. Two of the primary's "
+        "connections are reserved for catalog lookups.")
         .pairs_with_counts()
         .at_reload()
         .ours(),
@@ -390,61 +389,61 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::message_size_max>(
         "message_size_max", "1GB",
-        "A client that announces a longer message is disconnected. Before it has logged in, "
-        "PostgreSQL's own limits hold: 10000 bytes for the start-up, 64 kB for a password.")
+        "Maximum size of a client message; a client that exceeds it is disconnected. Before "
+        "authentication, PostgreSQL's limits apply: 10000 bytes for the startup packet, 64 kB for "
+        "a password.")
         .in(unit::bytes)
         .range(10000, 1073741824)
         .at_reload()
         .ours(),
     row<&settings::prepared_statement_size_max>(
         "prepared_statement_size_max", "1GB",
-        "What the prepared statements of all clients may take. Above it a client with much of "
-        "that who prepares one more is disconnected.")
+        "Maximum memory for the prepared statements of all clients. Above it, a client that uses "
+        "more than 1% of this amount is disconnected when it prepares another statement.")
         .in(unit::bytes)
         .range(1048576, 1099511627776)
         .at_reload()
         .ours(),
     row<&settings::server_lifetime>(
         "server_lifetime", "0",
-        "Closes a server connection of this age as soon as no session uses it. Each connection "
-        "gets up to a tenth less, so that they don't all close at once. 0 disables it.")
+        "Closes a server connection of this age as soon as no session uses it. Each connection's "
+        "lifetime is shortened by up to 10%, so that they do not all close at once. 0 disables it.")
         .at_reload()
         .ours(),
     row<&settings::shutdown_timeout>(
         "shutdown_timeout", "5s",
-        "How long open transactions may go on after SIGINT, the signal of the service and the "
-        "container. 0 ends them at once.")
+        "How long open transactions may continue after SIGINT, which stops the systemd service and "
+        "the container. 0 terminates them immediately.")
         .range(0, 3600)
         .at_reload()
         .ours(),
-    row<&settings::allowed_database_list>(
-        "allowed_database_list", "",
-        "The database names that clients may ask for, aliases included, comma separated. Empty: "
-        "all.")
+    row<&settings::allowed_database_list>("allowed_database_list", "",
+                                          "Comma-separated database names, including aliases, that "
+                                          "clients may connect to. If empty, all are allowed.")
         .at_reload()
         .ours(),
     row<&settings::denied_database_list>(
         "denied_database_list", "",
-        "Database names that clients may not ask for, whatever allowed_database_list says.")
+        "Database names that clients may not connect to; overrides allowed_database_list.")
         .at_reload()
         .ours(),
     row<&settings::database_alias_list>(
         "database_alias_list", "",
-        "Other names for databases, as name:database. * on the left stands for every other name, "
-        "and on the right for the name itself.")
+        "Database aliases, as alias:database. * on the left matches every other name; * on the "
+        "right means the requested name.")
         .pairs()
         .at_reload()
         .ours(),
     row<&settings::server_user_list>(
         "server_user_list", "",
-        "The user that all clients of a database name are on the servers, as name:user. * on the "
-        "left stands for every other name, and on the right for the client's own user.")
+        "User as which all clients of a database name connect to the servers, as name:user. * on "
+        "the left matches every other name; * on the right means the client's own user.")
         .pairs()
         .at_reload()
         .ours(),
     row<&settings::application_name_add_host>(
         "application_name_add_host", "off",
-        "Appends the client's address and port to the application_name of its login.")
+        "Appends the client's address and port to the application_name of its startup packet.")
         .at_reload()
         .ours(),
     row<&settings::tcp_keepalives_idle>(
@@ -460,106 +459,107 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::tcp_keepalives_count>(
         "tcp_keepalives_count", "0",
-        "Unanswered TCP keepalives after which a connection is lost; 0 is the system's default.")
+        "Number of unanswered TCP keepalives after which a connection is considered dead; 0 is the "
+        "system's default.")
         .range(0, 127)
         .ours(),
     row<&settings::tcp_user_timeout>(
         "tcp_user_timeout", "0",
-        "How long sent data may stay unacknowledged before a client or server connection is lost; "
-        "0 is the system's default.")
+        "How long transmitted data may remain unacknowledged before a client or server connection "
+        "is closed; 0 is the system's default.")
         .ours(),
     row<&settings::auth_query>(
         "auth_query", "",
-        "Gives a user's name and stored password (pg_authid.rolpassword) for $1, for users whom "
-        "pool_passwd doesn't know; empty: only pool_passwd counts.")
+        "Query that returns the name and stored password (pg_authid.rolpassword) of the user $1, "
+        "for users that are not in pool_passwd. If empty, only pool_passwd is used.")
         .at_reload()
         .ours(),
-    row<&settings::auth_user>(
-        "auth_user", "",
-        "Who runs auth_query and looks up the roles that pool_hba.conf names; empty: who runs the "
-        "checks of the servers.")
+    row<&settings::auth_user>("auth_user", "",
+                              "User that runs auth_query and looks up the roles named in "
+                              "pool_hba.conf. If empty, the user that checks node 0 is used.")
         .at_reload()
         .ours(),
-    row<&settings::auth_password>("auth_password", "", "The password of auth_user.")
+    row<&settings::auth_password>("auth_password", "", "Password of auth_user.")
         .password()
         .at_reload()
         .ours(),
-    row<&settings::auth_dbname>("auth_dbname", "postgres", "The database of auth_user.")
+    row<&settings::auth_dbname>("auth_dbname", "postgres", "Database that auth_user connects to.")
         .at_reload()
         .ours(),
     row<&settings::auth_query_node>("auth_query_node", "-1",
-                                    "The node that auth_query runs on; -1: the primary.")
+                                    "Node that auth_query runs on; -1 means the primary.")
         .range(-1, 127)
         .at_reload()
         .ours(),
-    row<&settings::auth_cache_expire>(
-        "auth_cache_expire", "1min",
-        "How long an answer of a server about a user counts: of auth_query, or that it has let him "
-        "in by his password.")
+    row<&settings::auth_cache_expire>("auth_cache_expire", "1min",
+                                      "How long the result of auth_query, or a server's acceptance "
+                                      "of a user's password, is cached.")
         .at_reload()
         .ours(),
-    row<&settings::auth_delay>("auth_delay", "100ms",
-                               "A client whose password was wrong waits so long for the answer.")
+    row<&settings::auth_delay>(
+        "auth_delay", "100ms",
+        "Delay before a failed password authentication is reported to the client.")
         .range(0, 60000)
         .at_reload()
         .ours(),
     row<&settings::login_count_max>("login_count_max", "5000",
-                                    "The most clients that may be logging in at a time: with one "
-                                    "more, the one that began first "
-                                    "is disconnected. 0: any number.")
+                                    "Maximum number of unauthenticated client connections. When it "
+                                    "is exceeded, the oldest one is closed. 0 means no limit.")
         .range(0, 1'000'000)
         .at_reload()
         .ours(),
     row<&settings::pcp_client_version>(
         "pcp_client_version", "4.7",
-        "The version of Pgpool-II whose pcp_* programs ask for node information: no answer suits "
-        "both 4.3 (of Debian 12) and later ones.")
+        "Pgpool-II version of the pcp_* programs in use. Version 4.3 (Debian 12) and later "
+        "versions expect different response formats.")
         .at_reload()
         .ours(),
-    row<&settings::rest_listen_addresses>(
-        "rest_listen_addresses", "localhost",
-        "Host names or addresses on which the status page, REST and metrics are served; * is all.")
+    row<&settings::rest_listen_addresses>("rest_listen_addresses", "localhost",
+                                          "Host names or addresses on which the status page, REST "
+                                          "API and metrics are served; * is all interfaces.")
         .ours(),
     row<&settings::rest_port>("rest_port", "9990",
-                              "TCP port of the status page, REST and metrics. 0: there is none.")
+                              "TCP port of the status page, REST API and metrics; 0 disables them.")
         .range(0, 65535)
         .ours(),
     row<&settings::rest_ssl>("rest_ssl", "off",
-                             "Serves them by HTTPS, with the certificate of ssl_cert. Needs ssl.")
+                             "Serves the status page, REST API and metrics over HTTPS, with the "
+                             "certificate of ssl_cert. Requires ssl.")
         .ours(),
     row<&settings::rest_open_metrics>("rest_open_metrics", "on",
-                                      "/metrics is answered without credentials.")
+                                      "Serves /metrics without authentication.")
         .at_reload()
         .ours(),
     row<&settings::rest_read_token>(
         "rest_read_token", "",
-        "Who sends it as a bearer token may read by REST. Users of pcp.conf may read and act.")
+        "Bearer token for read-only access to the REST API. Users in pcp.conf have full access.")
         .password()
         .at_reload()
         .ours(),
-    row<&settings::rest_act_token>("rest_act_token", "",
-                                   "Who sends it as a bearer token may read and act by REST.")
+    row<&settings::rest_act_token>(
+        "rest_act_token", "", "Bearer token for full access to the REST API, including actions.")
         .password()
         .at_reload()
         .ours(),
     row<&settings::console_database>(
         "console_database", "",
-        "Who connects to a database of this name gets PgBouncer's console, as with pgbouncer "
-        "there. Empty: there is none.")
+        "Database name of the PgBouncer-compatible admin console; PgBouncer uses the name "
+        "pgbouncer. If empty, the console is disabled.")
         .at_reload()
         .ours(),
     row<&settings::admin_users>("admin_users", "",
-                                "Users who may do everything in the console, and who see the "
-                                "statements of others, comma separated.")
+                                "Comma-separated users that may run all commands in the admin "
+                                "console and see the statements of other users.")
         .at_reload()
         .ours(),
-    row<&settings::stats_users>("stats_users", "", "Users who may read there, comma separated.")
+    row<&settings::stats_users>(
+        "stats_users", "",
+        "Comma-separated users that may run read-only commands in the admin console.")
         .at_reload()
         .ours(),
-    row<&settings::log_format>(
-        "log_format", "text",
-        "text: lines as Pgpool-II writes them; json: each entry is a line with a JSON object, "
-        "whose keys are those of PostgreSQL's jsonlog.")
+    row<&settings::log_format>("log_format", "text",
+                               "Format of log entries. text: lines in Pgpool-II's format. json: "
+                               "one JSON object per line, with the keys of PostgreSQL's jsonlog.")
         .at_reload()
         .ours(),
 };

@@ -22,7 +22,7 @@ constexpr parameter load_balancing_rows[] = {
         .at_reload(),
     row<&settings::disable_load_balance_on_write>(
         "disable_load_balance_on_write", "transaction",
-        "How far a write switches off load balancing for later reads.")
+        "For how long a write disables load balancing of later reads.")
         .at_reload(),
     row<&settings::dml_adaptive_object_relationship_list>(
         "dml_adaptive_object_relationship_list", "",
@@ -49,7 +49,7 @@ constexpr parameter load_balancing_rows[] = {
         .at_reload(),
     row<&settings::statement_level_load_balance>(
         "statement_level_load_balance", "off",
-        "Chooses the load-balance node anew for every read statement instead of once per session.")
+        "Chooses the load-balance node for every read statement instead of once per session.")
         .at_reload(),
     row<&settings::track_table_mutation_cold_start_duration>(
         "track_table_mutation_cold_start_duration", "2s",
@@ -60,8 +60,8 @@ constexpr parameter load_balancing_rows[] = {
         .from("master"),
     row<&settings::track_table_mutation_max_staleness>(
         "track_table_mutation_max_staleness", "1min",
-        "Cap on how long one table may be pinned to the primary counted from its first write; 0 "
-        "removes the cap.")
+        "Maximum time that a table is read from the primary only, counted from its first write; 0 "
+        "means no limit.")
         .at_reload()
         .range(0, 3600000)
         .from("master"),
@@ -70,7 +70,7 @@ constexpr parameter load_balancing_rows[] = {
         "Hash buckets of the shared table-mutation map.")
         .range(64, 65536)
         .from("master")
-        .without_effect("track_table_mutation_table_size alone sizes the map"),
+        .without_effect("only track_table_mutation_table_size sets the size of the map"),
     row<&settings::track_table_mutation_table_size>(
         "track_table_mutation_table_size", "2048",
         "Entries of the shared table-mutation map; the oldest are evicted when full.")
@@ -78,8 +78,8 @@ constexpr parameter load_balancing_rows[] = {
         .from("master"),
     row<&settings::track_table_mutation_ttl_factor>(
         "track_table_mutation_ttl_factor", "5",
-        "Multiplier applied to the measured replication delay to get how long a written table is "
-        "read from the primary only.")
+        "A written table is read from the primary only for the measured replication lag multiplied "
+        "by this factor.")
         .at_reload()
         .range(1, 100)
         .from("master"),
@@ -101,33 +101,33 @@ constexpr parameter native_replication_rows[] = {
         "In the replicating modes, detaches the minority backends when the affected-row counts of "
         "a write differ between nodes.")
         .at_reload()
-        .without_effect("it is for native replication, which pgtorii leaves to PostgreSQL: use "
-                        "streaming_replication"),
+        .without_effect("it applies only to native replication, which pgtorii does not support: "
+                        "use streaming_replication"),
     row<&settings::insert_lock>("insert_lock", "on",
                                 "In the replicating modes, locks before an INSERT into a table "
                                 "with a serial column so that all nodes assign the same value.")
         .at_reload()
-        .without_effect("it is for native replication, which pgtorii leaves to PostgreSQL: use "
-                        "streaming_replication"),
+        .without_effect("it applies only to native replication, which pgtorii does not support: "
+                        "use streaming_replication"),
     row<&settings::lobj_lock_table>("lobj_lock_table", "",
                                     "Table locked while a large object is created so that every "
                                     "node assigns the same id; empty disables the rewrite.")
         .at_reload()
-        .without_effect("it is for native replication, which pgtorii leaves to PostgreSQL: use "
-                        "streaming_replication"),
+        .without_effect("it applies only to native replication, which pgtorii does not support: "
+                        "use streaming_replication"),
     row<&settings::replicate_select>(
         "replicate_select", "off",
         "In the replicating modes, sends SELECT to every backend rather than to one.")
         .at_reload()
-        .without_effect("it is for native replication, which pgtorii leaves to PostgreSQL: use "
-                        "streaming_replication"),
+        .without_effect("it applies only to native replication, which pgtorii does not support: "
+                        "use streaming_replication"),
     row<&settings::replication_stop_on_mismatch>(
         "replication_stop_on_mismatch", "off",
         "In the replicating modes, detaches the minority backends when reply message kinds differ "
         "between nodes, instead of only ending the session.")
         .at_reload()
-        .without_effect("it is for native replication, which pgtorii leaves to PostgreSQL: use "
-                        "streaming_replication"),
+        .without_effect("it applies only to native replication, which pgtorii does not support: "
+                        "use streaming_replication"),
 };
 
 constexpr parameter streaming_replication_check_rows[] = {
@@ -144,17 +144,17 @@ constexpr parameter streaming_replication_check_rows[] = {
         .at_reload()
         .from("4.4"),
     row<&settings::log_standby_delay>("log_standby_delay", "if_over_threshold",
-                                      "When the replication delay is logged.")
+                                      "When the replication lag is logged.")
         .at_reload(),
     row<&settings::prefer_lower_delay_standby>(
         "prefer_lower_delay_standby", "off",
-        "When the chosen standby lags past the threshold, picks the least delayed standby instead "
-        "of falling back to the primary.")
+        "When the lag of the chosen standby exceeds the threshold, uses the standby with the least "
+        "lag instead of the primary.")
         .at_reload(),
     row<&settings::replication_delay_source_cmd>(
         "replication_delay_source_cmd", "",
-        "External shell command that prints replica delays in milliseconds (one value per replica "
-        "passed as host:port), used instead of the built-in delay queries.")
+        "Shell command that prints the replication lag in milliseconds (one value per standby "
+        "passed as host:port), used instead of the built-in queries.")
         .at_reload()
         .from("master"),
     row<&settings::replication_delay_source_timeout>("replication_delay_source_timeout", "10",
@@ -165,7 +165,7 @@ constexpr parameter streaming_replication_check_rows[] = {
         .from("master"),
     row<&settings::sr_check_database>(
         "sr_check_database", "postgres",
-        "Database used for replication-delay checks and primary detection.")
+        "Database for replication checks, which measure replication lag and detect the primary.")
         .at_reload(),
     row<&settings::sr_check_password>("sr_check_password", "",
                                       "Password for sr_check_user (plain, TEXT-, AES- or "
@@ -173,11 +173,11 @@ constexpr parameter streaming_replication_check_rows[] = {
         .at_reload()
         .password(),
     row<&settings::sr_check_period>("sr_check_period", "10s",
-                                    "Interval between replication-delay checks; 0 disables them.")
+                                    "Interval between replication checks; 0 disables them.")
         .at_reload(),
     row<&settings::sr_check_user>("sr_check_user", "",
-                                  "User for replication-delay checks and primary detection; also "
-                                  "used when the periodic check is off.")
+                                  "User for replication checks, which measure replication lag and "
+                                  "detect the primary; also used when sr_check_period is 0.")
         .at_reload(),
 };
 

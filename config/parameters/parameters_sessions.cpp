@@ -5,13 +5,14 @@ namespace pgtorii::config {
 namespace {
 
 constexpr parameter connections_rows[] = {
-    row<&settings::listen_addresses>("listen_addresses", "localhost",
-                                     "Addresses to listen on for clients; * is all interfaces and "
-                                     "an empty value disables TCP. One that can't be bound is left "
-                                     "out with a warning; if none can, the start fails."),
-    row<&settings::listen_backlog_multiplier>("listen_backlog_multiplier", "2",
-                                              "The listen backlog is this times num_init_children, "
-                                              "and at least 4096.")
+    row<&settings::listen_addresses>(
+        "listen_addresses", "localhost",
+        "Addresses to listen on for clients; * is all interfaces and an empty value disables TCP. "
+        "An address that cannot be bound is skipped with a warning; if none can be bound, startup "
+        "fails."),
+    row<&settings::listen_backlog_multiplier>(
+        "listen_backlog_multiplier", "2",
+        "Multiplied by num_init_children, the listen backlog, which is at least 4096.")
         .range(1, int_max),
     row<&settings::pcp_listen_addresses>("pcp_listen_addresses", "localhost",
                                          "Addresses to listen on for PCP administration clients; * "
@@ -23,11 +24,9 @@ constexpr parameter connections_rows[] = {
         "Directories in which PCP Unix sockets are created (a single directory before 4.5)."),
     row<&settings::port>("port", "9999", "TCP port for clients, also part of the Unix socket name.")
         .range(1024, 65535),
-    row<&settings::serialize_accept>(
-        "serialize_accept", "off",
-        "Takes a lock around accept so that only one idle worker process wakes per incoming "
-        "client; pointless in a single-process server and ignored while child_life_time is "
-        "non-zero.")
+    row<&settings::serialize_accept>("serialize_accept", "off",
+                                     "In Pgpool-II, takes a lock around accept so that only one "
+                                     "idle worker process wakes per incoming client.")
         .without_effect("one process serves all clients, so there is nothing to serialize"),
     row<&settings::unix_socket_directories>(
         "socket_dir", socket_directory,
@@ -69,10 +68,10 @@ constexpr parameter clustering_mode_rows[] = {
     row<&settings::backend_clustering_mode>(
         "backend_clustering_mode", "streaming_replication",
         "How backends are kept in sync, and so how queries are routed. native_replication and "
-        "snapshot_isolation are refused at the start."),
+        "snapshot_isolation are refused at startup."),
     row<&settings::replication_mode>(
         "replication_mode", "off",
-        "The switch for native replication before 4.2; on is refused at the start."),
+        "Enabled native replication before Pgpool-II 4.2; on is refused at startup."),
 };
 
 constexpr parameter backends_rows[] = {
@@ -83,7 +82,7 @@ constexpr parameter backends_rows[] = {
         .of_new_nodes(),
     slot<&settings::backends, &backend::backend_port>(
         "backend_port", "0",
-        "TCP port of the backend with this node id; a non-zero port is what makes the node exist.")
+        "TCP port of the backend with this node ID; a node exists only if its port is set.")
         .range(1024, 65535)
         .of_new_nodes(),
     slot<&settings::backends, &backend::backend_weight>(
@@ -110,8 +109,8 @@ constexpr parameter pools_rows[] = {
         "does; the shorter of the two applies. 0 disables it."),
     row<&settings::child_max_connections>(
         "child_max_connections", "0",
-        "Closes a connection to a server when this many client sessions have used it, so that no "
-        "server process grows for ever; 0 disables it."),
+        "Closes a server connection after this many client sessions have used it, which limits the "
+        "memory growth of server processes; 0 disables it."),
     row<&settings::client_idle_limit>(
         "client_idle_limit", "0",
         "Disconnects a client idle this long since its last query; 0 disables it.")
@@ -120,13 +119,12 @@ constexpr parameter pools_rows[] = {
         "connection_cache", "on",
         "Keeps backend connections open after a client leaves so later clients with the same user "
         "and database can reuse them."),
-    row<&settings::connection_life_time>(
-        "connection_life_time", "0",
-        "Closes a cached backend connection this long after its last use; 0 leaves that to "
-        "child_life_time."),
+    row<&settings::connection_life_time>("connection_life_time", "0",
+                                         "Closes an idle server connection this long after its "
+                                         "last use; with 0, only child_life_time applies."),
     row<&settings::max_pool>(
         "max_pool", "4",
-        "Times num_init_children, this is the most connections to servers that are open at once."),
+        "Multiplied by num_init_children, the maximum number of open server connections."),
     row<&settings::max_spare_children>(
         "max_spare_children", "10",
         "Upper bound of idle workers in dynamic process management; must exceed min_spare_children "
@@ -134,36 +132,40 @@ constexpr parameter pools_rows[] = {
         .at_reload()
         .range(1, int_max)
         .from("4.4")
-        .without_effect("one process serves all clients: worker_threads sets its threads"),
+        .without_effect(
+            "one process serves all clients: worker_threads sets the number of threads"),
     row<&settings::min_spare_children>("min_spare_children", "5",
                                        "Lower bound of idle workers in dynamic process management.")
         .at_reload()
         .range(1, int_max)
         .from("4.4")
-        .without_effect("one process serves all clients: worker_threads sets its threads"),
+        .without_effect(
+            "one process serves all clients: worker_threads sets the number of threads"),
     row<&settings::num_init_children>("num_init_children", "32",
-                                      "Times max_pool, this is the most connections to servers "
-                                      "that are open at once; clients beyond it wait in order.")
+                                      "Multiplied by max_pool, the maximum number of open server "
+                                      "connections. Further clients wait in a queue.")
         .range(1, int_max),
     row<&settings::process_management_mode>(
         "process_management_mode", "static",
         "Whether worker processes are all started up front or on demand.")
         .at_reload()
         .from("4.4")
-        .without_effect("one process serves all clients: worker_threads sets its threads"),
+        .without_effect(
+            "one process serves all clients: worker_threads sets the number of threads"),
     row<&settings::process_management_strategy>(
         "process_management_strategy", "gentle",
         "How eagerly idle workers are removed in dynamic mode.")
         .at_reload()
         .from("4.4")
-        .without_effect("one process serves all clients: worker_threads sets its threads"),
+        .without_effect(
+            "one process serves all clients: worker_threads sets the number of threads"),
     row<&settings::reserved_connections>(
         "reserved_connections", "0",
         "When above 0, clients beyond num_init_children minus this number are refused with an "
         "error instead of queued, in every pool_mode."),
     row<&settings::reset_query_list>("reset_query_list", "ABORT;DISCARD ALL",
                                      "Statements sent to a backend to clean up a session before "
-                                     "the connection returns to the cache.")
+                                     "the connection returns to the pool.")
         .at_reload()
         .separated_by(';'),
 };

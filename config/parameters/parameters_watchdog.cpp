@@ -12,15 +12,15 @@ constexpr std::string_view fixed_quorum =
 constexpr parameter watchdog_rows[] = {
     slot<&settings::watchdog_nodes, &watchdog_node::hostname>(
         "hostname", "localhost",
-        "Host name of this Pgpool node, also its identity in the watchdog cluster.")
+        "Host name of this watchdog node, also its identity in the watchdog cluster.")
         .at_restart(),
-    slot<&settings::watchdog_nodes, &watchdog_node::pgpool_port>("pgpool_port", "0",
-                                                                 "Client port of this Pgpool node.")
+    slot<&settings::watchdog_nodes, &watchdog_node::pgpool_port>(
+        "pgpool_port", "0", "Client port of this watchdog node.")
         .range(1024, 65535)
         .at_restart(),
     slot<&settings::watchdog_nodes, &watchdog_node::wd_port>(
         "wd_port", "0",
-        "Watchdog TCP port of this Pgpool node; the highest index set gives the cluster size.")
+        "Watchdog TCP port of this watchdog node; the highest index set gives the cluster size.")
         .range(1024, 65535)
         .at_restart(),
     slot<&settings::heartbeats, &heartbeat::heartbeat_device>(
@@ -38,8 +38,8 @@ constexpr parameter watchdog_rows[] = {
         .at_restart(),
     slot<&settings::heartbeats, &heartbeat::heartbeat_port>(
         "heartbeat_port", "0",
-        "Any port turns on the heartbeat_hostname of this node. The port itself is not opened: "
-        "heartbeats use wd_port.")
+        "Setting any port enables the heartbeat_hostname of this node. The port itself is not "
+        "opened: heartbeats use wd_port.")
         .range(1024, 65535)
         .at_restart(),
     row<&settings::allow_multiple_failover_requests_from_node>(
@@ -54,7 +54,7 @@ constexpr parameter watchdog_rows[] = {
                                 "Directory prefixed to arping_cmd unless it starts with a slash."),
     row<&settings::clear_memqcache_on_escalation>(
         "clear_memqcache_on_escalation", "on",
-        "Empties the shared-memory query cache when this node becomes the watchdog leader.")
+        "Empties the in-memory query cache when this node becomes the watchdog leader.")
         .at_reload(),
     row<&settings::delegate_ip>(
         "delegate_IP", "", "Old spelling of delegate_ip (from 4.4 an alias that logs a warning).")
@@ -64,16 +64,16 @@ constexpr parameter watchdog_rows[] = {
         .from("4.4"),
     row<&settings::enable_consensus_with_half_votes>(
         "enable_consensus_with_half_votes", "off",
-        "In clusters with an even number of watchdog nodes, treats exactly half of the votes as a "
-        "majority."),
+        "With an even number of watchdog nodes, treats exactly half of the votes as a quorum. This "
+        "risks split brain."),
     row<&settings::failover_require_consensus>(
         "failover_require_consensus", "on",
         "With the watchdog on and a quorum present, waits for enough watchdog nodes to report the "
         "same backend failure before failing over."),
     row<&settings::failover_when_quorum_exists>(
         "failover_when_quorum_exists", "on",
-        "With the watchdog on, lets a failover go ahead only while the Pgpool cluster has a "
-        "quorum; otherwise the failing node is quarantined locally."),
+        "With the watchdog on, allows a failover only while the watchdog cluster has a quorum; "
+        "otherwise the failing node is quarantined locally."),
     row<&settings::if_cmd_path>(
         "if_cmd_path", "/sbin",
         "Directory prefixed to if_up_cmd and if_down_cmd unless they start with a slash."),
@@ -93,11 +93,12 @@ constexpr parameter watchdog_rows[] = {
         .at_reload()
         .from("4.4"),
     row<&settings::trusted_servers>("trusted_servers", "",
-                                    "Comma-separated hosts whose reachability stands for a working "
-                                    "upstream network; no spaces are trimmed."),
-    row<&settings::use_watchdog>("use_watchdog", "off",
-                                 "Turns on the watchdog (coordination among several Pgpool nodes); "
-                                 "requires a pgpool_node_id file beside pgpool.conf."),
+                                    "Comma-separated hosts that are probed to verify that the "
+                                    "upstream network works; spaces are not trimmed."),
+    row<&settings::use_watchdog>(
+        "use_watchdog", "off",
+        "Turns on the watchdog (coordination among several pgtorii instances); requires a "
+        "pgpool_node_id file in the directory of pgpool.conf."),
     row<&settings::wd_authkey>(
         "wd_authkey", "", "Shared secret for watchdog messages; empty disables authentication.")
         .password(),
@@ -111,10 +112,9 @@ constexpr parameter watchdog_rows[] = {
         "Shell command (no placeholders) run when this node becomes watchdog leader, before the "
         "virtual IP is brought up.")
         .at_reload(),
-    row<&settings::wd_heartbeat_deadtime>(
-        "wd_heartbeat_deadtime", "30s",
-        "Time without a heartbeat of the leader before an election. The value 30 means 5 seconds; "
-        "any other is used as written.")
+    row<&settings::wd_heartbeat_deadtime>("wd_heartbeat_deadtime", "30s",
+                                          "Time without a leader heartbeat before an election. The "
+                                          "value 30 means 5 seconds; any other is used as written.")
         .range(1, int_max),
     row<&settings::wd_heartbeat_keepalive>("wd_heartbeat_keepalive", "2s",
                                            "Interval between heartbeat signals sent.")
@@ -137,19 +137,23 @@ constexpr parameter watchdog_rows[] = {
         "Name of wd_no_show_node_removal_timeout in 4.3.0 only.")
         .at_reload()
         .old_name_of("wd_no_show_node_removal_timeout"),
-    row<&settings::wd_interval>("wd_interval", "10s", "Interval between life checks."),
+    row<&settings::wd_interval>(
+        "wd_interval", "10s",
+        "Interval between query-mode life checks, and between probes of trusted_servers."),
     row<&settings::wd_ipc_socket_dir>(
         "wd_ipc_socket_dir", socket_directory,
         "Directory of the Unix socket through which local tools talk to the watchdog.")
         .without_effect("the watchdog has no socket for local tools: use PCP or REST"),
-    row<&settings::wd_life_point>(
-        "wd_life_point", "3",
-        "Failed query-mode life checks before a Pgpool node is declared dead."),
+    row<&settings::wd_life_point>("wd_life_point", "3",
+                                  "Number of consecutive failures after which a query-mode life "
+                                  "check of a watchdog node fails."),
     row<&settings::wd_lifecheck_dbname>("wd_lifecheck_dbname", "template1",
                                         "Database name for the query-mode life check.")
         .at_reload(),
-    row<&settings::wd_lifecheck_method>("wd_lifecheck_method", "heartbeat",
-                                        "How Pgpool nodes check that each other are alive."),
+    row<&settings::wd_lifecheck_method>(
+        "wd_lifecheck_method", "heartbeat",
+        "How watchdog nodes check each other. Heartbeats are always used; query also tests each "
+        "node's client port; external has no effect."),
     row<&settings::wd_lifecheck_password>(
         "wd_lifecheck_password", "",
         "Password for wd_lifecheck_user (plain, TEXT- or AES-prefixed; md5 is refused); empty "
@@ -158,7 +162,7 @@ constexpr parameter watchdog_rows[] = {
         .password(),
     row<&settings::wd_lifecheck_query>(
         "wd_lifecheck_query", "SELECT 1",
-        "Query sent to the other Pgpool nodes when wd_lifecheck_method is query."),
+        "Query sent to the other watchdog nodes when wd_lifecheck_method is query."),
     row<&settings::wd_lifecheck_user>("wd_lifecheck_user", "",
                                       "User name for the query-mode life check.")
         .at_reload(),
@@ -189,7 +193,8 @@ constexpr parameter watchdog_rows[] = {
         .from("4.3.1")
         .without_effect(fixed_quorum),
     row<&settings::wd_priority>("wd_priority", "1",
-                                "Weight of this node in watchdog leader elections; higher wins."),
+                                "Priority of this node in watchdog leader elections; the node with "
+                                "the highest value is the first candidate."),
     row<&settings::wd_remove_shutdown_nodes>(
         "wd_remove_shutdown_nodes", "off",
         "Drops a watchdog node that shut down cleanly from cluster membership at once, shrinking "

@@ -60,8 +60,8 @@ private:
         default: break;
         }
         if (std::isalnum(static_cast<unsigned char>(c)) != 0) {
-            failure_ = {fmt::format("\\{} means nothing in a POSIX regular expression", c),
-                        "Write classes in brackets: [0-9] for a digit, [[:space:]] for a blank."};
+            failure_ = {fmt::format("\\{} is not a valid escape in a POSIX regular expression", c),
+                        "Use bracket expressions: [0-9] for a digit, [[:space:]] for white space."};
             return;
         }
         (out_ += '\\') += c;
@@ -118,7 +118,7 @@ RE2::Options pattern_options()
 result<std::unique_ptr<RE2>, problem> compile(const std::string& item)
 {
     const auto refuse = [&](const std::string& why, std::string hint) {
-        return problem{fmt::format("{} is no regular expression: {}", in_quotes(item), why),
+        return problem{fmt::format("invalid regular expression {}: {}", in_quotes(item), why),
                        std::move(hint)};
     };
     std::string translated;

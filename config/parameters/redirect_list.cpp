@@ -16,7 +16,7 @@ namespace {
 using boost::system::result;
 
 constexpr const char* form_hint =
-    "Write pattern:node or pattern:node(ratio); node is primary, standby or a node id.";
+    "Write pattern:node or pattern:node(ratio); node is primary, standby or a node ID.";
 
 /// "(0.5)" or "(0.5", as Pgpool-II takes it. Pgpool-II does not check the number: text that is none
 /// reads as 0.
@@ -28,7 +28,7 @@ result<double, problem> parse_ratio(std::string_view text)
     char* end = nullptr;
     const double ratio = std::strtod(number.c_str(), &end);
     if (number.empty() || *end != '\0' || !(ratio >= 0 && ratio <= 1))
-        return problem{in_quotes(number) + " is no ratio", "Write a number from 0 to 1."};
+        return problem{in_quotes(number) + " is not a valid ratio", "Write a number from 0 to 1."};
     return ratio;
 }
 
@@ -44,7 +44,7 @@ std::optional<problem> parse_target(std::string_view text, redirect_list::entry&
         made.target = redirect_target::node;
         made.node = is_number ? std::atoi(std::string(text).c_str()) : -1;
         if (made.node < 0 || made.node > static_cast<int>(backend_index_max))
-            return problem{in_quotes(text) + " is no node",
+            return problem{in_quotes(text) + " is not a valid node",
                            fmt::format("Write primary, standby (both in lower case) or a node id "
                                        "from 0 to {}.",
                                        backend_index_max)};

@@ -14,14 +14,14 @@ namespace {
 constexpr std::string_view preamble =
     R"(# Configuration of pgtorii. It reads the pgpool.conf of Pgpool-II 4.3 and later.
 #
-# A line is: name = value. The equals sign may be missing. Texts stand in single quotes, with ''
-# for a quote in them; numbers, words and on/off need none. A # begins a comment. The last line of
-# a name wins. Time units are us, ms, s, min, h, d; memory units are B, kB, MB, GB, TB. A number
-# without a unit has the unit that the parameter's comment names. An indexed parameter is written
-# once for each node: backend_port0, backend_port1 and so on.
-# include 'other.conf' reads another file at that place.
+# Each line has the form name = value; the equals sign is optional. Put strings in single quotes,
+# and write '' for a quote inside them. Numbers, keywords and on/off need no quotes. A # begins a
+# comment. If a parameter is set twice, the last setting applies. Time units are us, ms, s, min, h,
+# d; memory units are B, kB, MB, GB, TB. A number without a unit is in the unit given in the
+# parameter's description. An indexed parameter is set once for each node: backend_port0,
+# backend_port1 and so on. include 'other.conf' reads another file at that point.
 #
-# Every parameter stands here with its default, commented out.
+# Every parameter is listed with its default value, commented out.
 )";
 
 /// Comment lines of at most 100 columns.

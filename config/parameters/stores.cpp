@@ -37,12 +37,12 @@ std::optional<problem> store(backend_flags& member, const std::string& text)
         else if (item == "ALWAYS_PRIMARY")
             always = true;
         else
-            return problem{in_quotes(item) + " is no flag",
-                           "Write ALLOW_TO_FAILOVER or DISALLOW_TO_FAILOVER, and |ALWAYS_PRIMARY "
-                           "behind it where due, in capitals."};
+            return problem{in_quotes(item) + " is not a valid flag",
+                           "Write ALLOW_TO_FAILOVER or DISALLOW_TO_FAILOVER, optionally followed "
+                           "by |ALWAYS_PRIMARY, in upper case."};
     }
     if (allow && disallow)
-        return problem{"ALLOW_TO_FAILOVER and DISALLOW_TO_FAILOVER exclude each other", {}};
+        return problem{"ALLOW_TO_FAILOVER and DISALLOW_TO_FAILOVER are mutually exclusive", {}};
     member.allow_to_failover = !disallow;
     member.always_primary = always;
     return std::nullopt;
@@ -55,7 +55,7 @@ std::optional<problem> store(string_list& member, const parameter& row, const st
     for (const auto& item : given.items) {
         const auto is_item = [&](const word& each) { return each.text == item; };
         if (!row.words.empty() && std::none_of(row.words.begin(), row.words.end(), is_item))
-            return problem{in_quotes(item) + " is not known",
+            return problem{in_quotes(item) + " is not recognized",
                            fmt::format("Available values: {}.", joined(row.words))};
         if (!row.is_pair_list) continue;
         const auto colon = item.find(':');
@@ -64,12 +64,12 @@ std::optional<problem> store(string_list& member, const parameter& row, const st
                            "Write pairs like table_1:table_2, separated by commas."};
         const auto right = trimmed(std::string_view{item}.substr(colon + 1));
         if (row.pairs_name_counts && !count_from(right))
-            return problem{in_quotes(item) + " has no number behind its colon",
+            return problem{in_quotes(item) + " has no number after the colon",
                            "Write pairs like name:10, separated by commas."};
         const auto is_right = [&](const word& each) { return each.text == right; };
         if (!row.pair_words.empty() &&
             std::none_of(row.pair_words.begin(), row.pair_words.end(), is_right))
-            return problem{in_quotes(item) + " has no known word behind its colon",
+            return problem{in_quotes(item) + " has no valid value after the colon",
                            fmt::format("Available values: {}.", joined(row.pair_words))};
     }
     member = std::move(given);

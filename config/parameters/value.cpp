@@ -69,7 +69,7 @@ std::string unit_hint(const parameter& row)
                            plural_of(row.unit));
     const auto family = family_of(row.unit);
     if (family.empty())
-        return fmt::format("Write a whole number from {} to {} without a unit.", row.minimum,
+        return fmt::format("Write an integer from {} to {} without a unit.", row.minimum,
                            row.maximum);
     std::string list;
     for (std::size_t i = 0; i < family.size(); ++i) {
@@ -198,7 +198,7 @@ boost::system::result<value, problem> parse_value(const parameter& row, std::str
                                                   std::string_view text)
 {
     if (text.find('\0') != std::string_view::npos)
-        return invalid(name, text, "A value can't hold a zero byte.");
+        return invalid(name, text, "A value cannot contain a zero byte.");
     switch (row.kind) {
     case kind::boolean: return parse_boolean(name, text);
     case kind::integer: return parse_integer(row, name, std::string(text));

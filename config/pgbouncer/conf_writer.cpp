@@ -43,11 +43,13 @@ std::optional<problem> conf_writer::set(const std::string& name, const std::stri
 {
     const auto [row, index] = find(name);
     if (row == nullptr || index > index_max(*row))
-        return problem{fmt::format("there is no parameter {}", name), {}};
+        return problem{fmt::format("parameter {} does not exist", name), {}};
     auto text = written_setting(name, value);
     if (!is_read_again(text, value))
-        return problem{fmt::format("the value of {} has characters that can't be written", name),
-                       "Write it without a backslash."};
+        return problem{
+            fmt::format("the value of {} contains characters that cannot be written to pgpool.conf",
+                        name),
+            "Write it without a backslash."};
     if (auto wrong = assign(values_, *row, index, name, value)) return wrong;
     // A quote in the comment could end a value that has a backslash before its own.
     std::erase(remark, '\'');

@@ -75,7 +75,7 @@ void pgbouncer_conversion::put(const ini_entry& from, const std::string& paramet
     const auto place = from.line > 0 ? fmt::format("line {}", from.line) : "by default";
     const auto wrong = conf_.set(parameter, value, fmt::format("{}, {}", from.name, place));
     if (wrong)
-        warn(from, fmt::format("{} is left out: {}", from.name, wrong->message), wrong->hint);
+        warn(from, fmt::format("{} is not imported: {}", from.name, wrong->message), wrong->hint);
 }
 
 void pgbouncer_conversion::add(const std::string& parameter, const std::string& value,
@@ -83,7 +83,7 @@ void pgbouncer_conversion::add(const std::string& parameter, const std::string& 
 {
     if (const auto wrong = conf_.set(parameter, value, std::move(remark)))
         remarks_.push_back({severity::warning, "pgpool.conf", 0,
-                            fmt::format("{} is left out: {}", parameter, wrong->message),
+                            fmt::format("{} is not imported: {}", parameter, wrong->message),
                             wrong->hint});
 }
 
@@ -112,7 +112,7 @@ void pgbouncer_conversion::report(severity level, const ini_entry& where, std::s
 {
     if (remarks_.size() > remarks_max) return;
     if (remarks_.size() == remarks_max) {
-        message = "there are too many remarks: the rest is left out";
+        message = "too many diagnostics: the rest are omitted";
         hint.clear();
     }
     remarks_.push_back({level, where.file, where.line, std::move(message), std::move(hint)});

@@ -71,14 +71,14 @@ private:
     void read_file(const std::string& path, int depth, const place& from)
     {
         if (depth > depth_max || ++file_count_ > files_max)
-            return stop(from, "too many files include each other");
+            return stop(from, "too many included files");
         std::string bytes;
         const int failure = source_.read(path, bytes_max - byte_count_, bytes);
         if (failure != 0)
             return fail(from, fmt::format("could not read {}: {}", in_quotes(path),
                                           std::strerror(failure)));
         byte_count_ += bytes.size();
-        if (byte_count_ > bytes_max) return stop(from, "the files are too long");
+        if (byte_count_ > bytes_max) return stop(from, "the files are too large");
         file_text text(bytes);
         if (text.refusal()) return fail({path, 0}, text.refusal()->message, text.refusal()->hint);
         std::size_t number = 0;
@@ -93,7 +93,7 @@ private:
         constexpr std::string_view include_word = "%include";
         while (!line.empty() && !line.starts_with('#') && !line.starts_with(';')) {
             if (has_control_character(line))
-                return fail(where, "the line has a control character", "Type it again.");
+                return fail(where, "the line contains a control character", "Retype the line.");
             if (line.starts_with(include_word) && line.find_first_of(blanks) == include_word.size())
                 return read_file(path_beside(main_, trimmed(line.substr(include_word.size()))),
                                  depth + 1, where);
@@ -123,11 +123,11 @@ private:
         skip_blanks(line);
         // No word of it: it may be the second half of a line with a password.
         if (entry.name.empty() || !line.starts_with('='))
-            return fail(where, "the line is not name = value",
-                        "A name with other characters than letters, digits, _ . - stands in single "
-                        "quotes.");
-        if (section_.empty()) return fail(where, "the line stands before the first [section]");
-        if (made_.entries.size() == entries_max) return stop(where, "there are too many lines");
+            return fail(where, "the line is not in the format name = value",
+                        "Put a name in single quotes if it contains characters other than letters, "
+                        "digits, underscores, periods and hyphens.");
+        if (section_.empty()) return fail(where, "the line precedes the first [section]");
+        if (made_.entries.size() == entries_max) return stop(where, "too many lines");
         entry.value = trimmed(line.substr(1));
         made_.entries.push_back(std::move(entry));
     }
@@ -222,11 +222,11 @@ userlist read_userlist(const std::string& name, std::string_view text)
         rest.remove_prefix(std::min(rest.find('"'), rest.size()));
         auto password = user && !rest.empty() ? take_quoted(rest, '"') : std::nullopt;
         if (!password || user->empty()) {
-            warn("the line is not \"user\" \"secret\": it is left out");
+            warn("the line is not in the format \"user\" \"secret\" and is ignored");
         } else if (has_control_character(*user) || has_control_character(*password)) {
-            warn("the line has a control character: it is left out");
+            warn("the line contains a control character and is ignored");
         } else if (user->size() > user_bytes_max || password->size() > secret_bytes_max) {
-            warn("the line is too long: it is left out");
+            warn("the line is too long and is ignored");
         } else {
             made.names.push_back(*user);
             // An empty one lets nobody in.

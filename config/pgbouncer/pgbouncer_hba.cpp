@@ -183,7 +183,7 @@ private:
                         const std::string& method) const
     {
         const auto users = is_limited ? file_users_in("all") : "all";
-        if (users.empty()) return "# auth_file has no users: nobody is let in.\n";
+        if (users.empty()) return "# auth_file has no users: all clients are rejected.\n";
         std::string text;
         if (auth_type_ != "cert") text += fmt::format("local {} {} {}\n", databases, users, method);
         const bool asks = demands_certificate_ && method != "reject";
@@ -196,20 +196,21 @@ private:
         auto fields = hba_parts(line, " \t");
         if (fields.empty()) return std::string{line};
         if (line.find('@') != line.npos)
-            made_.warn(place, "the line may name another file, which is not copied",
-                       "Copy it beside pool_hba.conf.");
+            made_.warn(place, "the line may refer to another file, which is not copied",
+                       "Copy that file to the directory of pool_hba.conf.");
         std::size_t at = 3;
         while (at < fields.size() && !is_hba_method(fields[at])) ++at;
         if (at >= fields.size()) {
-            made_.warn(place, "the line is no record that PgBouncer knows: it is left out");
+            made_.warn(place, "the line is not a valid PgBouncer record and is commented out");
             return fmt::format("# {}", line);
         }
         if (const auto part = unsupported_part(fields, at);
             !part.empty() && fields[at] != "reject") {
-            made_.warn(place,
-                       fmt::format("the line is left out: PgBouncer may ignore it, for {}",
-                                   in_quotes(part)),
-                       "If its clients are to get in, remove the # before it in pool_hba.conf.");
+            made_.warn(
+                place,
+                fmt::format("the line is commented out: PgBouncer may ignore it because of {}",
+                            in_quotes(part)),
+                "To accept these clients, uncomment the line in pool_hba.conf.");
             return fmt::format("# {}", line);
         }
         const auto joined = [&fields] { return fmt::format("{}", fmt::join(fields, " ")); };
@@ -220,8 +221,8 @@ private:
             return fmt::format("# TLS is required: {}", line);
         if (fields[0] == "host" && demands_tls_) fields[0] = "hostssl";
         if (fields[at] == "peer") {
-            made_.warn(place, "peer has no counterpart: these clients are refused",
-                       "To let them in by their passwords, write md5 in pool_hba.conf.");
+            made_.warn(place, "peer authentication is not supported: these clients are refused",
+                       "To authenticate them by password, write md5 in pool_hba.conf.");
             return refusal() + "  # was: peer";
         }
         if (fields[0] == "hostssl" && demands_certificate_ && fields[at] != "reject" &&
@@ -231,9 +232,9 @@ private:
             databases_, [&](auto* each) { return needs_file_user(*each, fields[at]); });
         if (!is_limited) return joined();
         if (std::ranges::any_of(databases_, [this](auto* each) { return has_auth_user(*each); }))
-            made_.warn(
-                place, "the record holds only for the users of auth_file",
-                "Add those of auth_query in pool_hba.conf, for the databases that had them.");
+            made_.warn(place, "the record applies only to the users in auth_file",
+                       "Add the auth_query users to pool_hba.conf, for the databases that used "
+                       "auth_query.");
         // The others must not go on to a later record.
         auto others = refusal();
         fields[2] = file_users_in(fields[2]);

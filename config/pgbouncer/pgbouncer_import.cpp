@@ -67,7 +67,7 @@ public:
         carry_defaults();
         read_databases();
         if (databases_.empty() && !has_errors())
-            made_.fail({{}, {}, {}, path_, 0}, "there is no database in it",
+            made_.fail({{}, {}, {}, path_, 0}, "the file defines no databases",
                        "Add one to [databases], as in: app = host=db1");
         pgbouncer_import made;
         if (!has_errors()) {
@@ -102,14 +102,14 @@ private:
         if (entry.section == "pgbouncer") {
             const auto* const row = find_pgbouncer_row(pgbouncer_section::pgbouncer, entry.name);
             if (row == nullptr)
-                made_.warn(entry,
-                           fmt::format("{} is not known: it is left out", in_quotes(entry.name)));
+                made_.warn(entry, fmt::format("{} is not recognized and is ignored",
+                                              in_quotes(entry.name)));
             else if (made_.find(entry.name) == &entry)  // the last line counts
                 carry(*row, entry);
         } else if (entry.section == "databases" || entry.section == "users") {
             check_options(entry);
         } else if (entry.section != "peers") {  // one process needs none
-            made_.warn(entry, fmt::format("the section {} is not known: the line is left out",
+            made_.warn(entry, fmt::format("section {} is not recognized: the line is ignored",
                                           in_quotes(entry.section)));
         }
     }
@@ -119,8 +119,9 @@ private:
         const auto options = parse_connection_string(entry.value);
         if (!options)
             return made_.fail(entry,
-                              fmt::format("{} is not a list of name=value", in_quotes(entry.name)),
-                              "A value with blanks stands in single quotes.");
+                              fmt::format("the value of {} is not a list of name=value pairs",
+                                          in_quotes(entry.name)),
+                              "Put a value that contains spaces in single quotes.");
         for (const auto& [name, value] : *options) {
             // What follows such a blank is read as a part of the value, as a user= or dbname= is.
             const auto text =
@@ -128,8 +129,8 @@ private:
             const auto odd = name.ends_with("_query") ? std::nullopt : find_odd_character(text);
             if (odd && odd->is_blank)
                 return made_.fail(entry,
-                                  fmt::format("{} has {} in it", in_quotes(entry.name), odd->name),
-                                  "Type a plain blank there.");
+                                  fmt::format("{} contains {}", in_quotes(entry.name), odd->name),
+                                  "Replace it with an ASCII space.");
         }
     }
 
@@ -143,7 +144,7 @@ private:
         case carrying::text: return put(entry.value);
         case carrying::number:
             if (const auto number = whole_number(entry.value)) return put(std::to_string(*number));
-            return fail_value(entry, "a whole number");
+            return fail_value(entry, "an integer");
         case carrying::flag:
             if (const auto number = whole_number(entry.value))
                 return put(*number != 0 ? "on" : "off");
@@ -185,7 +186,7 @@ private:
             line == databases_.end() ? std::string_view{entry.name} : line->name_at_servers();
         auto hint = replaced(std::string{row.note}, "{name}", sql_name(name));
         hint = replaced(std::move(hint), "{value}", value);
-        made_.warn(entry, fmt::format("{} has no counterpart", what), printable(hint));
+        made_.warn(entry, fmt::format("{} has no equivalent in pgtorii", what), printable(hint));
     }
 
     /// What has no counterpart in the connection string of a line.
@@ -199,7 +200,7 @@ private:
             const auto what = fmt::format("{} of {} {}", printable(name),
                                           is_database ? "database" : "user", in_quotes(entry.name));
             if (row == nullptr)
-                made_.warn(entry, fmt::format("{} is not known: it is left out", what));
+                made_.warn(entry, fmt::format("{} is not recognized and is ignored", what));
             else if (row->how == carrying::missing)
                 warn_of(*row, entry, what, value);
         }
@@ -240,24 +241,26 @@ private:
         for (const auto& each : options_.databases) {
             if (std::ranges::find(databases_, each, &pgbouncer_database::name) == databases_.end())
                 made_.fail({{}, {}, {}, path_, 0},
-                           fmt::format("there is no database {} in it", in_quotes(each)));
+                           fmt::format("database {} is not defined in the file", in_quotes(each)));
         }
         auto cluster = choose_cluster(databases_, options_.databases);
         for (const auto* const each : cluster.others)
-            made_.warn(*each->entry,
-                       fmt::format("database {} is left out, and its clients are refused: {} is "
-                                   "not in the cluster of {}",
-                                   in_quotes(each->name()), each->servers.front().text(),
-                                   cluster.servers.empty() ? "" : cluster.servers[0].text()),
-                       "A pgtorii serves one cluster. Make a file for a second one with "
-                       "--database; where it is one cluster after all, name all its databases so.");
+            made_.warn(
+                *each->entry,
+                fmt::format("database {} is not imported, and its clients are refused: {} is not "
+                            "in the cluster of {}",
+                            in_quotes(each->name()), each->servers.front().text(),
+                            cluster.servers.empty() ? "" : cluster.servers[0].text()),
+                "One pgtorii instance serves one cluster. Use --database to import the other "
+                "cluster separately or, if it is the same cluster, to list all its databases.");
         if (cluster.link != nullptr)
-            made_.warn(*cluster.link->entry,
-                       fmt::format("{} is taken for a server of the same cluster as {}, since both "
-                                   "have database {}",
-                                   cluster.link->servers.front().text(), cluster.servers[0].text(),
-                                   in_quotes(cluster.link->name_at_servers())),
-                       "If it is not, name the database to serve by --database.");
+            made_.warn(
+                *cluster.link->entry,
+                fmt::format(
+                    "{} is assumed to be in the same cluster as {} because both have database {}",
+                    cluster.link->servers.front().text(), cluster.servers[0].text(),
+                    in_quotes(cluster.link->name_at_servers())),
+                "If it is not, select the databases to import with --database.");
         return cluster;
     }
 
@@ -271,13 +274,13 @@ private:
         }
         if (cluster.servers.size() < 2) {
             made_.add("backend_clustering_mode", "raw",
-                      "with a standby beside it: streaming_replication");
+                      "use streaming_replication if you add a standby");
             return;
         }
         made_.add("backend_clustering_mode", "streaming_replication",
-                  "finds the primary by itself");
-        made_.add("load_balance_mode", "on", "off: reads go to the primary, too");
-        made_.add("causal_reads", "global", "reads see what was written before");
+                  "detects the primary automatically");
+        made_.add("load_balance_mode", "on", "off sends all reads to the primary");
+        made_.add("causal_reads", "global", "reads see earlier writes");
     }
 
     /// Names of our own beside PgBouncer's files: it may run at the same time.
@@ -285,8 +288,8 @@ private:
     {
         const std::string sockets{made_.value("unix_socket_dir")};
         if (sockets.starts_with('@')) {
-            made_.warn(*made_.find("unix_socket_dir"), "an abstract Unix socket has no counterpart",
-                       "Name a directory.");
+            made_.warn(*made_.find("unix_socket_dir"), "abstract Unix sockets are not supported",
+                       "Set unix_socket_directories to a directory.");
         } else {
             made_.put("unix_socket_dir", "unix_socket_directories");
             if (!sockets.empty()) made_.put("unix_socket_dir", "pcp_socket_dir");
@@ -320,21 +323,21 @@ private:
         const auto admins = made_.value("admin_users");
         const auto readers = made_.value("stats_users");
         if (admins.empty() && readers.empty()) return;
-        made_.add("console_database", "pgbouncer", "the console, as before");
+        made_.add("console_database", "pgbouncer", "the admin console, as in PgBouncer");
         if (!admins.empty()) made_.put("admin_users", "admin_users");
         if (!readers.empty()) made_.put("stats_users", "stats_users");
     }
 
     std::string text()
     {
-        std::string made = fmt::format("# Made of {} by: pgtorii import-pgbouncer\n"
+        std::string made = fmt::format("# Generated from {} by pgtorii import-pgbouncer\n"
                                        "# pgtorii --print-sample-config shows all parameters.\n",
                                        printable(path_));
         made += made_.conf().text();
         auto remarks = made_.remarks();
         if (remarks.empty()) return made;
         sort_by_place(remarks, path_);
-        made += "\n# What differs:\n";
+        made += "\n# Differences from PgBouncer:\n";
         for (const auto& each : remarks) made += fmt::format("# {}\n", to_text(each));
         return made;
     }

@@ -53,7 +53,7 @@ private:
             made_.warn(*entry,
                        fmt::format("could not read {} {}: {}", setting, in_quotes(path),
                                    std::strerror(failure)),
-                       failure == EACCES ? "Run this as a user who may read it." : "");
+                       failure == EACCES ? "Run the import as a user that can read the file." : "");
             return false;
         }
         return true;
@@ -69,8 +69,8 @@ private:
         made_.take(std::move(users_.diagnostics));
         if (users_.names.empty() && auth_user().empty() && auth_type_ != "pam" &&
             auth_type_ != "any" && auth_type_ != "ldap")
-            made_.warn(*made_.find("auth_file"), "auth_file has no users: nobody can log in",
-                       "Add each to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
+            made_.warn(*made_.find("auth_file"), "auth_file has no users: no client can log in",
+                       "Add each user to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
     }
 
     /// The passwords in the lines of databases are for the servers, and let no client in.
@@ -86,10 +86,10 @@ private:
             if (known == users_.entries.end())
                 users_.entries.push_back({name, std::move(field)});
             else if (known->field.view() != field.view())
-                made_.warn(
-                    *each->entry,
-                    fmt::format("user {} has another password in an earlier line, which counts",
-                                in_quotes(each->option("user"))));
+                made_.warn(*each->entry,
+                           fmt::format(
+                               "user {} has a different password in an earlier line, which is used",
+                               in_quotes(each->option("user"))));
         }
     }
 
@@ -117,22 +117,22 @@ private:
         const auto taken = first_lookup(made_, cluster_);
         if (taken.user.empty()) return;
         made_.add("auth_query", taken.query, "auth_query");
-        made_.add("auth_user", taken.user, "its password is that of pool_passwd");
+        made_.add("auth_user", taken.user, "its password is in pool_passwd");
         const bool is_named = !taken.database.empty() && taken.database != "*";
         const auto place = is_named ? taken.database : known_database();
         made_.add("auth_dbname", place, "where auth_query runs");
         for (const auto* const each : cluster_.databases) {
             const auto own = lookup_of(made_, *each);
             if (own.user.empty() || (own == taken && own.database != "*")) continue;
-            made_.warn(
-                *each->entry,
-                fmt::format("auth_query runs as {} in database {} only{}", in_quotes(taken.user),
-                            in_quotes(place),
-                            own == taken ? ""
-                                         : fmt::format(": {} lets in only the users of auth_file",
-                                                       in_quotes(each->name()))),
-                "If that answer holds for all databases, set auth_dbname and one auth_user in "
-                "[pgbouncer], and import again.");
+            made_.warn(*each->entry,
+                       fmt::format("auth_query runs as {} in database {} only{}",
+                                   in_quotes(taken.user), in_quotes(place),
+                                   own == taken
+                                       ? ""
+                                       : fmt::format(": {} accepts only the users in auth_file",
+                                                     in_quotes(each->name()))),
+                       "If the result is valid for all databases, set auth_dbname and one "
+                       "auth_user in [pgbouncer], and import again.");
         }
     }
 
@@ -166,17 +166,18 @@ private:
             return std::pair{!has_password(each), is_of_console(each)};
         };
         const auto& user = *std::ranges::min_element(names, {}, rank);
-        made_.add("sr_check_user", user, "asks servers whether they are the primary");
+        made_.add("sr_check_user", user, "for replication checks, which detect the primary");
         const bool has_verifier =
             std::ranges::count(users_.entries, user, &password_change::user) > 0;
         if (has_verifier && !has_password(user)) {
             made_.warn(
                 *made_.find("auth_file"),
-                fmt::format("sr_check_user {} can't log in at the servers by a SCRAM verifier",
-                            in_quotes(user)),
+                fmt::format(
+                    "sr_check_user {} cannot authenticate to the servers with a SCRAM verifier",
+                    in_quotes(user)),
                 "Store its password: pgtorii passwd -m -u NAME -f pgpool.conf");
         }
-        made_.add("sr_check_database", known_database(), "where it logs in");
+        made_.add("sr_check_database", known_database(), "the database for replication checks");
     }
 
     std::string hba_text()
@@ -186,11 +187,11 @@ private:
         if (!read("auth_hba_file", rules.path, rules.text)) {
             if (made_.value("auth_hba_file").empty())
                 made_.warn(*made_.find("auth_type"), "auth_type = hba needs an auth_hba_file");
-            return "# auth_hba_file could not be read: nobody is let in.\n";
+            return "# auth_hba_file could not be read: all clients are rejected.\n";
         }
         if (made_.find("auth_ident_file") != nullptr)
             made_.warn(*made_.find("auth_ident_file"), "auth_ident_file is not copied",
-                       "Copy it to pool_ident.conf, beside pool_hba.conf.");
+                       "Copy the file to pool_ident.conf, in the directory of pool_hba.conf.");
         return convert_hba(made_, cluster_, users_.names, rules);
     }
 

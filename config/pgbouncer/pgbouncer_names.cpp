@@ -28,13 +28,14 @@ public:
         const auto fallback = std::ranges::find_if(served, &pgbouncer_database::is_fallback);
         const bool has_fallback = fallback != served.end();
         if (served.empty() && !cluster_.databases.empty())
-            made_.fail(*cluster_.databases.front()->entry, "no database lets a client in");
+            made_.fail(*cluster_.databases.front()->entry, "no database accepts clients");
         // A line of its own keeps a name from the fallback, also where it is left out.
         std::vector<std::string> names;
         for (const auto* const each : has_fallback ? refused : served)
             names.push_back(checked(*each, each->name()));
         write(has_fallback ? "denied_database_list" : "allowed_database_list", names,
-              has_fallback ? "lines of [databases] that are left out" : "the lines of [databases]");
+              has_fallback ? "entries of [databases] that are not imported"
+                           : "the entries of [databases]");
         const auto* const rest = has_fallback ? *fallback : nullptr;
         write("database_alias_list", pairs_of("dbname", served, rest), "dbname in [databases]");
         write("server_user_list", pairs_of("user", served, rest), "user in [databases]");
@@ -47,7 +48,7 @@ private:
         if (lower_case(made_.value("auth_type")) != "any" || !database.option("user").empty())
             return true;
         made_.warn(*database.entry,
-                   fmt::format("database {} is left out: with auth_type = any it needs a user",
+                   fmt::format("database {} is not imported: with auth_type = any it needs a user",
                                in_quotes(database.name())));
         return false;
     }
@@ -56,8 +57,9 @@ private:
     std::string checked(const pgbouncer_database& of, std::string_view name)
     {
         if (name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
-            made_.fail(*of.entry, fmt::format("pgpool.conf can't name {}", in_quotes(name)),
-                       "Take the line out: a name may have no comma, colon, quote or backslash.");
+            made_.fail(
+                *of.entry, fmt::format("cannot write the name {} to pgpool.conf", in_quotes(name)),
+                "Remove the line. A name cannot contain a comma, colon, quote or backslash.");
         }
         return std::string{name};
     }
@@ -71,7 +73,7 @@ private:
         std::vector<std::string> pairs;
         for (const auto* const each : served) {
             auto value = each->option(option);
-            if (value == "*") made_.fail(*each->entry, fmt::format("{} can't be *", option));
+            if (value == "*") made_.fail(*each->entry, fmt::format("{} cannot be *", option));
             if (option == "dbname" && value == each->name()) value = {};
             if (value.empty() && !has_default) continue;
             pairs.push_back(fmt::format("{}:{}", checked(*each, each->name()),
@@ -97,10 +99,11 @@ private:
         std::set<std::string> told;
         for (const auto* const each : served) {
             if (!told.insert(each->servers.front().key()).second) continue;
-            made_.warn(*each->entry,
-                       fmt::format("writes of {} go to the primary, even if {} is a standby",
-                                   in_quotes(each->name()), each->servers.front().text()),
-                       "If its clients must only read, revoke their right to write in PostgreSQL.");
+            made_.warn(
+                *each->entry,
+                fmt::format("writes to {} go to the primary, even if {} is a standby",
+                            in_quotes(each->name()), each->servers.front().text()),
+                "If its clients must be read-only, revoke their write privileges in PostgreSQL.");
         }
     }
 

@@ -27,7 +27,8 @@ public:
     void add(const ini_entry& from, std::string_view name, std::string_view value)
     {
         if (name.empty() || name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
-            made_.warn(from, fmt::format("{} can't name {}", parameter_, in_quotes(name)));
+            made_.warn(from,
+                       fmt::format("{} cannot contain the name {}", parameter_, in_quotes(name)));
         } else if (names_.insert(std::string{name}).second) {
             text_ += fmt::format("{}{}:{}", text_.empty() ? "" : ",", name, value);
         }
@@ -89,8 +90,8 @@ public:
         made_.add("num_init_children", std::to_string(most),
                   "the largest pool_size, with its reserve");
         made_.add("max_pool", std::to_string(pools),
-                  fmt::format("{} * {} = {} connections to a server at most, of all users and "
-                              "databases: keep that below its max_connections",
+                  fmt::format("{} * {} = {} connections to a server at most, for all users and "
+                              "databases: keep this below its max_connections",
                               most, pools, most * pools));
         pair_list limits(made_, "database_connection_limit_list");
         for (const auto* const each : databases_) {
@@ -100,8 +101,8 @@ public:
         limits.write("max_db_connections and pool_size of databases; all users together");
         if (fallback_ && made_.number("max_db_connections") > 0)
             made_.warn(*made_.find("max_db_connections"),
-                       "max_db_connections holds only for databases that have a line",
-                       "Add others to database_connection_limit_list, as name:number.");
+                       "max_db_connections applies only to databases listed in [databases]",
+                       "Add other databases to database_connection_limit_list, as name:number.");
     }
 
 private:
@@ -159,8 +160,9 @@ void convert_users(pgbouncer_conversion& made, const ini_file& file,
             if (name.starts_with(server_user_prefix)) name.remove_prefix(server_user_prefix.size());
             limits.add(*general, name, std::to_string(limit));
         }
-        made.warn(*general, "max_user_connections holds only for users of auth_file and [users]",
-                  "Add others to user_connection_limit_list, as name:number.");
+        made.warn(*general,
+                  "max_user_connections applies only to users listed in auth_file or [users]",
+                  "Add other users to user_connection_limit_list, as name:number.");
     }
     modes.write("pool_mode of users");
     limits.write("max_user_connections");
@@ -177,7 +179,7 @@ void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
     convert_users(made, file, users);
     const std::string reset{made.value("server_reset_query")};
     made.put("server_reset_query", "reset_query_list", reset.empty() ? "ABORT" : "ABORT;" + reset);
-    made.add("child_life_time", "0", "connection_life_time alone closes idle connections");
+    made.add("child_life_time", "0", "only connection_life_time closes idle connections");
     if (whole_number(made.value("server_lifetime")) == 0)
         made.put("server_lifetime", "connection_cache", "off");
 }

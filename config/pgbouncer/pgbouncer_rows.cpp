@@ -10,9 +10,10 @@ constexpr auto pgbouncer = pgbouncer_section::pgbouncer;
 constexpr auto databases = pgbouncer_section::databases;
 constexpr auto users = pgbouncer_section::users;
 
-constexpr std::string_view for_one_pool = "It holds for all databases: set it in [pgbouncer].";
+constexpr std::string_view for_one_pool =
+    "The setting can only apply to all databases. Set it in [pgbouncer].";
 constexpr std::string_view for_all_clients =
-    "Limit all clients by max_client_connections, or users in PostgreSQL: ALTER ROLE ... "
+    "Set max_client_connections to limit all clients, or limit users in PostgreSQL: ALTER ROLE ... "
     "CONNECTION LIMIT.";
 
 constexpr pgbouncer_row rows[] = {
@@ -40,8 +41,8 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "max_user_connections", number, "0"},
     {pgbouncer, "server_reset_query", together, "DISCARD ALL"},
     {pgbouncer, "server_reset_query_always", missing, "0", "",
-     "With pool_mode = transaction, what a session has set goes with it, and no other session sees "
-     "it."},
+     "With pool_mode = transaction, a session keeps its own settings, and other sessions do not "
+     "see them."},
     {pgbouncer, "server_idle_timeout", seconds, "600", "connection_life_time"},
     {pgbouncer, "server_lifetime", seconds, "3600", "server_lifetime"},
     {pgbouncer, "server_connect_timeout", milliseconds, "15", "connect_timeout"},
@@ -56,7 +57,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "ignore_startup_parameters", needless},  // servers get all of them
     {pgbouncer, "track_extra_parameters", needless},
     {pgbouncer, "disable_pqexec", missing, "0", "",
-     "Programs must keep values apart from statements: pass them as parameters."},
+     "To prevent SQL injection, applications must pass values as query parameters."},
 
     // Time limits.
     {pgbouncer, "query_wait_timeout", seconds, "120", "query_wait_timeout"},
@@ -88,7 +89,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "scram_iterations", needless},
     {pgbouncer, "admin_users", together, ""},
     {pgbouncer, "stats_users", together, ""},
-    {pgbouncer, "login_notify_message", missing, "", "", "Tell users in another way."},
+    {pgbouncer, "login_notify_message", missing, "", "", "Notify users by other means."},
 
     // TLS.
     {pgbouncer, "client_tls_sslmode", together, "disable"},
@@ -100,7 +101,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "client_tls_ecdhcurve", together, ""},
     {pgbouncer, "client_tls_dheparams", needless},
     {pgbouncer, "client_tls13_ciphers", missing, "", "",
-     "OpenSSL's own list holds: set Ciphersuites in openssl.cnf."},
+     "OpenSSL's configuration applies. Set Ciphersuites in openssl.cnf."},
     {pgbouncer, "server_tls_sslmode", together, "prefer"},
     {pgbouncer, "server_tls_key_file", together, ""},
     {pgbouncer, "server_tls_cert_file", together, ""},
@@ -123,7 +124,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "verbose", needless},
     {pgbouncer, "application_name_add_host", flag, "0", "application_name_add_host"},
     {pgbouncer, "user", missing, "", "",
-     "Start pgtorii as that user: the unit of systemd names it (User=)."},
+     "Start pgtorii as that user, for example with User= in the systemd unit."},
     {pgbouncer, "conffile", needless},
     {pgbouncer, "job_name", needless},
     {pgbouncer, "service_name", needless},
@@ -132,7 +133,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "dns_max_ttl", needless},
     {pgbouncer, "dns_nxdomain_ttl", needless},
     {pgbouncer, "dns_zone_check_period", needless},
-    {pgbouncer, "resolv_conf", missing, "", "", "The system's /etc/resolv.conf holds."},
+    {pgbouncer, "resolv_conf", missing, "", "", "The system's /etc/resolv.conf is used."},
     {pgbouncer, "max_packet_size", number, "2147483647"},
     {pgbouncer, "pkt_buf", needless},
     {pgbouncer, "sbuf_loopcnt", needless},
@@ -161,10 +162,10 @@ constexpr pgbouncer_row rows[] = {
     {databases, "query_wait_timeout", missing, "", "", for_one_pool},
     {databases, "server_lifetime", missing, "", "", for_one_pool},
     {databases, "max_db_client_connections", missing, "", "",
-     "Limit them in PostgreSQL: ALTER DATABASE {name} CONNECTION LIMIT {value}."},
+     "Set the limit in PostgreSQL: ALTER DATABASE {name} CONNECTION LIMIT {value}."},
     {databases, "load_balance_hosts", needless},
     {databases, "connect_query", missing, "", "",
-     "Set in PostgreSQL what it sets: ALTER DATABASE {name} SET ..."},
+     "Move the query's settings to PostgreSQL: ALTER DATABASE {name} SET ..."},
     {databases, "client_encoding", missing, "", "",
      "Set it in PostgreSQL: ALTER DATABASE {name} SET client_encoding = '{value}'."},
     {databases, "datestyle", missing, "", "",
@@ -172,12 +173,12 @@ constexpr pgbouncer_row rows[] = {
     {databases, "timezone", missing, "", "",
      "Set it in PostgreSQL: ALTER DATABASE {name} SET timezone = '{value}'."},
     {databases, "application_name", missing, "", "",
-     "Servers see the name that the client gives: set PGAPPNAME there."},
+     "Servers see the client's application_name. Set PGAPPNAME on the client."},
 
     // In those of [users].
     {users, "pool_mode", together},
     {users, "max_user_connections", together},
-    {users, "pool_size", missing, "", "", "Write it as max_user_connections."},
+    {users, "pool_size", missing, "", "", "Use max_user_connections instead."},
     {users, "reserve_pool_size", needless},
     {users, "query_timeout", missing, "", "",
      "Set it in PostgreSQL: ALTER ROLE {name} SET statement_timeout = '{value}s'."},
@@ -187,11 +188,11 @@ constexpr pgbouncer_row rows[] = {
      "Set it in PostgreSQL: ALTER ROLE {name} SET idle_in_transaction_session_timeout = "
      "'{value}s'."},
     {users, "query_wait_timeout", missing, "", "",
-     "It holds for all users: set it in [pgbouncer]."},
+     "The setting can only apply to all users. Set it in [pgbouncer]."},
     {users, "client_idle_timeout", missing, "", "",
-     "It holds for all users: set it in [pgbouncer]."},
+     "The setting can only apply to all users. Set it in [pgbouncer]."},
     {users, "max_user_client_connections", missing, "", "",
-     "Limit them in PostgreSQL: ALTER ROLE {name} CONNECTION LIMIT {value}."},
+     "Set the limit in PostgreSQL: ALTER ROLE {name} CONNECTION LIMIT {value}."},
 };
 
 }  // namespace

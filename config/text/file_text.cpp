@@ -16,9 +16,9 @@ struct foreign_format {
     std::string_view advice;
 };
 
-constexpr std::string_view save_as_text = "Save it as plain text, in UTF-8.";
-constexpr std::string_view save_as_utf8 = "Save it as UTF-8.";
-constexpr std::string_view unpack = "Unpack it first.";
+constexpr std::string_view save_as_text = "Save the file as plain text in UTF-8.";
+constexpr std::string_view save_as_utf8 = "Save the file as UTF-8.";
+constexpr std::string_view unpack = "Decompress the file first.";
 
 // UTF-32 stands before UTF-16, whose mark it begins with.
 constexpr std::array foreign_formats{
@@ -29,13 +29,13 @@ constexpr std::array foreign_formats{
     foreign_format{"\x1f\x8b", "compressed (gzip)", unpack},
     foreign_format{"BZh91AY&SY", "compressed (bzip2)", unpack},
     foreign_format{"\xfd\x37zXZ", "compressed (xz)", unpack},
-    foreign_format{"PK\x03\x04", "a ZIP archive or a word processor's document", save_as_text},
-    foreign_format{"\xd0\xcf\x11\xe0", "a word processor's document", save_as_text},
-    foreign_format{"{\\rtf", "a word processor's document (RTF)", save_as_text},
+    foreign_format{"PK\x03\x04", "a ZIP archive or a word processor document", save_as_text},
+    foreign_format{"\xd0\xcf\x11\xe0", "a word processor document", save_as_text},
+    foreign_format{"{\\rtf", "a word processor document (RTF)", save_as_text},
     foreign_format{"%PDF-", "a PDF document", save_as_text},
-    foreign_format{"<!DOCTYPE", "a web page", "Download the file itself."},
-    foreign_format{"<!doctype", "a web page", "Download the file itself."},
-    foreign_format{"<html", "a web page", "Download the file itself."},
+    foreign_format{"<!DOCTYPE", "a web page", "Download the raw file."},
+    foreign_format{"<!doctype", "a web page", "Download the raw file."},
+    foreign_format{"<html", "a web page", "Download the raw file."},
 };
 
 /// Without a mark, UTF-16 shows by its zero bytes: nearly every second one of an ASCII text.

@@ -89,8 +89,8 @@ std::optional<problem> replace(const std::string& target, std::string_view conte
         return problem{
             fmt::format("could not {} {}: {}", what, in_quotes(target), std::strerror(cause)), {}};
     };
-    if (file.get() < 0) return refuse("make a file beside");
-    if (!dress(file.get())) return refuse("keep owner and mode of");
+    if (file.get() < 0) return refuse("create a temporary file for");
+    if (!dress(file.get())) return refuse("preserve the owner and permissions of");
     if (!write_all(file.get(), content) || ::fsync(file.get()) != 0) return refuse("write");
     if (::rename(temporary.c_str(), target.c_str()) != 0) return refuse("replace");
     sync_directory(target);

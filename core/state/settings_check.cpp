@@ -29,9 +29,7 @@ struct look {
             const auto part = take_part(text);
             const auto sign = part.find('=');
             if (sign == std::string_view::npos) continue;
-            std::string name{part.substr(0, sign)};
-            name = lower_case(name);
-            values.emplace(std::move(name), part.substr(sign + 1));
+            values.emplace(lower_case(part.substr(0, sign)), part.substr(sign + 1));
         }
     }
 };

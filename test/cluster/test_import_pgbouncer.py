@@ -137,7 +137,7 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
                    f"dbname=shop\n[pgbouncer]\nlisten_addr = 127.0.0.1\nunix_socket_dir = {directory}\n"
                    f"auth_file = userlist.txt\n")
     told = run_import(ini)
-    assert told.returncode == 0 and 'writes of "shop_ro" go to the primary' in told.stderr, told
+    assert told.returncode == 0 and 'writes to "shop_ro" go to the primary' in told.stderr, told
     assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in told.stderr, told
     with replaced(cluster, ini, expected="the same cluster") as gate:
         gate.log.wait_for("standby node is 1")
@@ -178,7 +178,7 @@ def test_an_import_lets_in_whom_pgbouncer_lets_in_and_nobody_else(cluster):
         harness.wait_for_port(port)
         theirs = {each: outcome(port, *each) for each in logins}
         harness.kill_tree(bouncer)
-        with replaced(cluster, ini, expected="left out" * (auth_type == "any" or "*" in databases)) as gate:
+        with replaced(cluster, ini, expected="is not imported" * (auth_type == "any" or "*" in databases)) as gate:
             assert {each: outcome(gate.port, *each) for each in logins} == theirs, (databases, auth_type, theirs)
         assert any(theirs.values()) and not all(theirs.values()), theirs
 
@@ -186,7 +186,7 @@ def test_an_import_lets_in_whom_pgbouncer_lets_in_and_nobody_else(cluster):
 def test_what_can_not_be_imported_is_told():
     directory = harness.make_directory()
     ini = directory / "pgbouncer.ini"
-    for text, words in (("", "there is no database"), ("[databases]\na = host\n", "pgbouncer.ini:2: error: "),
+    for text, words in (("", "defines no databases"), ("[databases]\na = host\n", "pgbouncer.ini:2: error: "),
                         ("[databases]\na = password='secret\n", "pgbouncer.ini:2: error: ")):
         ini.write_text(text)
         told = run_import("-p", directory / "pool_passwd", ini)

@@ -312,4 +312,4 @@ def test_a_server_has_no_more_links_than_its_limit(cluster):
 def test_a_limit_for_a_node_that_is_not_there_is_refused(cluster):
     with Gate(cluster) as gate:
         gate.reload(node_connection_limit_list="7:1")
-        gate.log.wait_for('there is no node "7"')
+        gate.log.wait_for('node "7" does not exist')

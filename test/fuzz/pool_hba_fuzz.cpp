@@ -36,11 +36,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto end = text.find('\0');
     std::map<std::string, std::string> files{{"/d/x.conf", "host all all all trust\n"}};
     if (end != text.npos) files["/f"] = text.substr(end + 1);
-    const std::string main(text.substr(0, end));
-    files["/m"] = main;
+    files["/m"] = text.substr(0, end);
     const auto source = pgtorii::test::memory_files(files);
 
-    const auto hba = load_pool_hba_text("/m", main, true, source);
+    const auto hba = load_pool_hba("/m", true, source);
     check_remarks(hba.diagnostics);
     require(hba.has_errors() == hba.rules.records().empty());
     hba_question asked;
@@ -64,7 +63,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                 answer.record->ldap != nullptr);
     }
 
-    const auto ident = load_ident_maps_text("/m", main, source);
+    const auto ident = load_ident_maps("/m", source);
     check_remarks(ident.diagnostics);
     for (const auto& each : ident.maps.entries())
         (void)ident.maps.allows(each.map, "alice@example.com", "alice");

@@ -15,7 +15,8 @@ namespace {
 ident_maps_outcome read_ident_maps(std::string_view text,
                                    std::map<std::string, std::string> files = {})
 {
-    return load_ident_maps_text("/etc/pool_ident.conf", text, memory_files(std::move(files)));
+    files["/etc/pool_ident.conf"] = text;
+    return load_ident_maps("/etc/pool_ident.conf", memory_files(std::move(files)));
 }
 
 ident_maps maps(std::string_view text)

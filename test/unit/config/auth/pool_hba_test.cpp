@@ -15,7 +15,8 @@ namespace {
 
 pool_hba_outcome read_hba(std::string_view text, std::map<std::string, std::string> files = {})
 {
-    return load_pool_hba_text("/etc/pool_hba.conf", text, true, memory_files(std::move(files)));
+    files["/etc/pool_hba.conf"] = text;
+    return load_pool_hba("/etc/pool_hba.conf", true, memory_files(std::move(files)));
 }
 
 std::string errors_of(const pool_hba_outcome& outcome)
@@ -133,8 +134,8 @@ TEST_CASE("Lists, also with blanks behind commas, and lists from files")
     }
     SECTION("a file that names itself ends at a bound")
     {
-        CHECK(errors_of(read_hba("host all @a all trust\n", {{"/etc/a", "@a"}})).find("nested") !=
-              std::string::npos);
+        CHECK(errors_of(read_hba("host all @a all trust\n", {{"/etc/a", "@a"}}))
+                  .find("maximum nesting depth") != std::string::npos);
         CHECK(read_hba("host all @a all trust\n", {{"/etc/a", "@a @a @a @a"}}).has_errors());
     }
     SECTION("a missing file is an error")
@@ -376,7 +377,8 @@ TEST_CASE("Options belong to their methods")
             CHECK_FALSE(outcome.has_errors());
             CHECK(outcome.diagnostics.size() == 1);
         }
-        const auto outcome = load_pool_hba_text("f", "hostssl all all all md5\n", false);
+        const auto outcome =
+            load_pool_hba("f", false, memory_files({{"f", "hostssl all all all md5\n"}}));
         CHECK_FALSE(outcome.has_errors());
         CHECK(outcome.diagnostics.size() == 1);
     }
@@ -401,8 +403,8 @@ TEST_CASE("An error in a rule has the word to write")
              std::pair{"host all all all peer", "Write trust, reject,"},
              std::pair{"\"host all all all md5\"", "Delete the double quotes"},
              std::pair{"host all all 10.0.0.0/255.0.0.0 md5", "10.0.0.0 255.0.0.0."},
-             std::pair{"host all all 10.0.0.0/33 md5", "up to 32"},
-             std::pair{"host all all db1/32 md5", "write db1."},
+             std::pair{"host all all 10.0.0.0/33 md5", "at most 32"},
+             std::pair{"host all all db1/32 md5", "Write db1."},
          }) {
         INFO(text);
         const auto outcome = read_hba(text);
@@ -464,10 +466,10 @@ TEST_CASE("A comment that ends in a backslash is told, since PostgreSQL reads on
     const auto outcome = read_hba("local all all md5 # first \\\nhost all all all trust\n");
     CHECK(outcome.rules.records().size() == 2);
     REQUIRE(outcome.diagnostics.size() == 1);
-    CHECK(to_text(outcome.diagnostics[0]) ==
-          "/etc/pool_hba.conf:1: warning: the comment ends in a backslash: PostgreSQL 14 and later "
-          "take the next line for a part of it, Pgpool-II and pgtorii do not; hint: Delete the "
-          "backslash.");
+    CHECK(
+        to_text(outcome.diagnostics[0]) ==
+        "/etc/pool_hba.conf:1: warning: the comment ends in a backslash: PostgreSQL 14 and later "
+        "continue it on the next line, Pgpool-II and pgtorii do not; hint: Delete the backslash.");
     // Nothing depends on these.
     CHECK(read_hba("local all all md5 # first \\\n# more \\\n\n").diagnostics.empty());
 }

@@ -27,7 +27,7 @@ settings warned(std::string_view text)
 TEST_CASE("A name of an older version counts, and the warning has the line of today")
 {
     CHECK(remarks(load_text("f", "white_function_list = 'a,b'")) ==
-          "f:1: warning: \"white_function_list\" is called \"read_only_function_list\" now; hint: "
+          "f:1: warning: \"white_function_list\" was renamed to \"read_only_function_list\"; hint: "
           "Write read_only_function_list = 'a,b'.\n");
     CHECK(warned("white_function_list = 'a,b'").read_only_function_list->text() == "a,b");
     CHECK(warned("follow_master_command = 'x'").follow_primary_command == "x");
@@ -69,8 +69,8 @@ TEST_CASE("The switches up to 4.1 make the mode")
     CHECK(mode("backend_clustering_mode = slony") == clustering_mode::logical_replication);
     CHECK(mode("backend_clustering_mode = raw\nmaster_slave_mode = on") == clustering_mode::raw);
     CHECK(remarks(load_text("f", "master_slave_mode = on")) ==
-          "f:1: warning: \"master_slave_mode\" is a part of \"backend_clustering_mode\" now, and "
-          "load_balance_mode was off by default; hint: Write backend_clustering_mode = "
+          "f:1: warning: \"master_slave_mode\" was replaced by \"backend_clustering_mode\", "
+          "and load_balance_mode was off by default; hint: Write backend_clustering_mode = "
           "streaming_replication and load_balance_mode = off.\n");
     CHECK(load_text("f", "master_slave_mode = perhaps").has_errors());
 }
@@ -107,8 +107,8 @@ TEST_CASE("Modes that wrote to several servers are errors, whatever stands besid
           "replication_mode = on\nbackend_clustering_mode = streaming_replication"}) {
         const auto outcome = load_text("f", text);
         CHECK(outcome.has_errors());
-        CHECK(remarks(outcome).find("f:1: error: replication_mode = on was native replication") !=
-              std::string::npos);
+        CHECK(remarks(outcome).find("f:1: error: replication_mode = on is not supported: it "
+                                    "enabled native replication") != std::string::npos);
     }
     CHECK(load_text("f", "parallel_mode = on").has_errors());
     CHECK(warned("parallel_mode = off").port == 9999);
@@ -157,7 +157,7 @@ TEST_CASE("The lines of samples with the watchdog off are warnings")
     INFO(remarks(outcome));
     CHECK_FALSE(outcome.has_errors());
     CHECK(outcome.diagnostics.size() == 5);
-    CHECK(remarks(outcome).find("\"wd_port\" is called \"wd_port0\" now") != std::string::npos);
+    CHECK(remarks(outcome).find("\"wd_port\" was renamed to \"wd_port0\"") != std::string::npos);
 }
 
 TEST_CASE("What was removed can be deleted")
@@ -166,7 +166,7 @@ TEST_CASE("What was removed can be deleted")
                              "pcp_timeout = 10", "system_db_password = 'x'", "print_user = off"}) {
         const auto told = remarks(load_text("f", text));
         CHECK(told.find("was removed") != std::string::npos);
-        CHECK(told.find("Delete it") != std::string::npos);
+        CHECK(told.find("Delete the line") != std::string::npos);
     }
     const auto values =
         warned("backend_socket_dir = '/s'\nbackend_hostname0 = ''\n"

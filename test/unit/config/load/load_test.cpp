@@ -112,7 +112,7 @@ TEST_CASE("Backends are what has a port")
     {
         const auto outcome = load_text("f", "backend_hostname1 = 'b'\nbackend_port0 = 5432");
         CHECK(outcome.values.backends.size() == 1);
-        CHECK(remarks(outcome) == "f:1: warning: backend 1 does not exist: it has no port; "
+        CHECK(remarks(outcome) == "f:1: warning: backend 1 is ignored because it has no port; "
                                   "hint: Set backend_port1 too.\n");
     }
     SECTION("values of other members alone make none")
@@ -166,7 +166,7 @@ TEST_CASE("What Pgpool-II misreads in silence is an error with its place and a w
         {"ssl = ''", "\"ssl\": \"\""},
         {"ssl = o", "Write on or off"},
         {"max_pool = 08", "\"max_pool\": \"08\""},
-        {"max_pool = 5x", "whole number"},
+        {"max_pool = 5x", "an integer"},
         {"port = 80", "80 is outside the valid range for parameter \"port\" (1024 .. 65535)"},
         {"authentication_timeout = 5MIN", "hint: Write authentication_timeout = 5min."},
         {"authentication_timeout = '5 parsecs'", "Valid units"},
@@ -176,48 +176,48 @@ TEST_CASE("What Pgpool-II misreads in silence is an error with its place and a w
         {"backend_weight0 = 'half'", "\"backend_weight0\": \"half\"; hint: Write a number"},
         {"backend_weight0 = '1 2'", "error: invalid value"},
         {"memqcache_method = disk", "Available values: shmem, memcached."},
-        {"log_destination = 'stderr,Syslog'", "\"Syslog\" is not known"},
-        {"backend_flag0 = 'allow_to_failover'", "is no flag"},
-        {"backend_flag0 = 'ALLOW_TO_FAILOVER|DISALLOW_TO_FAILOVER'", "exclude each other"},
-        {"write_function_list = 'good,ba(d'", "\"ba(d\" is no regular expression"},
-        {"primary_routing_query_pattern_list = '['", "is no regular expression"},
+        {"log_destination = 'stderr,Syslog'", "\"Syslog\" is not recognized"},
+        {"backend_flag0 = 'allow_to_failover'", "is not a valid flag"},
+        {"backend_flag0 = 'ALLOW_TO_FAILOVER|DISALLOW_TO_FAILOVER'", "mutually exclusive"},
+        {"write_function_list = 'good,ba(d'", "invalid regular expression \"ba(d\""},
+        {"primary_routing_query_pattern_list = '['", "invalid regular expression"},
         {"database_redirect_preference_list = 'a'", "has no colon"},
-        {"user_redirect_preference_list = 'a:PRIMARY'", "\"PRIMARY\" is no node"},
-        {"app_name_redirect_preference_list = 'a:1(half)'", "\"half\" is no ratio"},
+        {"user_redirect_preference_list = 'a:PRIMARY'", "\"PRIMARY\" is not a valid node"},
+        {"app_name_redirect_preference_list = 'a:1(half)'", "\"half\" is not a valid ratio"},
         // Quoting
-        {"work_dir = /tmp", "\"/\" can't begin the value of \"work_dir\"; hint: Put the value in "
-                            "single quotes: work_dir = '/tmp'."},
+        {"work_dir = /tmp", "\"/\" at the start of the value of \"work_dir\"; hint: Put the value "
+                            "in single quotes: work_dir = '/tmp'."},
         {"work_dir = /tmp # x", "work_dir = '/tmp'."},
         {"listen_addresses = *,localhost", "listen_addresses = '*,localhost'."},
         {"work_dir = \"x y\"", "work_dir = 'x y'."},
-        {"authentication_timeout = 2 min", "unexpected \"min\" behind the value of "
-                                           "\"authentication_timeout\"; hint: Put the value in "
-                                           "single quotes: authentication_timeout = '2 min'."},
+        {"authentication_timeout = 2 min",
+         "unexpected \"min\" after the value of \"authentication_timeout\"; hint: Put the value in "
+         "single quotes: authentication_timeout = '2 min'."},
         {"authentication_timeout = 1.5min", "= '1.5min'."},
         {"listen_addresses = 127.0.0.1", "= '127.0.0.1'."},
         {"max_pool = 1e1", "= '1e1'."},
         {"syslog_ident = a,b", "= 'a,b'."},
-        {"syslog_ident = 'a' b", "Nothing but a comment"},
-        {"syslog_ident = 'a' 'b'", "Nothing but a comment"},
+        {"syslog_ident = 'a' b", "Only a comment may follow"},
+        {"syslog_ident = 'a' 'b'", "Only a comment may follow"},
         {"syslog_ident = 'a", "no closing quote"},
         {"syslog_ident = '", "no closing quote"},
         {"port =\nmax_pool = 3", "f:1: error: \"port\" has no value"},
         {"port", "\"port\" has no value"},
         {"port = # 5555", "\"port\" has no value"},
-        {"port = = 5555", "\"=\" can't begin"},
+        {"port = = 5555", "\"=\" at the start of"},
         // Grammar
-        {"9x = 1", "f:1: error: syntax error at \"9x = 1\"; hint: A line is: name = value."},
+        {"9x = 1",
+         "f:1: error: syntax error at \"9x = 1\"; hint: The expected format is: name = value."},
         {"port: 5555", "syntax error at \"port: 5555\""},
         {"= 5", "syntax error"},
         {"'port' = 5", "syntax error"},
         // Indexed names
-        {"backend_port128 = 5432",
-         "invalid index 128 for configuration parameter \"backend_port\"; "
-         "hint: The index is between 0 and 127."},
+        {"backend_port128 = 5432", "invalid index 128 for configuration parameter "
+                                   "\"backend_port\"; hint: The index must be between 0 and 127."},
         {"heartbeat_port256 = 9694", "between 0 and 255"},
         {"backend_port99999999999999999999999 = 5432", "invalid index"},
         {"hostname_x = 'a'", "invalid index value for parameter \"hostname_x\""},
-        {"backend_weightx = 1", "A number stands behind backend_weight: backend_weight0"},
+        {"backend_weightx = 1", "Append a number to backend_weight: backend_weight0"},
         {"backend_port-1 = 5432", "syntax error"},
     };
     for (const auto& each : cases) {
@@ -327,9 +327,8 @@ TEST_CASE("Parameters without effect say what takes their place, unless they hav
     CHECK(clean("max_spare_children = 10\nserialize_accept = off").max_spare_children == 10);
     const auto outcome = load_text("f", "port = 5555\nmax_spare_children = 20");
     REQUIRE(outcome.diagnostics.size() == 1);
-    CHECK(remarks(outcome) ==
-          "f:2: warning: \"max_spare_children\" has no effect: one process serves "
-          "all clients: worker_threads sets its threads\n");
+    CHECK(remarks(outcome) == "f:2: warning: \"max_spare_children\" has no effect: one process "
+                              "serves all clients: worker_threads sets the number of threads\n");
     CHECK(outcome.values.max_spare_children == 20);
     for (const auto* text :
          {"serialize_accept = on", "process_management_mode = dynamic",

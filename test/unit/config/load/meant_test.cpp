@@ -89,7 +89,8 @@ TEST_CASE("A template that is not filled in is told")
                              "backend_hostname0 = ${HOST}"}) {
         const auto outcome = load_text("f", text);
         REQUIRE(outcome.diagnostics.size() == 1);
-        CHECK(outcome.diagnostics[0].hint == "This is a template: fill it in first.");
+        CHECK(outcome.diagnostics[0].hint ==
+              "The file is a template. Replace its placeholders first.");
     }
 }
 
@@ -113,19 +114,19 @@ TEST_CASE("Nothing is proposed where the meaning is open")
         CHECK(outcome.has_errors());
     }
     CHECK(load_text("f", "port = 9998 /* clients */").diagnostics.at(0).hint ==
-          "If it is a comment, write # before it.");
-    CHECK(
-        remarks(load_text("f", "max_pool = 1.000")) ==
-        "f:1: error: \"1.000\" may mean 1 or 1000; hint: Write a whole number without a point.\n");
+          "If the text is a comment, put # before it.");
+    CHECK(remarks(load_text("f", "max_pool = 1.000")) ==
+          "f:1: error: \"1.000\" may mean 1 or 1000; hint: Write an integer without a decimal "
+          "point or separators.\n");
 }
 
 TEST_CASE("A value over several lines is one remark, with the line to write")
 {
     const auto* const text = "read_only_function_list = 'a,\n  b, \\\n  c'\nport = 5555\n";
     const auto outcome = load_text("f", text);
-    CHECK(remarks(outcome) == "f:1: error: the value of \"read_only_function_list\" goes on in the "
-                              "next line; hint: Write "
-                              "it on one line: read_only_function_list = 'a, b, c'.\n");
+    CHECK(remarks(outcome) ==
+          "f:1: error: the value of \"read_only_function_list\" continues on the next line; hint: "
+          "Write it on one line: read_only_function_list = 'a, b, c'.\n");
     CHECK(outcome.values.port == 5555);
     SECTION("and one that lacks just its quote ends on its line")
     {
@@ -145,8 +146,9 @@ TEST_CASE("Another file than pgpool.conf is told once, by name")
              std::pair{"bob:md5" + hash + "\nann:geheim\n", "pool_passwd or pcp.conf"},
              std::pair{"# USERID:MD5PASSWD\nbob:" + hash + "\n", "pool_passwd or pcp.conf"},
          })
-        CHECK(remarks(load_text("f", text)) == "f: error: the file is a " + std::string(name) +
-                                                   "; hint: Name the pgpool.conf instead.\n");
+        CHECK(remarks(load_text("f", text)) ==
+              "f: error: the file is a " + std::string(name) +
+                  "; hint: Specify the path of pgpool.conf instead.\n");
 }
 
 TEST_CASE("A backend without a port is no remark where another line is an error")
@@ -160,7 +162,7 @@ TEST_CASE("A value that is not in UTF-8 is told")
 {
     const auto outcome = load_text("f", "# B\xfcro\nsr_check_user = 'j\xf6rg'");
     CHECK(outcome.values.sr_check_user == "j\xf6rg");
-    CHECK(remarks(outcome).starts_with("f:2: warning: the value of \"sr_check_user\" is not in "
+    CHECK(remarks(outcome).starts_with("f:2: warning: the value of \"sr_check_user\" is not valid "
                                        "UTF-8; hint: Save the file as UTF-8"));
     CHECK(load_text("f", "sr_check_user = 'j\xc3\xb6rg'").diagnostics.empty());
 }
@@ -207,8 +209,8 @@ TEST_CASE("A name that is set twice in a file is told, with the line that counts
 {
     const auto outcome = load_text("f", "port = 5555\nmax_pool = 3\nport = 5556");
     CHECK(outcome.values.port == 5556);
-    CHECK(remarks(outcome) == "f:3: warning: \"port\" is set in line 1, too: this line counts; "
-                              "hint: Delete one of them.\n");
+    CHECK(remarks(outcome) == "f:3: warning: \"port\" is also set in line 1: this line overrides "
+                              "it; hint: Delete one of them.\n");
     std::string twice;
     for (int i = 0; i < 2; ++i)
         for (int node = 0; node < 128; ++node)

@@ -45,12 +45,12 @@ TEST_CASE("Each line that changes has the old one in a comment")
     CHECK(upgraded("master_slave_mode = on\nmaster_slave_sub_mode = 'logical'\nload_balance_mode = "
                    "on\n") ==
           "backend_clustering_mode = logical_replication  # was: master_slave_mode = on\n"
-          "#master_slave_sub_mode = 'logical'  # \"master_slave_sub_mode\" is a part of "
-          "\"backend_clustering_mode\" now\n"
+          "#master_slave_sub_mode = 'logical'  # \"master_slave_sub_mode\" was replaced by "
+          "\"backend_clustering_mode\"\n"
           "load_balance_mode = on\n");
     CHECK(upgraded("wd_port = 9000\n") == "wd_port0 = 9000  # was: wd_port = 9000\n"
-                                          "pgpool_port0 = 9999  # \"wd_port\" is called "
-                                          "\"wd_port0\" now, and goes with \"pgpool_port0\"\n");
+                                          "pgpool_port0 = 9999  # \"wd_port\" was renamed to "
+                                          "\"wd_port0\", and also sets \"pgpool_port0\"\n");
 }
 
 TEST_CASE("A line may need more than one change")

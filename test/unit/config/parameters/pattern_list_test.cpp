@@ -117,12 +117,12 @@ TEST_CASE("A pattern that does not compile is named, with the reason")
         const auto list = pattern_list::parse(bad, pattern_syntax::names);
         INFO(bad);
         REQUIRE_FALSE(list.has_value());
-        CHECK(list.error().message.find("is no regular expression: ") != std::string::npos);
+        CHECK(list.error().message.starts_with("invalid regular expression \""));
         CHECK_FALSE(list.error().message.ends_with(": "));
     }
     const auto list = pattern_list::parse("\\d+", pattern_syntax::names);
-    CHECK(list.error().message ==
-          "\"\\d+\" is no regular expression: \\d means nothing in a POSIX regular expression");
+    CHECK(list.error().message == "invalid regular expression \"\\d+\": \\d is not a valid escape "
+                                  "in a POSIX regular expression");
 }
 
 TEST_CASE("A list knows its size and its text, and an empty one matches nothing")

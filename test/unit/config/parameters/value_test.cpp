@@ -198,7 +198,7 @@ TEST_CASE("What is wrong with a number is said in Pgpool-II's words")
     CHECK(failure_of("health_check_period", "5s").hint ==
           "Write a plain number of seconds: this parameter takes no unit.");
     CHECK(failure_of("max_pool", "5x").hint ==
-          "Write a whole number from 0 to 2147483647 without a unit.");
+          "Write an integer from 0 to 2147483647 without a unit.");
     CHECK(failure_of("unix_socket_permissions", "777").hint ==
           "Write it with a leading zero, in octal: 0 to 0777.");
 }
@@ -302,7 +302,7 @@ TEST_CASE("Lists and flags are checked item by item")
     CHECK(set("log_destination", "stderr, syslog") == "");
     CHECK(values.log_destination.contains("syslog"));
     CHECK(set("log_destination", "stderr,SYSLOG") ==
-          "invalid value for parameter \"log_destination\": \"SYSLOG\" is not known");
+          "invalid value for parameter \"log_destination\": \"SYSLOG\" is not recognized");
     CHECK(values.log_destination.contains("syslog"));  // unchanged
     CHECK(set("dml_adaptive_object_relationship_list", "f():t, a:b") == "");
     for (const auto* bad : {"a", "a:", ":b", "a:b,c"}) {

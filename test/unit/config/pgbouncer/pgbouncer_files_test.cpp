@@ -57,7 +57,7 @@ TEST_CASE("What a pgbouncer.ini includes goes on in its section")
     CHECK(shown(file) == "databases/a=;users/c=;users/b=;");
     CHECK(file.entries[1].file == "/etc/more.ini");
     CHECK(shown(read("%include /x\n")).starts_with("/etc/b.ini:1: error: could not read \"/x\""));
-    CHECK(shown(read("%include b.ini\n")).find("include each other") != std::string::npos);
+    CHECK(shown(read("%include b.ini\n")).find("too many included files") != std::string::npos);
 }
 
 TEST_CASE("A line that PgBouncer refuses is an error without its text")

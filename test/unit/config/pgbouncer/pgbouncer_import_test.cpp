@@ -49,7 +49,8 @@ result imported(const std::string& text, std::vector<std::string> databases = {}
     std::string wrong;
     for (const auto& each : loaded.diagnostics) wrong += to_text(each) + "\n";
     CHECK(wrong.empty());
-    CHECK(load_pool_hba_text("pool_hba.conf", made.hba, loaded.values.ssl).diagnostics.empty());
+    CHECK(load_pool_hba("hba", loaded.values.ssl, memory_files({{"hba", made.hba}}))
+              .diagnostics.empty());
     shown.values = loaded.values;
     shown.text = made.conf;
     shown.hba = made.hba;
@@ -117,18 +118,17 @@ TEST_CASE("A database of one name on several servers makes them a cluster")
     CHECK(made.values.backends.size() == 3);
     CHECK(made.values.backends.at(2).backend_hostname == "db3");
     CHECK(made.values.backend_clustering_mode == clustering_mode::streaming_replication);
-    CHECK(
-        has(made.remarks, "b.ini:3: warning: db2:5432 is taken for a server of the same cluster"));
+    CHECK(has(made.remarks, "b.ini:3: warning: db2:5432 is assumed to be in the same cluster"));
     CHECK(made.values.database_alias_list.text == "app_ro:app");
     CHECK(made.values.allowed_database_list.text == "app,app_ro,same");
-    CHECK(has(made.remarks, "b.ini:5: warning: database \"other\" is left out"));
+    CHECK(has(made.remarks, "b.ini:5: warning: database \"other\" is not imported"));
     const auto other = imported(with("app = host=db1\nother = host=db9\n"), {"other"});
     CHECK(other.values.backends.at(0).backend_hostname == "db9");
     const auto both = imported(with("app = host=db1\nother = host=db9\n"), {"other", "app"});
     CHECK(both.values.backends.size() == 2);
-    CHECK_FALSE(has(both.remarks, "left out"));
+    CHECK_FALSE(has(both.remarks, "not imported"));
     CHECK(
-        has(both.remarks, "writes of \"other\" go to the primary, even if db9:5432 is a standby"));
+        has(both.remarks, "writes to \"other\" go to the primary, even if db9:5432 is a standby"));
     CHECK(import_text(with("app =\n"), {"none"}).has_errors());
 }
 
@@ -163,10 +163,10 @@ TEST_CASE("What has no counterpart is told with what to do instead")
                                     "password=hidden connect_query='select 1'\n",
                                     "server_lifetime = 60\nquery_timeout = 5\nnosuch = 1\n"));
     for (const auto* each :
-         {"b.ini:2: warning: timezone of database \"app\" has no counterpart; hint: Set it in "
-          "PostgreSQL: ALTER DATABASE app SET timezone = 'Europe/Berlin'.",
-          "b.ini:6: warning: query_timeout has no counterpart", "SET statement_timeout = '5s'",
-          "\"nosuch\" is not known"})
+         {"b.ini:2: warning: timezone of database \"app\" has no equivalent in pgtorii; hint: Set "
+          "it in PostgreSQL: ALTER DATABASE app SET timezone = 'Europe/Berlin'.",
+          "b.ini:6: warning: query_timeout has no equivalent in pgtorii",
+          "SET statement_timeout = '5s'", "\"nosuch\" is not recognized"})
         CHECK(has(made.remarks, each));
     CHECK(has(made.text, "# /etc/b.ini:6: warning: query_timeout"));
     CHECK(made.values.server_lifetime.count() == 60);
@@ -229,7 +229,7 @@ TEST_CASE("An imported name stands for itself, whatever pool_hba.conf would read
 {
     const auto is_accepted = [](const std::string& hba, std::string_view database,
                                 std::string_view user) {
-        const auto loaded = load_pool_hba_text("pool_hba.conf", hba, false);
+        const auto loaded = load_pool_hba("hba", false, memory_files({{"hba", hba}}));
         hba_question asked;
         asked.is_local = true;
         asked.database = database;
@@ -268,7 +268,7 @@ TEST_CASE("The answer of auth_query in one database lets nobody into another")
          {with("a =\nb =\n", own), with("a = auth_user=alice\nb = auth_user=bob\n")}) {
         const auto made = imported(text);
         CHECK(has(made.hba, "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
-        CHECK(has(made.remarks, "\"b\" lets in only the users of auth_file"));
+        CHECK(has(made.remarks, "\"b\" accepts only the users in auth_file"));
     }
     CHECK(imported(with("a =\nb =\n", own + "auth_dbname = a\n")).remarks.empty());
     CHECK(imported(with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
@@ -306,7 +306,7 @@ TEST_CASE("An import tells of a check user without a password, and of a blank th
     CHECK(
         has(imported(with("a =\n"), {}, {{"/etc/users", "\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n"}})
                 .remarks,
-            "sr_check_user \"bob\" can't log in"));
+            "sr_check_user \"bob\" cannot authenticate"));
     const auto made = import_text(with("a = host=db1\xC2\xA0port=5433\n"));
     REQUIRE(made.has_errors());
     CHECK(has(made.diagnostics.front().message, "no-break space"));
@@ -357,7 +357,7 @@ TEST_CASE("A value that pgtorii does not take is left out and told")
 {
     const auto made = imported(with("app =\n", "listen_port = 80\n"));
     CHECK(made.values.port == 9999);
-    CHECK(has(made.remarks, "b.ini:5: warning: listen_port is left out"));
+    CHECK(has(made.remarks, "b.ini:5: warning: listen_port is not imported"));
 }
 
 TEST_CASE("Each row names a parameter that there is, and stands once")

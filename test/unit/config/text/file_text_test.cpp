@@ -59,7 +59,7 @@ TEST_CASE("What is no text is refused by its name, in one remark")
         const auto outcome = load_text("f", bytes);
         REQUIRE(outcome.diagnostics.size() == 1);
         CHECK(to_text(outcome.diagnostics[0]) ==
-              "f: error: the file is in UTF-16; hint: Save it as UTF-8.");
+              "f: error: the file is in UTF-16; hint: Save the file as UTF-8.");
     }
     CHECK(file_text("\x1f\x8b\x08").refusal()->message == "the file is compressed (gzip)");
     CHECK(file_text("<!DOCTYPE html>").refusal()->message == "the file is a web page");
