@@ -1,5 +1,5 @@
-// A client of PgBouncer's console: it logs in to a database that no server has, and asks the admin
-// side. Simple queries only, as there.
+// Serves the PgBouncer-style admin console, a database that no server has. It passes commands to
+// the admin side, and accepts only simple queries, as PgBouncer does.
 
 #include "core/session/console_client.hpp"
 

@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-/// Serves one who has logged in to PgBouncer's console, until he leaves.
+/// Serves a client of the PgBouncer-style admin console until it disconnects.
 runtime::task<> serve_console(client& asker);
 
 }  // namespace pgtorii::core

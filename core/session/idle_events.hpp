@@ -5,9 +5,9 @@
 
 namespace pgtorii::core {
 
-// What happens while a session waits for its client.
+// Handles what servers send while a session waits for its client.
 
-/// What servers have said: notifications, the end of a link. False: the session is over.
+/// Handles notifications and closed connections. Returns false if the session is over.
 bool handle_idle_events(connection_parts session);
 
 }  // namespace pgtorii::core

@@ -1,4 +1,4 @@
-// A client that replicates: a line to the primary, on which everything passes as it is.
+// Passes a replication client's bytes to and from the primary unchanged.
 
 #include "core/session/replication_client.hpp"
 

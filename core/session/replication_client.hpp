@@ -6,7 +6,7 @@
 
 namespace pgtorii::core {
 
-/// Serves one who replicates, on the link of his login, until one side ends.
+/// Serves a replication client on the connection of its login, until either side closes.
 runtime::task<> serve_replication(client& who, lease& links);
 
 }  // namespace pgtorii::core

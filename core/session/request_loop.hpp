@@ -4,16 +4,18 @@
 #include "core/session/parts/session_state.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
+// Runs the requests of a session through the stages.
+
 namespace pgtorii::core {
 
-/// Begins what comes next for a client that has logged in: mostly its next unit. That is a Query
-/// message, or an extended-protocol run up to its Sync, which may come in segments. Each has a way
-/// (router, segments), a link that is made ready for it (way_to_link), is sent (sending), and its
-/// answer passes on until the link owes nothing (answer).
+/// Starts the next work for a client that has logged in, usually a request: a Query, or extended
+/// messages up to a Sync, possibly in segments. The stages are read, analyze, route, answer locally
+/// or check out, send, relay and finish.
 ///
-/// An empty task: the session waits for its events, or `is_over`. One that gives false: it is over.
+/// Returns an empty task if the session must wait for events, or if it sets `is_over`. Any other
+/// task returns false if the session is over.
 [[nodiscard, gnu::noinline]] runtime::task<bool> begin_work(session_state& session, bool& is_over);
-/// The client has sent something, a server has, or the session is wanted for something else.
+/// Takes the events that have woken an idle session.
 [[gnu::noinline]] void take_events(session_state& session, std::uint32_t events);
 
 }  // namespace pgtorii::core

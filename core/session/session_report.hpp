@@ -5,6 +5,6 @@
 
 namespace pgtorii::core {
 
-/// What others are told of a session: who it is, what it does, and what keeps it on a server.
+/// Describes a session for SHOW and REST: its client, its activity, and what keeps it on a server.
 session_facts facts_of(report_parts session);
 }  // namespace pgtorii::core

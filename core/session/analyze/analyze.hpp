@@ -30,7 +30,7 @@ analyzed_request analyze_request(analysis_parts session, const unit& what);
 /// Returns the facts of a text, and makes them those of the current request.
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
                                         std::string_view sql);
-/// A Query inside a unit: what it names in SQL is brought to its server before.
+/// Records the prepared statements that a Query inside an extended request names, for replay.
 void need_statements_of_query(const client& client, session_record& record, unit_at_work& work);
 
 }  // namespace pgtorii::core

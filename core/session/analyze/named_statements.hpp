@@ -9,59 +9,57 @@
 
 namespace pgtorii::core {
 
-// What names of prepared statements mean to a session, of the protocol and of SQL.
+// Tracks what the names of prepared statements mean in a session, in the protocol and in SQL.
 
-/// Statements whose `name` is that of a prepared one, which their server must know before: also a
-/// second PREPARE, which a server that has the first refuses.
+/// Returns true if statements of this kind name a prepared statement that the server must have.
+/// PREPARE counts, because the server must reject a duplicate.
 inline bool names_one(routing::statement_kind kind)
 {
     return kind == routing::statement_kind::execute || kind == routing::statement_kind::prepare ||
            kind == routing::statement_kind::deallocate;
 }
-/// The statement that a name means at this place of the unit.
+/// Returns the statement that `name` means at this point of the request.
 prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
                              std::string_view name);
-/// What an EXECUTE or DEALLOCATE means: the facts of the text that made its statement, or null.
+/// Returns the facts of the statement that an EXECUTE or DEALLOCATE names, or null.
 routing::query_facts_ptr prepared_facts(const session_record& record,
                                         const routing::query_facts& facts);
-/// Whether a message of the extended protocol runs, or prepares, what names statements in SQL.
+/// Returns true if the item runs or prepares SQL that names prepared statements.
 bool names_statements(const unit_item& item);
 using part_visitor = std::function<void(const routing::statement_facts&)>;
-/// Calls `look` with what a statement runs: itself, and the prepared statements that it names. A
-/// name that isn't known here means nothing on the server either.
+/// Calls `look` with a statement and with the prepared statements that it names. Skips unknown
+/// names, which the server does not know either.
 void for_each_part(const session_record& record, const unit_at_work& work,
                    const routing::statement_facts& facts, const part_visitor& look, int depth = 0);
-/// A statement as the server will have it when it is used now. Under another search_path PostgreSQL
-/// reads its text anew, by the settings of that moment: then it is what a Parse would make now. It
-/// replaces the old one when the server has done so (note_reading).
+/// Returns the statement as the server would use it now. After a change of search_path PostgreSQL
+/// parses the text again under the current settings, so the result is that of a new Parse.
+/// note_reading() replaces the old statement once the server has done so.
 prepared_ptr as_read_now(const client& client, session_record& record, prepared_ptr known);
-/// The statement that a Parse makes. The same unnamed text again, which is what a driver without
-/// named statements sends each time, is the same statement and costs nothing.
+/// Returns the statement that a Parse creates. Reuses the last unnamed statement if the text is the
+/// same, as it often is with drivers that use no named statements.
 prepared_ptr statement_of(const client& client, session_record& record, const lease& lease,
                           const protocol::parse_message& parse);
-/// The unit at hand names this statement's own statement in SQL, or lists all: its link must have
-/// them before.
+/// Records the prepared statements that this statement names or lists, for replay.
 void need_statement(const client& client, session_record& record, unit_at_work& work,
                     const routing::statement_facts& facts);
-/// Code that the text at hand does not show may run what PREPARE has made. Statements of the
-/// protocol are left out: no program names those in SQL, and a driver may have hundreds.
+/// Records all statements made by PREPARE for replay, because user code may run them. Omits those
+/// made by Parse: no program names them in SQL, and a driver may have hundreds.
 void need_statements_of_sql(const session_record& record, unit_at_work& work);
-/// A server reports that the client has changed a setting by which literals are read.
+/// Records that the client has changed a setting that affects how literals are parsed.
 void note_text_setting_changed(session_record& record, const lease& lease);
-/// The session has forgotten a name: links that still have a statement under it close that when
-/// they are used next.
+/// Makes each connection that still has the dropped statement `name` close it at its next use.
 void close_everywhere(const lease& lease, const std::string& name);
-/// A server has run PREPARE.
+/// Records that a server has run PREPARE.
 void note_prepared(const client& client, session_record& record, server_link& link,
                    const std::string& name, std::string_view text);
-/// A server has closed a statement of the client.
+/// Records that a server has closed a statement of the client.
 void note_closed(session_record& record, const lease& lease, const prepared_statement& closed);
-/// A server has run DEALLOCATE of a name, or (no name) of all. Another statement may have been sent
-/// under the name since: only what is known to have been there is gone.
+/// Records that a server has run DEALLOCATE, or DEALLOCATE ALL if `name` is empty. Drops only what
+/// the server is known to have had, since a new statement may have been sent under the name.
 void forget_statements(session_record& record, const lease& lease, unit_at_work& work,
                        server_link& link, const std::string& name);
 
-/// Any Query ends the unnamed statement and portal, whoever answers it.
+/// Drops the unnamed statement and portal, as every Query does, even one answered locally.
 inline void end_unnamed(session_record& record, unit_at_work& work)
 {
     record.prepared.remove(std::string{});

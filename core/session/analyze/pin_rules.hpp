@@ -5,34 +5,32 @@
 
 namespace pgtorii::core {
 
-// What statements may leave on a link beyond what the records hold: it pins the session there, or
-// hides the link from others.
+// Decides what happens when a statement may leave state that cannot be replayed: the session is
+// pinned to the server connection, or other sessions may not use the connection.
 
 using pin_end = pinning::pin_end;
 
-/// Binds the session to its links. Noted when something is sent, since even a statement that fails
-/// may leave its lock.
+/// Pins the session. Called when a statement is sent, since even a failed one may leave a lock.
 void pin(pin_parts session, const char* why, pin_end until = pin_end::discard,
          std::uint8_t traces = pinning::anything);
-/// What ends a pin for code that nobody knows.
+/// Returns what ends a pin for unknown code, according to pin_unknown_functions.
 pin_end end_of_unknown(const client& client);
-/// What has run may have been a statement that isn't known: the tracker has found that out.
+/// Pins the session if the tracker has found that an unknown statement may have run.
 void note_hidden_pin(pin_parts session);
-/// What the verdict of something that goes to this link leaves in doubt, and the pins for that.
+/// Records what a statement with this verdict may leave on `link`, and pins the session for it.
 void note_verdict(pin_parts session, server_link& link, const routing::verdict& found);
-/// What a statement that goes to this link tells there, or may end.
+/// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts);
-/// The transaction has ended on this link, which has told `status`. True: the client's
-/// ReadyForQuery has to wait for check_catalog().
+/// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
+/// client's ReadyForQuery must wait for check_catalog().
 bool close_verdicts(pin_parts session, server_link& link, char status);
-/// One of the session's servers may have settings that no record holds.
+/// Returns true if one of the session's servers may have unrecorded settings.
 bool is_in_doubt(const lease& lease, const doubts& doubts);
-/// Where links are shared, the primary is asked between transactions as soon as the client
-/// pauses.
+/// Returns true if a request may start a state check on the primary. With shared connections that
+/// is only inside a transaction: between transactions the check runs as soon as the client pauses.
 bool may_check_primary(const session_record& record, const transaction& transaction,
                        const lease& lease);
-/// The names on the link under which other sessions have statements that a text of this one means,
-/// or may mean, or it lists them all.
+/// Returns the names of other sessions' statements on `link` that this text may name or list.
 std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
                                             const unit_at_work& work, const server_link& link,
                                             const routing::query_facts& facts);

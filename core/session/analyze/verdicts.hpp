@@ -7,9 +7,9 @@
 
 namespace pgtorii::core {
 
-// The verdict of a statement in a session, and the catalog's facts that it needs.
+// Finds the verdict of a statement in a session, and the catalog facts that the verdict needs.
 
-/// The primary may have settings that no record holds: a standby would be read without them.
+/// Returns true if the primary may have unrecorded settings, which a read on a standby would miss.
 inline bool is_primary_in_doubt(const lease& lease, const doubts& doubts)
 {
     if (!doubts.of_links) return false;
@@ -17,29 +17,29 @@ inline bool is_primary_in_doubt(const lease& lease, const doubts& doubts)
     return primary && primary->doubt != routing::doubt::none;
 }
 
-/// What the catalog says of the names in a text, as the session's record makes them resolve. Null:
-/// not known. Valid until the catalog is asked anything else.
+/// Returns the catalog facts of the names in a text, resolved by the session's record, or null if
+/// they are unknown. The pointer is valid until the next call to the catalog.
 const routing::catalog_facts* facts_of(analysis_parts session,
                                        const routing::query_facts_ptr& text);
-/// The same, and what is not known is asked for the next statement.
+/// Works like facts_of(), and requests unknown facts for the next statement.
 const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text);
 /// See catalog_service::ask_sometimes() and is_confirmed().
 void ask_sometimes(analysis_parts session, const routing::query_facts_ptr& text);
 bool is_catalog_confirmed(analysis_parts session);
-/// The primary has told what names resolve to there.
+/// Records how the primary resolves names.
 void note_namespace(analysis_parts session, const routing::aftermath& said);
-/// Whether anything depends on the verdicts of this session: its own links or reads, the query
-/// cache, or other sessions of its database. If not, no server is asked for them.
+/// Returns true if the session's connections or reads, the query cache, or other sessions of the
+/// database depend on its verdicts. Otherwise no server is queried for them.
 bool needs_verdicts(const client& client, const lease& lease);
-/// Whether waiting for the catalog could narrow the verdict of a text.
+/// Returns true if waiting for the catalog could narrow the verdict of a text.
 bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text);
-/// Until there is news about the names in a text. False: there will be none by `until`.
+/// Waits for new facts about the names in a text. Returns false if none arrive by `until`.
 runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
                                    clock::time_point until);
 
-/// Of a text that is sent now, with what it executes. Has the catalog asked, and code studied, for
-/// the next time.
+/// Returns the verdict of a text that is being sent, including what it executes. Requests catalog
+/// facts and the analysis of user code for the next time.
 routing::verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
                              bool is_on_primary = true);
 

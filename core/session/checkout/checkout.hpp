@@ -8,7 +8,7 @@
 
 namespace pgtorii::core {
 
-/// PAUSE holds the request back, or its transaction was lost with a server.
+/// Returns true if PAUSE holds the request back, or its transaction was lost with a server.
 inline bool must_hold(const transaction& transaction, const lease& lease)
 {
     return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_gone();
@@ -16,8 +16,8 @@ inline bool must_hold(const transaction& transaction, const lease& lease)
 /// Waits for RESUME, and replaces a lost transaction. Runs before the request is routed.
 runtime::task<request_outcome> hold_request(connection_parts session, unit& what);
 
-/// Temporary tables, LISTEN and the like stay on their server. If another one has become the
-/// primary, going on without them would give wrong answers, so the session ends.
+/// Ends the session if its temporary tables, LISTEN or similar state are on a server that is no
+/// longer the primary. Going on without them would give wrong answers.
 request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
                                   const unit_route& route);
 /// Returns a connection that needs no wait, as for almost every request, or null.

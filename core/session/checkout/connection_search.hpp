@@ -5,16 +5,15 @@
 
 namespace pgtorii::core {
 
-// The link on which a unit begins, whatever it takes to have it.
+// Finds a server connection for a request, waiting and rerouting as necessary.
 
-/// What lease::take_turn() has come to. False: the client has been told why it has none (or is
-/// gone).
+/// Checks the result of lease::take_turn(). Returns false if the session has no pool slot; the
+/// client has then received an error or is gone.
 bool has_taken_slot(client& client, lease::turn_outcome outcome);
-/// Makes the link of `route` ready, whatever it takes. A reader that can't be had makes way for the
-/// primary. Null: the unit can't be served; the client has been told (or is gone).
+/// Prepares a connection for `route`, and falls back from an unavailable standby to the primary.
+/// Returns null if the client has received an error or is gone.
 runtime::task<server_link*> make_link_ready(connection_parts session, unit_route& route);
-/// The link on which a unit begins, with nothing left to wait for: what is sent now goes by the
-/// view of now. Null as above.
+/// Works like make_link_ready(), and repeats it until the node suits the current cluster view.
 runtime::task<server_link*> check_out_link(connection_parts session, unit_route& route);
 
 }  // namespace pgtorii::core

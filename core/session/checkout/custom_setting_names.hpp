@@ -5,28 +5,29 @@
 
 namespace pgtorii::core {
 
-// Custom settings ("app.user") whose names a server goes on knowing: a session sees none that it
-// has not told itself, and all that it has.
+// Tracks the names of custom settings ("app.user"), which a server never forgets. A session sees
+// all names that it has defined, and no others.
 
-/// The unit at hand can't show which names a server knows.
+/// Returns true if the current request cannot reveal which names a server knows.
 bool is_blind_to_names(const transaction& transaction, const unit_at_work& work);
-/// The unit at hand could show names that others have told to this server.
+/// Returns true if the current request could reveal names that other sessions defined on `link`.
 bool shows_foreign_names(inspect_parts session, const server_link& link);
-/// The primary's link may hold state that the session's record does not.
+/// Returns true if the connection to the primary may hold unrecorded state.
 bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
                     const server_link& link);
-/// Since BEGIN nothing has run on the primary's link but what the record of settings holds, and it
-/// has left no portal that goes on: anything else would have been checked for names before.
+/// Returns true if only recorded settings have run on the primary since BEGIN, and no portal is
+/// still needed. Any other statement would have been checked for names first.
 bool is_bare_transaction(inspect_parts session, const server_link& link);
-/// Nothing has to be done about names before the unit at hand goes there.
+/// Returns true if the current request can go to `link` without any work on names.
 bool suits_names(inspect_parts session, const server_link& link);
-/// A server that is in no transaction hears of the session's names. One that refuses (an extension
-/// has taken the prefix since) would refuse again.
+/// Defines the session's names on a server that is outside a transaction. A server that rejects a
+/// name (an extension has reserved the prefix) would reject it again.
 runtime::task<> replay_names(replay_parts session, server_link& link);
-/// What the functions of this database name. Null: it couldn't be asked. Valid until the next wait.
+/// Returns the names that the database's functions use, or null if the query fails. The pointer is
+/// valid until the next wait.
 runtime::task<const custom_settings::known*> ask_custom_settings(query_parts session,
                                                                  server_link& link);
-/// Code of users may have told a server names that no text of the client shows.
+/// Finds the names that user code may have defined on a server, unseen in the client's texts.
 runtime::task<> learn_names(replay_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -5,10 +5,10 @@
 
 namespace pgtorii::core {
 
-// A transaction whose server is lost, and which its client has not ended.
+// Handles a transaction that has lost its server and that the client has not ended.
 
-/// The client has not ended its transaction yet. The primary of now gets one that has failed: it
-/// knows best what is answered there. True: the unit may go to it; false: it has been answered.
+/// Opens a failed transaction on the current primary, so that PostgreSQL gives the proper answers.
+/// Returns true if the request may go there, and false if it has been answered.
 runtime::task<bool> replace_lost_transaction(connection_parts session, unit& what);
 
 }  // namespace pgtorii::core

@@ -5,18 +5,18 @@
 
 namespace pgtorii::core {
 
-// Links that a session is done with, or that it had better leave.
+// Releases the server connections that a session no longer needs or should leave.
 
-/// Whether this link may be exchanged for another without the client's noticing.
+/// Returns true if `link` can be replaced without the client noticing.
 bool is_exchangeable(inspect_parts session, const server_link& link);
-/// Its standby ends, or an administrator takes it out, and nothing of the session is there: a
-/// server that waits for its clients need not wait for this one. The primary has no other to go to.
+/// Returns true if the server is shutting down or being detached and holds no state of the session,
+/// so that it need not wait for this client. A primary that shuts down has no substitute.
 bool must_leave(inspect_parts session, const server_link& link);
-/// One of the session's links is such.
+/// Returns true if must_leave() is true of any of the session's connections.
 bool has_link_to_leave(inspect_parts session);
-/// The session has nothing to do: its links go to whoever has.
+/// Releases the connections of an idle session to other sessions.
 void release_links(connection_parts session);
-/// The end of the session: each link is reset and parked, or closed when that can't be.
+/// Resets each connection and returns it to the pool, or else closes it. Runs at the session's end.
 runtime::task<> reset_and_release_links(connection_parts session);
 
 }  // namespace pgtorii::core

@@ -4,18 +4,17 @@
 
 namespace pgtorii::core {
 
-// What currval() and lastval() tell is state of a server's session that can't be brought to
-// another: where links are shared, it is kept on the link for the session that has taken numbers
-// there last.
+// Protects the values of currval() and lastval(), which cannot be replayed. A shared connection
+// keeps them for the session that last advanced a sequence there.
 
-/// Before this text runs on the link, what others have left of sequences there has to go: it might
-/// be told, or what the text leaves be mixed with it.
+/// Returns true if other sessions' sequence values must be discarded before this text runs. The
+/// text might read them, or mix its own with them.
 bool must_discard_sequences(pin_parts session, server_link& link,
                             const routing::query_facts_ptr& sent);
-/// They go in front of a unit of the extended protocol: inside it a statement that must stand alone
-/// would be refused (25001). A unit whose end has not come may run later what it prepares here.
+/// Discards them before an extended request. Inside it, a statement that must run alone would then
+/// fail (25001). A request whose end has not arrived may still execute what it prepares.
 void discard_sequences_before(pin_parts session, server_link& link);
-/// They go in the middle of a unit.
+/// Discards them in the middle of a request.
 void discard_sequences_within(session_home& home, server_link& link);
 
 }  // namespace pgtorii::core

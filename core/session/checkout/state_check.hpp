@@ -5,20 +5,19 @@
 
 namespace pgtorii::core {
 
-// What a session may have left on its links beyond what its record holds is asked of their servers:
-// before the links change hands, before another server serves the session, and before it uses the
-// query cache. An answer of "nothing" ends the doubt, and a pin.
+// Asks servers for unrecorded state that a session may have left. The check runs before the
+// connections are released, before another server serves the session, and before the session uses
+// the query cache. If it finds nothing, the doubt and the pin end.
 
-/// The client pauses, and its servers may be asked.
+/// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(inspect_parts session);
-/// Asks the session's servers what they keep of it. When that is nothing but what the record holds,
-/// the pin ends.
+/// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(check_parts session);
-/// What is found set on a standby becomes part of the record. If that can't be found out, the
-/// session ends: it might go on as another tenant.
+/// Adds settings found on a standby to the record. Ends the session if the check fails, because it
+/// might otherwise go on as another tenant.
 runtime::task<> check_standby_state(check_parts session);
-/// That, and the primary if the unit at hand needs it. With what is found on the primary, that
-/// alone can answer reads.
+/// Checks the standbys, and the primary if the current request needs that. If the primary has
+/// unrecorded state, only the primary can answer reads.
 runtime::task<> check_state_for_request(check_parts session, const unit_route& route);
 
 }  // namespace pgtorii::core

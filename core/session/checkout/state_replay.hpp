@@ -7,28 +7,25 @@
 
 namespace pgtorii::core {
 
-// Brings a link to where the session is.
+// Replays a session's settings and transaction on a server connection.
 
-/// The server shows another application_name than the client has.
+/// Returns true if the server's application_name differs from the client's.
 inline bool lacks_name(const client& client, const server_link& link)
 {
     return link.status != 'E' && link.application_name != client.application_name();
 }
-/// Has a server show it.
+/// Returns the statement that sets the client's application_name.
 std::string name_statement(const client& client);
-/// The link to `node` when nothing at all has to be done before the unit can go there. The way of
-/// almost every query.
+/// Returns the connection to `node` if it needs no replay, as for almost every query, or null.
 server_link* ready_link(connection_parts session, int node);
-/// Asks a link once what stands behind all settings, before anything is set there: for the query
-/// cache. False: it is lost.
+/// Queries the defaults of a connection for the query cache, once, before anything is set there.
+/// Returns false if the connection is lost.
 runtime::task<bool> learn_defaults(query_parts session, server_link& link);
-/// Brings the session's settings to a link, awaited to the end before anything of the client may
-/// follow.
+/// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(replay_parts session, server_link& link);
-/// `not_shareable`: the server is sound, only the session's transaction can't be shared with it.
+/// `not_shareable`: the server works, but it cannot join the session's transaction.
 enum class readiness_of_link : std::uint8_t { ready, not_shareable, lost };
-/// Makes a link fit for the session's next unit: what is under way there ends, settings and
-/// transaction are brought.
+/// Waits for outstanding replies on `link`, then replays the settings and the transaction.
 runtime::task<readiness_of_link> replay_state(replay_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -5,17 +5,15 @@
 
 namespace pgtorii::core {
 
-// Prepares statements on a link before a unit goes there, and waits for what the server says.
+// Prepares statements on a server connection before a request is sent, and waits for the result.
 
-/// Prepares what a Query names in SQL on a link that lacks it. False: it is to run what can't be
-/// prepared any more (the table is gone), and the client has been told so, as by a server that has
-/// had the statement all the time.
+/// Prepares the statements that a Query names and `link` lacks. Returns false if the one to run
+/// cannot be prepared (its table is gone); the client then has PostgreSQL's error.
 runtime::task<bool> replay_statements(loss_parts session, server_link& link);
-/// A client that reads a result by what it was told of it before.
+/// Returns true if the client relies on an earlier description of a result, unverified on `link`.
 bool must_check_result_type(analysis_parts session, const unit& what, server_link& link);
-/// Prepares such statements and asks what they give. False: something else than their client was
-/// told, or they can't be prepared; the client has its error, as from a server that has had them
-/// all the time.
+/// Prepares and describes such statements. Returns false if that fails or a result type has
+/// changed; the client then has the error that PostgreSQL would give.
 runtime::task<bool> replay_and_describe(loss_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -4,48 +4,45 @@
 
 namespace pgtorii::core {
 
-// Prepared statements that a link lacks are brought there within the unit that needs them.
+// Replays missing prepared statements inside the request that needs them.
 
-/// How a link is led to the settings by which a statement's text was read, and back.
+/// Holds the statements that switch to the settings under which a text was parsed, and back.
 struct settings_detour {
     std::vector<std::string> there;
     std::vector<std::string> back;
 };
 
-/// Another PREPARE, or DEALLOCATE: what stands under the name now doesn't matter.
+/// Returns true for a lone PREPARE or DEALLOCATE, which needs the name but not the content.
 inline bool only_names_one(const routing::query_facts& facts)
 {
     return !facts.is_multi() && (facts.first().kind == routing::statement_kind::prepare ||
                                  facts.first().kind == routing::statement_kind::deallocate);
 }
-/// Whether a link does not have a statement under this name. In SQL it is the client's own.
+/// Returns true if `link` lacks `wanted` under `name`. SQL uses the client's own name.
 bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
                      const std::string& name);
-/// Of those that the unit at hand names.
+/// Returns true if `link` lacks a statement that the current request names.
 bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link);
-/// Those that a statement lists stand in the order in which they were made: when one is missing,
-/// all are prepared again.
+/// Returns true if the statements are listed and one is missing. All are then prepared again, so
+/// that they appear in the order of their creation.
 bool must_replay_all(session_record& record, server_link& link,
                      const std::vector<prepared_ptr>& wanted, bool are_listed);
-/// A statement is brought to another server under the settings by which its own Parse was read, and
-/// those of now are brought back behind it. What a transaction has set and not committed can't be
-/// brought back in the same words; SET LOCAL leaves it as it is.
+/// Returns the detour that replays a statement under the settings of its original Parse. Uses SET
+/// LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
 settings_detour detour_for(session_record& record, const transaction& transaction,
                            const server_link& link, const prepared_statement& wanted);
-/// Prepares a statement on a link in the middle of a unit.
+/// Prepares a statement on `link` in the middle of a request.
 void replay_within(session_home& home, session_record& record, const transaction& transaction,
                    server_link& link, const prepared_statement& wanted);
-/// Names that the texts of a Query prepare or execute, and that mean nothing in this session (any
-/// more): the link must not know them either.
+/// Closes the statements on `link` whose names a Query uses but the session does not know.
 void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
                        server_link& link);
-/// Closes on a link what the session has forgotten, in front of a unit. An extended one holds the
-/// messages itself; before a Query they need a Sync.
+/// Closes the statements that the session has dropped, before a request. The Close messages join an
+/// extended request; before a Query they need their own Sync.
 void close_forgotten(session_home& home, const session_record& record, server_link& link,
                      bool needs_sync);
-/// Brings a link to where the item finds what it would find on a connection of the session's own.
-/// `before`: the client's bytes that come first; they are written when something has to be brought,
-/// and the answer is true.
+/// Makes `link` look to the item like a dedicated connection of the session. If that takes any
+/// message, first sends `before`, the client's preceding bytes, and returns true.
 bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
                   std::span<const std::byte> before);
 

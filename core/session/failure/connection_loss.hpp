@@ -8,10 +8,9 @@
 
 namespace pgtorii::core {
 
-// The loss of a server: what becomes of the statement that was under way there, and of its
-// transaction.
+// Decides what the loss of a server connection means for the running statement and its transaction.
 
-/// So long a server that has ended a connection may take to show that it ends itself.
+/// Limits the wait for a server that has closed a connection to show that it is shutting down.
 inline constexpr std::chrono::milliseconds node_status_wait{500};
 inline bool ends_transaction(const routing::statement_facts& facts)
 {
@@ -19,21 +18,22 @@ inline bool ends_transaction(const routing::statement_facts& facts)
            facts.kind == routing::statement_kind::rollback ||
            facts.kind == routing::statement_kind::prepare_transaction;
 }
-/// A server that shuts down ends its connections in the words of an administrator's
-/// pg_terminate_backend(). Whether it is down, or lets nobody in, shows within a moment.
+/// Waits briefly, and returns true if the node is down or rejects connections. The error alone does
+/// not tell, because a shutdown and pg_terminate_backend() send the same one.
 runtime::task<bool> is_gone(client& client, lease& lease, int node);
-/// Without it the session would go on as if nothing had happened.
+/// Returns the error for lost session state, which the client would otherwise not notice.
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
-/// The transaction has gone with its server. `untold`: see transaction::lose.
+/// Records that the transaction was lost with its server. For `untold`, see transaction::lose().
 void lose_transaction(loss_parts session, std::optional<int> untold = {});
-/// The client has been told an error, and its transaction has to fail with that. One whose server
-/// is lost has. False: nobody knows.
+/// Fails the transaction after the client has received an error; a lost one has failed already.
+/// Returns false if the outcome is unknown.
 runtime::task<bool> fail_for_certain(loss_parts session);
-/// The client has been told an error of ours, which fails its transaction as one of a server would.
+/// Fails the transaction after an error from pgtorii, as an error from a server would.
 runtime::task<> fail_own_transaction(loss_parts session);
-/// The statement at hand, if it is a text of its own and does nothing but end a transaction.
+/// Returns the current statement if it is alone in its text and only ends a transaction, or null.
 const routing::statement_facts* plain_end(const unit_at_work& work);
-/// The link at work is gone. Tells the client what that means; false: the session is over.
+/// Reports the loss of the request's connection to the client. Returns false if the session is
+/// over.
 runtime::task<bool> lose_link(connection_parts session, server_link& link);
 
 }  // namespace pgtorii::core

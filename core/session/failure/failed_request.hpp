@@ -5,18 +5,17 @@
 
 namespace pgtorii::core {
 
-// Units that are not served to their end.
+// Ends requests that cannot be served completely.
 
-/// A unit that could not be served: the client has its error, the rest of the unit is dropped.
+/// Drops an unsent request. The client has received the error.
 void skip_request(read_parts session, const unit& what);
-/// The client's Sync ends the unit on the links that have served other parts of it, too. What has
-/// failed on one of them is undone on all: an error of ours makes the servers roll back.
+/// Sends a Sync to the other connections that have served parts of the request. If a part has
+/// failed, first provokes an error there, so that all servers roll back.
 void end_request_elsewhere(read_parts session, const server_link* at);
-/// A unit has failed where its Sync can't tell it: other servers undo their parts of it. Inside a
-/// transaction an error does that; outside of one the connection's end is the only certain way.
+/// Undoes the other servers' parts of a request that has failed before its Sync. Inside a
+/// transaction an error does that; outside, only closing the connection is certain.
 void drop_unended_parts(refusal_parts session);
-/// A unit's rest can't be served. The client has its error; what was done of the unit is undone,
-/// and the rest up to the Sync is dropped.
+/// Undoes a partly sent request, and drops the rest up to the Sync. The client has the error.
 void abandon_request(refusal_parts session);
 
 /// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.

@@ -5,11 +5,11 @@
 
 namespace pgtorii::core {
 
-// After a transaction whose verdict was unknown, its server is asked whether the catalog has
-// changed and what names resolve to. That happens before the client hears of the end: whatever it
-// does then, or has others do, is judged by the new catalog.
+// Asks the server, after a transaction with an unknown verdict, whether the catalog has changed and
+// how names resolve. The check precedes ReadyForQuery, so that whatever the client does or triggers
+// next is judged by the new catalog.
 
-/// Asks, ends the transaction's writes, and sends the ReadyForQuery. `link`: null if it is lost.
+/// Runs the check, ends the transaction's writes, and sends ReadyForQuery. `link` is null if lost.
 runtime::task<> check_catalog(loss_parts session, server_link* link);
 
 }  // namespace pgtorii::core

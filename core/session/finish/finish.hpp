@@ -9,8 +9,8 @@
 
 namespace pgtorii::core {
 
-/// The request has been relayed, and the client's last reply depends on a server: the connection is
-/// lost, the catalog must be checked, or the transaction must be aborted on the primary.
+/// Returns true if the last reply to a relayed request depends on a server: the connection is lost,
+/// the catalog must be checked, or the transaction must be aborted on the primary.
 inline bool must_settle(const unit_at_work& work, const relay_state& relayed)
 {
     return relayed.now != relay_state::status::done || work.now.awaits_catalog_check() ||
@@ -21,7 +21,7 @@ runtime::task<request_outcome> settle_request(session_state& session, relay_stat
 /// Ends any other relayed request. `link` may be null, see relay_state.
 request_outcome close_request(session_state& session, server_link* link);
 
-/// Every request ends here, once: counts and logs it. Returns false if the session is over.
+/// Counts and logs a request. Every request ends here, once. Returns false if the session is over.
 bool finish_request(const client& client, const transaction& transaction, unit_at_work& work,
                     request_result& result);
 

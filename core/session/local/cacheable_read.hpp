@@ -9,32 +9,31 @@
 
 namespace pgtorii::core {
 
-/// A read as a client asks for it. All that it points to belongs to the unit at hand, and its texts
+/// Describes a read for the query cache. Its pointers belong to the current request, and its texts
 /// are in the client's input.
 struct cacheable_read {
     const routing::query_facts_ptr* facts = nullptr;
     std::string_view sql{};
-    const prepared_statement* statement =
-        nullptr;                   ///< Of the extended protocol; null: the simple one.
-    std::string_view arguments{};  ///< Bind behind its names: parameters and formats.
+    const prepared_statement* statement = nullptr;  ///< Null in the simple protocol.
+    std::string_view arguments{};                   ///< The parameters and formats of the Bind.
     bool wants_description = true;
 };
 
-/// The single SELECT that the unit at hand is. Nothing: it is something else, or asks for a part.
+/// Returns nullopt unless the current request is a single SELECT that fetches all its rows.
 std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
                                                 const unit& what);
-/// Whether its result depends, as far as the session goes, on nothing but what key_of() tells.
+/// Returns `none` if key_of() covers all session state that the result depends on, else the reason.
 routing::cache_refusal judge_session(local_parts session, const cacheable_read& read);
-/// What stands behind the session's settings at that node; server_link tells the values. Where it
-/// has no link, those of the one that it would get.
+/// Returns the defaults (see server_link) of the session's connection to `node`, or of the
+/// connection that the session would get.
 std::uint64_t defaults_at(const client& client, const lease& lease, int node);
-/// Whose the result is. Valid until the next call on this worker.
+/// Returns the cache key of a read. The view is valid until the next call on this worker.
 std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
                         std::uint64_t defaults);
-/// Answers it as a server would have. False: the client wants a description, and there is none.
+/// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(local_parts session, const cacheable_read& read,
                         const cached_result& known);
-/// What has been answered so is no server's any more.
+/// Sends that reply, and removes the request from the client's input.
 void send_cached_reply(client& client, const unit& what, const cacheable_read& read);
 
 }  // namespace pgtorii::core

@@ -5,34 +5,35 @@
 #include <string>
 #include <string_view>
 
+// Answers reads from the query cache, and records results for it.
+
 namespace pgtorii::core {
 
-/// Answers the unit at hand from the cache, without a link or a turn. False: a server has to, and
-/// its answer is recorded if it may be kept. `route`: where it would go.
+/// Answers the current request from the cache, without a connection or a pool slot. Returns false
+/// on a miss, and then records the answer from the node of `route` if it is cacheable.
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route);
-/// The unit at hand has been answered to its end: keeps what was recorded, if this link is one that
-/// was judged.
+/// Caches the recorded answer of a completed request, if `link` has the node and defaults expected.
 void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
                    const server_link& link);
-/// Why the result of a text comes from the cache, or doesn't: for EXPLAIN (ROUTE).
+/// Returns why a text's result does or does not come from the cache, for EXPLAIN (ROUTE).
 std::string explain_caching(local_parts session, const routing::query_facts_ptr& facts,
                             std::string_view sql);
 
-// What it is made of.
+// The memcached path shares these steps.
 
-/// `catalog`: not null if nothing speaks against it.
+/// `catalog` is not null if the read is cacheable.
 struct judged_read {
     routing::cache_refusal why = routing::cache_refusal::none;
     const routing::catalog_facts* catalog = nullptr;
 };
 judged_read judge_read(analysis_parts session, const cacheable_read& read);
-/// Who would get the answer of that node.
+/// Identifies the result that is expected from a node.
 struct wanted_read {
     std::string key;
     std::uint64_t defaults = 0;  ///< See server_link.
     int node = -1;
 };
-/// It is recorded, unless it would be older than the tables are.
+/// Starts to record a result, or returns the reason why it could be older than its tables.
 routing::cache_refusal begin_recording(const client& client, cache_state& caching, wanted_read what,
                                        const routing::catalog_facts& catalog);
 

@@ -5,19 +5,19 @@
 
 namespace pgtorii::core {
 
-// Units that ask nothing of a server.
+// Answers requests that need no server.
 
-/// SHOW POOL_*, PGPOOL SHOW ..., and units that ask nothing of a server.
+/// Answers SHOW POOL_*, PGPOOL SHOW ..., and other requests that need no server.
 void answer_locally(local_parts session, const unit& what, const census* everybody = nullptr);
-/// Whether the answer to a command of ours tells of other sessions.
+/// Returns true if the command reports on other sessions.
 bool needs_census(session_home& home, const transaction& transaction, const unit_at_work& work,
                   const unit& what);
-/// Answers a command after all workers have told of their sessions, or tells why not.
+/// Answers a command after all workers have listed their sessions, or sends an error.
 runtime::task<> answer_after_census(local_parts session, const unit& what);
-/// It shows how servers stand, and the control plane isn't sure of one.
+/// Returns true if the command shows node status, and the control plane is unsure about a node.
 bool shows_unsettled_nodes(cluster_context& cluster, const unit_at_work& work, const unit& what);
-/// Scripts stop a server and ask at once what has become of it. At Pgpool-II a session that asks
-/// has found it gone itself.
+/// Waits briefly for the status to settle. Scripts stop a server and query its status at once; in
+/// Pgpool-II the querying session has detected the failure itself.
 runtime::task<> wait_for_node_status(client& client, lease& lease);
 
 }  // namespace pgtorii::core

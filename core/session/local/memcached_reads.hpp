@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-/// answer_from_cache() where results are in memcached.
+/// Works like answer_from_cache() for results that are stored in memcached.
 runtime::task<bool> answer_from_memcached(local_parts session, const unit& what,
                                           const unit_route& route);
 

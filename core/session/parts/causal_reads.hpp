@@ -11,8 +11,8 @@ namespace pgtorii::core {
 
 class lease;
 
-/// What a session's reads must see, and which standbys show it: the head of ha/causal_board.hpp
-/// says how that is told.
+/// Tracks the writes that a session's reads must see, and the standbys that have replayed them.
+/// ha/causal_board.hpp explains the method.
 class causal_reads {
 public:
     causal_reads(client& whose, const lease& links) : client_(whose), lease_(links) {}
@@ -21,21 +21,21 @@ public:
     {
         return client_.settings->causal_reads != config::causality::off && may_read_elsewhere();
     }
-    /// The moment that reads must see, as the causal board counts; zero: any.
+    /// Returns the point on the causal board that reads must see, or zero if there is none.
     std::uint64_t ticket() const { return ticket_; }
-    /// Something that may have written has ended on the primary.
+    /// Records that a possible write has ended on the primary.
     void note_touched();
-    /// In `global` mode a read must see what anybody has written before it began: asked once for
-    /// each unit, so that others' later writes can't hold it up.
+    /// In `global` mode, makes a read see all sessions' earlier writes. Called once for each
+    /// request, so that later writes cannot delay the read.
     void take_ticket()
     {
         if (client_.settings->causal_reads == config::causality::global) take_newest_ticket();
     }
-    /// Whether a standby shows all that this session's reads must see.
+    /// Returns true if a standby has replayed all that the session's reads must see.
     bool has_replayed(int node);
-    /// Whether there is a standby of which it will be known.
+    /// Returns true if there is a standby whose progress will become known.
     bool can_wait() const;
-    /// Until the sampler has news, or `until`. `node` is waited for.
+    /// Waits for a new sample of the LSN of `node`, at most until `until`.
     runtime::task<> wait_for_sample(int node, clock::time_point until);
 
 private:
@@ -45,7 +45,7 @@ private:
     client& client_;
     const lease& lease_;
     std::uint64_t ticket_ = 0;
-    std::unique_ptr<const ha::causal_board::floor> floor_;  // of the ticket; null: not known
+    std::unique_ptr<const ha::causal_board::floor> floor_;  // the ticket's minimum LSN, or null
 };
 
 }  // namespace pgtorii::core

@@ -1,5 +1,4 @@
-// What is written of a client to the server log, and what of it the client is told: scripts read
-// these words.
+// Writes a client's log lines, and sends them as notices. Scripts depend on their wording.
 
 #include "core/runtime/log.hpp"
 #include "core/runtime/log_text.hpp"

@@ -2,10 +2,12 @@
 
 #include "core/session/parts/stage_parts.hpp"
 
+// Holds helpers that combine a session's server connections with its other parts.
+
 namespace pgtorii::core {
 
-/// The session has state on the primary that cannot be replayed elsewhere. State that user code
-/// only may have left does not count.
+/// Returns true if the session certainly has state on the primary that cannot be replayed. State
+/// that user code only may have left does not count.
 inline bool is_bound(const lease& lease, const pinning& pinning)
 {
     return lease.is_exclusive || pinning.is_certain();

@@ -5,19 +5,18 @@
 
 namespace pgtorii::core {
 
-/// The time in which a client says nothing and is waited for, and what it may take. `is_open`: the
-/// client keeps a transaction open, a failed one or that of an unfinished unit included.
+/// Measures and limits the time for which a session waits for its client. `is_open` means that a
+/// transaction is open, including a failed one or that of an unfinished request.
 class idle_time {
 public:
     explicit idle_time(client& whose) : client_(whose) {}
 
-    /// Before a wait for the client's next message. One that has not taken its replies yet is slow,
-    /// not idle.
+    /// Starts the idle time before a wait. A client with unread replies is slow, not idle.
     void begin(bool is_open)
     {
         if (!is_now() && client_.output.is_empty()) start(is_open);
     }
-    /// The client has said something.
+    /// Ends the idle time, because the client has sent something.
     void end()
     {
         if (is_now()) stop();
@@ -28,7 +27,7 @@ public:
     {
         return idle_limit_of(*client_.settings, is_open).what != idle_limit::kind::none;
     }
-    /// Then the client has been told, and the session is to end.
+    /// Returns true if the limit has passed. The client then has the error, and the session ends.
     bool is_too_long(bool is_open)
     {
         return is_now() && client_.is_timed_out() && report_limit(is_open);
@@ -43,7 +42,7 @@ private:
     bool report_limit(bool is_open);
 
     client& client_;
-    clock::time_point since_{};  // epoch: the client waits for us, or is being served
+    clock::time_point since_{};  // the epoch while the client is not idle
 };
 
 }  // namespace pgtorii::core

@@ -24,12 +24,12 @@
 
 namespace pgtorii::core {
 
-/// A session's hold on links: its turn, the links that it has, and the way to more.
+/// Holds a session's pool slot (`turn`) and server connections (`links`), and obtains more.
 ///
 /// Invariants:
-/// - Who has links has a turn, or that of a login; there is at most one link for each node.
-/// - A session stands in the queue at most once, and a turn that it is granted is never lost.
-/// - Nothing is sent to a link while a cancel request for it is under way.
+/// - A session with connections has a pool slot or a login slot, and at most one for each node.
+/// - A session is queued at most once, and a granted slot is never lost.
+/// - Nothing is sent on a connection while a cancel request for it is in progress.
 class lease {
 public:
     lease(client& whose, session_record& record, const transaction& at_hand)
@@ -38,7 +38,7 @@ public:
           transaction_(at_hand)
     {
     }
-    /// A session that was cut short gives back what it holds all the same.
+    /// Returns what the session holds, even if it was cut short.
     ~lease();
     lease(const lease&) = delete;
     lease& operator=(const lease&) = delete;
@@ -50,36 +50,35 @@ public:
         cluster_ = &selected;
     }
 
-    // Turns. lease_turn.cpp
+    // Pool slots: lease_pool_slot.cpp
     bool has_turn() const { return has_turn_; }
-    /// `missed`: cancelled, late, or the session is over. `refused`: too many wait already.
+    /// `missed`: canceled, timed out, or the session is over. `refused`: the queue is full.
     enum class turn_outcome : std::uint8_t { taken, missed, refused };
-    /// Waits first-in-first-out for the right to hold links; strangers behind all others.
+    /// Waits for a pool slot in FIFO order. Unauthenticated clients come last.
     runtime::task<turn_outcome> take_turn(bool may_tell, bool is_stranger = false);
-    /// A turn, if there is one without waiting.
+    /// Takes a pool slot if that needs no wait.
     bool take_turn_now();
-    /// A login needs a link for a moment only: it goes on while all turns are taken, perhaps by
-    /// sessions that the administrator logs in to look at.
+    /// Takes an extra slot for a login, which needs a connection only briefly. An administrator can
+    /// then log in to inspect the sessions that hold all slots.
     void take_extra_turn();
     bool has_extra_turn() const { return has_extra_turn_; }
-    /// Links that a session of this worker and pool has left, with their turn: if there are
-    /// several, such as were used for that node.
+    /// Takes the connections and slot that a session of this worker and pool has released. Prefers
+    /// those last used for `node`.
     bool take_idle(int node = -1);
     void return_turn();
-    /// A server has let it in.
+    /// Records that a server has authenticated the client.
     void end_being_stranger();
-    /// All links go to whoever has something to do. `node`: was used last.
+    /// Releases all connections to other sessions. `node` was used last.
     void hand_on(int node);
-    /// The link of a login is leased at the first statement, by whoever comes first; but one on
-    /// which the client has proven himself to the server, or on which a login event trigger has
-    /// run, is the session's own to its end.
+    /// Releases the login's connection to the first session that needs one. The session keeps it to
+    /// the end if the client authenticated on it, or if a login event trigger ran on it.
     void keep_login_link();
-    /// Since when it waits for a turn; null: it doesn't.
+    /// Returns when the wait for a pool slot began, or null if the session is not waiting.
     const clock::time_point* waits_since() const { return waiting_ ? &waiting_->since : nullptr; }
 
-    // Links. lease.cpp
+    // Server connections: lease.cpp
     link_list links;
-    /// The client proved itself to one server: that link is all it has.
+    /// The client has authenticated to one server, and can use only that connection.
     bool is_exclusive = false;
     int balanced_node = -1;  ///< The session's load balance node, or -1.
 
@@ -94,7 +93,7 @@ public:
         }
         return nullptr;
     }
-    /// The node that the session's writes go to; -1: none.
+    /// Returns the node that the session's writes go to, or -1.
     int main_node() const
     {
         if (is_exclusive) return links.empty() ? -1 : links.front()->node();
@@ -102,27 +101,25 @@ public:
     }
     server_link* main_link() const { return link_to(main_node()); }
     void drop(server_link& link);
-    /// What is left of them ends, cancel requests too.
+    /// Closes the remaining connections and cancel requests.
     void close();
-    /// One to a node that the session has none to: a parked one, or a new one. `is_blind`: the unit
-    /// at hand can't show which custom settings the server knows.
+    /// Gets an idle or new connection to a node that the session has none to. `is_blind` means that
+    /// the current request cannot reveal which custom settings the server knows.
     runtime::task<opening> obtain(int node, bool must_be_unused, bool is_blind);
-    /// For a login: opens the link to the primary that the session would have to open later, if it
-    /// needs no wait for a turn. Without success the session has neither link nor turn.
-    /// `needs_proof`: a server that does not ask for the secret is no success.
+    /// Opens the connection to the primary during login, if a pool slot is free. On failure the
+    /// session has neither. With `needs_proof`, a server that asks for no password is a failure.
     runtime::task<> open_ahead(bool needs_proof);
-    /// Passes a server's challenge to the client, and back what he answers. False: the login is
-    /// over.
+    /// Relays a server's challenge and the client's answer. Returns false if the login is over.
     using challenge_relay = std::function<runtime::task<bool>(
         server_link& link, std::span<const std::byte> challenge, bool wants_answer)>;
     /// Connects and logs in.
     runtime::task<opening> open(server_link& link, const challenge_relay& relay);
-    /// A cancel request for what runs there.
+    /// Sends a cancel request for the statement that runs on `link`.
     void cancel(server_link& link);
     void cancel_now(server_link& link);
-    /// Those that are through go.
+    /// Drops the cancel requests that have completed.
     void forget_cancels();
-    /// Its server is down, as the control plane sees it (a reload may also have taken it away).
+    /// Returns true if the control plane sees the server as down, or a reload has removed it.
     bool is_dead(const server_link& link) const
     {
         return !cluster_->view->is_valid(link.node(), link.node_generation);
@@ -130,7 +127,7 @@ public:
     bool has_dead_link() const;
     /// Takes a ParameterStatus. A standby that reports its promotion is probed at once.
     void note_role(int node, std::string_view parameter, std::string_view value) const;
-    /// A server has said something, takes more again, or is not what it was: to be looked into.
+    /// Returns true if a connection has input or unsent output, or its node's status has changed.
     bool has_news() const
     {
         return std::ranges::any_of(links, [this](const auto& link) {
@@ -139,63 +136,62 @@ public:
                    lets_nobody_in(link->node());
         });
     }
-    /// A message to the client has been begun and its rest is not here yet: nothing else may be
-    /// said.
+    /// Returns true if a message to the client is incomplete, so that nothing else may be sent.
     bool is_message_under_way() const
     {
         return std::ranges::any_of(links, [](const auto& link) {
             return link->skip_bytes > 0 && link->skip_is_forwarded;
         });
     }
-    /// What a server has told at the login, as the client is to hear it.
+    /// Returns a server's startup parameters as the client is to receive them.
     welcome welcome_by(const server_link& link) const;
-    /// A server has just let this session's user in: the next of his pool needn't ask it.
+    /// Caches the startup parameters of a successful login for the pool's next clients.
     void keep_welcome(welcome told);
 
-    // Servers. lease_servers.cpp
-    /// A node was found unreachable: not again while the view is the same.
+    // Nodes: lease_nodes.cpp
+    /// Avoids an unreachable node until the cluster view changes.
     void avoid(int node);
     bool avoids(int node) const
     {
         return seldom_ && seldom_->avoided_epoch == cluster_->view->epoch &&
                std::ranges::find(seldom_->avoided, node) != seldom_->avoided.end();
     }
-    /// As the control plane has found.
+    /// Returns true if the control plane has found that the node rejects connections.
     bool lets_nobody_in(int node) const
     {
         const auto id = static_cast<std::size_t>(node);
         return id < cluster_->view->nodes.size() && cluster_->view->nodes[id].is_closed;
     }
-    /// Waits until the view has a primary that this session has not just found unreachable, or
-    /// (since one refused connect is no verdict) a second has passed since; or until `or_else`.
-    /// False: not by `until`.
+    /// Waits for a primary that the session does not avoid, or for `or_else`. An avoided primary is
+    /// tried again after a second, since one refused connection proves little. Returns false if
+    /// there is none by `until`.
     runtime::task<bool> wait_for_primary(clock::time_point until,
                                          std::function<bool()> or_else = {});
-    /// It waits for a new view, whatever links it has.
+    /// A new cluster view wakes the session, whatever connections it has.
     bool waits_for_view = false;
-    /// PAUSE holds back who has no link. One that keeps its link goes on: PAUSE waits for its end.
+    /// Returns true if PAUSE holds the session back. One with connections goes on, and PAUSE waits.
     bool is_held_back() const { return cluster_->paused && links.empty() && is_paused(); }
     runtime::task<> wait_for_resume();
-    /// Since when PAUSE holds it back; the clock's epoch: it doesn't.
+    /// Returns since when PAUSE has held the session back, or the clock's epoch.
     clock::time_point held_since() const
     {
         return seldom_ ? seldom_->held_since : clock::time_point{};
     }
 
-    // Numbers from sequences, which its links are kept for. lease_numbers.cpp
+    // Sequence values, for which released connections are reserved: lease_sequences.cpp
     bool keeps_numbers() const { return number_keeping_ > 0 && client_.pool->keeps_numbers; }
     bool has_left_numbers() const { return has_left_numbers_; }
     void note_numbers_missed();
     void forget_numbers();
 
 private:
-    /// What most sessions never need.
+    /// Holds what most sessions never need.
     struct seldom_needed {
-        std::unique_ptr<runtime::deadline> keeping;  // armed: others want what is kept for it
+        std::unique_ptr<runtime::deadline> keeping;  // limits the reservation if others wait
         std::vector<int> avoided;
-        std::uint64_t avoided_epoch = 0;  // of the view under which those were found unreachable
+        std::uint64_t avoided_epoch = 0;  // the view in which `avoided` were unreachable
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
-        clock::time_point told_of_wait_at{};  // that all links are in use
+        clock::time_point told_of_wait_at{};  // the last notice that the pool is exhausted
         clock::time_point held_since{};
     };
     seldom_needed& seldom()
@@ -221,13 +217,13 @@ private:
     cluster_context* cluster_ = nullptr;  // the client's; the copy saves a load
     session_record& record_;
     const transaction& transaction_;
-    std::unique_ptr<waiting_session> waiting_;  // null: it doesn't stand in the queue
+    std::unique_ptr<waiting_session> waiting_;  // null unless the session is queued
     std::unique_ptr<seldom_needed> seldom_;
     bool has_turn_ = false;
     bool has_strangers_turn_ = false;
-    bool has_extra_turn_ = false;      // for its login alone
-    bool has_left_numbers_ = false;    // of sequences, with a link that others may have now
-    std::uint8_t number_keeping_ = 0;  // so many times more its links are kept for it
+    bool has_extra_turn_ = false;      // for the login only
+    bool has_left_numbers_ = false;    // sequence values are on a released connection
+    std::uint8_t number_keeping_ = 0;  // further releases that reserve the connections
 };
 
 }  // namespace pgtorii::core

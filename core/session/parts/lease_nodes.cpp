@@ -1,4 +1,4 @@
-// Which servers a session can turn to, and its waits for one.
+// Tracks the nodes that a session can use, and waits for one.
 
 #include "core/session/parts/lease.hpp"
 

@@ -1,4 +1,4 @@
-// The right to hold links: turns, and the queue for them.
+// Takes and returns pool slots, which permit holding server connections, and queues for them.
 
 #include "core/session/parts/lease.hpp"
 

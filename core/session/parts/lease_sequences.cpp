@@ -1,5 +1,5 @@
-// What currval() and lastval() tell is on the link where the numbers were taken: for a session that
-// asks for them later it is kept for a moment.
+// Reserves a released connection briefly for the session that has advanced a sequence there,
+// because currval() and lastval() work only on that connection.
 
 #include "core/session/parts/lease.hpp"
 

@@ -7,24 +7,24 @@
 
 namespace pgtorii::core {
 
-/// What binds a session to its links beyond its turn: state on a server that can't be made again
-/// elsewhere, or that may be there.
+/// Records why a session must keep its server connections: state that is, or may be, on a server
+/// and cannot be replayed.
 ///
 /// Invariants:
 /// - The pin board lists a session exactly while it is pinned or unpooled.
-/// - Who is pinned until DISCARD ALL stays so, whatever a server says.
+/// - No state check ends a pin that lasts until DISCARD ALL.
 class pinning {
 public:
-    /// What ends a pin: the session's end or DISCARD ALL, or also what the server says.
+    /// DISCARD ALL and the session's end remove any pin; with `audit`, a state check can too.
     enum class pin_end : std::uint8_t { discard, audit };
 
-    /// What may be on a server, as bits: an audit looks for that alone.
+    /// Lists the kinds of state as bits. A state check looks only for the recorded kinds.
     enum trace : std::uint8_t {
         temporary_tables = 1,
         listening = 2,
         advisory_locks = 4,
         held_cursors = 8,
-        anything = 16,  ///< Settings and prepared statements, too: code of users has run.
+        anything = 16,  ///< User code has run; includes settings and prepared statements.
     };
 
     explicit pinning(client& whose) : client_(whose) {}
@@ -38,24 +38,24 @@ public:
 
     void pin(const char* why, pin_end until, std::uint8_t traces);
     void unpin();
-    /// The client has authenticated to one server, and keeps that link to its end.
+    /// Records that the client has authenticated to one server, and keeps that connection.
     void note_unpooled();
-    /// Why the session keeps its links, whatever the pool mode; null: it doesn't.
+    /// Returns why the session keeps its connections in any pool mode, or null.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
-    /// Nothing that has run on the primary is a cause. The next pin() takes that back.
+    /// Returns true if nothing on the primary has caused the pin. The next pin() resets that.
     bool is_pinned_by_standbys_only() const { return pin_ && is_by_standbys_; }
     void attribute_to_standbys() { is_by_standbys_ = true; }
-    /// No server is asked whether it may end.
+    /// Returns true if no state check can end the pin.
     bool is_lasting() const { return is_lasting_; }
-    /// The cause of the pin may be gone: a server knows.
+    /// Records that the cause of the pin may be gone, so that a state check is due.
     void note_doubt() { is_doubtful_ = true; }
     void note_asked() { is_doubtful_ = false; }
     bool must_be_asked_about() const { return is_doubtful_ && pin_ && !is_lasting_; }
-    /// All that has been a cause since the session was free.
+    /// Returns all kinds of state recorded since the session was last unpinned.
     std::uint8_t traces() const { return traces_; }
 
-    /// Something is on the primary's link for certain.
+    /// Records state that is certainly on the primary's connection.
     void note_state(const char* what, int node)
     {
         state_ = what;
@@ -63,13 +63,13 @@ public:
     }
     void forget_state() { state_ = nullptr; }
     bool has_state() const { return state_ != nullptr; }
-    /// -1: there is none.
+    /// Returns the node with that state, or -1.
     int state_node() const { return state_ ? state_node_ : -1; }
 
-    /// It can't go on elsewhere as if nothing had happened. What code of users may have left, and
-    /// an audit would look for, does not count.
+    /// Returns true if the session cannot move to another connection unnoticed. State that user
+    /// code only may have left, which a state check would look for, does not count.
     bool is_certain() const { return state_ || is_lasting_; }
-    /// In words, for who has lost it.
+    /// Describes the state, for the error that reports its loss.
     std::string_view words() const { return pin_ ? pin_ : state_ ? state_ : ""; }
 
 private:

@@ -11,7 +11,7 @@
 
 namespace pgtorii::core {
 
-/// How a request ended. Each stage that can end a request returns one of these.
+/// Tells how a request ended. Each stage that can end a request returns one of these.
 enum class request_outcome : std::uint8_t {
     pending,           ///< The request goes on to the next stage.
     answered,          ///< A server has answered it, possibly with an error.
@@ -36,8 +36,8 @@ constexpr std::string_view name_of(request_outcome outcome)
     return {};
 }
 
-/// What finish_request() counts and logs. The facts of the text are in unit_at_work::facts, and the
-/// SQLSTATE is client::last_sqlstate().
+/// Holds what finish_request() counts and logs. The facts of the text are in unit_at_work::facts,
+/// and the SQLSTATE is client::last_sqlstate().
 struct request_result {
     request_outcome outcome = request_outcome::pending;
     unit_route route;

@@ -9,18 +9,18 @@
 
 namespace pgtorii::core {
 
-/// What a client has set up, and any server can be brought to.
+/// Holds the session state that can be replayed on any server.
 struct session_record {
     session_settings settings;
-    core::custom_names custom_names;  ///< That it has told to any server.
+    core::custom_names custom_names;  ///< Defined by the client on any server.
     prepared_statements prepared;
     routing::session_tracker tracker;
-    /// The unnamed statement that was made last, and the rules by which it was read.
+    /// Holds the last unnamed statement, and the rules by which it was parsed.
     struct unnamed_statement {
         prepared_ptr made;
         rules_ptr rules;
     };
-    std::unique_ptr<unnamed_statement> last_unnamed;  ///< Null: none was made.
+    std::unique_ptr<unnamed_statement> last_unnamed;  ///< Null before the first one.
 };
 
 }  // namespace pgtorii::core

@@ -20,23 +20,21 @@
 
 namespace pgtorii::core {
 
-/// What a session has for the query cache. Both are null if there is nothing.
+/// Holds a session's state for the query cache. Each member is null while unused.
 struct cache_state {
     std::unique_ptr<recording> recorded;     ///< The current answer, which may be cached.
     std::unique_ptr<pending_writes> writes;  ///< The tables that the transaction has written.
 };
 
-/// All parts of a client's session. Only the request loop and the entries of stages that drive
-/// other stages name this type (test/layering.py). Other functions take the parts that they use,
-/// one by one or as a view of stage_parts.hpp.
+/// Holds all parts of a client's session. Only the request loop and the entries of stages that
+/// drive other stages name this type (test/layering.py). Other functions take the parts that they
+/// use, one by one or as a view of stage_parts.hpp.
 ///
 /// Invariants:
-/// - Only one link owes replies to the client at a time; what other links owe is ours and
-///   swallowed.
-/// - A transaction always has its place on the primary; a standby may join it as a reader. When the
-///   reader fails, the primary's part is failed before the client learns of it, so the server
-///   itself refuses what follows.
-/// - Nothing of the client runs on a link whose settings are not the session's.
+/// - Only one connection at a time owes replies to the client. The others owe only internal ones.
+/// - A transaction is always open on the primary, and a standby may join it. If the standby's part
+///   fails, the primary's is failed before ReadyForQuery, so that the server rejects what follows.
+/// - The client's statements run only on connections that have the session's settings.
 struct session_state {
     session_state(session_home& where, std::uint64_t id, runtime::descriptor socket,
                   std::string peer_host, int peer_port)
@@ -53,7 +51,7 @@ struct session_state {
     core::idle_time idle_time{client};
     client_stream stream;
     core::doubts doubts;
-    /// Of the unit at hand; null only while the session waits for one.
+    /// The current request. Null only while the session waits for one.
     std::unique_ptr<unit_at_work> work;
     cache_state caching;
 

@@ -5,6 +5,8 @@
 #include <type_traits>
 #include <utility>
 
+// Restricts a function to the parts of a session that it uses.
+
 namespace pgtorii::core {
 
 /// The entry of replies/: reads from a server connection, and applies each reply to the session.

@@ -2,7 +2,7 @@
 
 #include "core/session/parts/session_view.hpp"
 
-// Which job may read and which may change each part of a session. A function that needs up to three
+// Lists the parts of a session that each job may read or change. A function that needs up to three
 // parts takes them as parameters. Any other takes the narrowest view that has them.
 
 namespace pgtorii::core {

@@ -4,13 +4,12 @@
 
 namespace pgtorii::core {
 
-// What a session writes to the log of servers' messages, and of what it sends them.
+// Logs the messages that a session receives from servers, and the statements that it sends.
 
-/// What log_backend_messages writes of a server's messages. Those that answer our own queries are
-/// left out.
+/// Logs a server's messages for log_backend_messages, except replies to internal queries.
 void log_replies(client& client, const unit_at_work& work, server_link& link,
                  std::span<const std::byte> bytes);
-/// For log_per_node_statement and notice_per_node_statement.
+/// Reports a statement for log_per_node_statement and notice_per_node_statement.
 void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
                           std::string_view prefix, std::string_view text);
 inline void log_node_statement(client& client, const unit_at_work& work, const server_link& link,

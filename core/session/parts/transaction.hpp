@@ -8,31 +8,29 @@
 
 namespace pgtorii::core {
 
-/// A client's transaction: which node has its writes, and what has become of it.
+/// Tracks the status of a client's transaction, and the node that has its writes.
 ///
-/// Its server may be lost while the client still believes in it: then it is `gone` until the client
-/// ends it, or until another server has a failed one in its place. A loss that the client hasn't
-/// been told of makes the transaction look open; one that it has makes it look failed.
+/// A transaction that loses its server is `gone` until the client ends it, or until a failed one
+/// replaces it on another server. It looks open until the client is told of the loss, then failed.
 ///
 /// Invariants:
-/// - A transaction, and a unit outside of one, keeps the node that it began at, whatever the view
-/// says.
-/// - Who has lost one hears of that once.
+/// - A transaction, or a request outside one, keeps its first node even if the view changes.
+/// - The client is told of a loss once.
 class transaction {
 public:
     explicit transaction(const routing::session_tracker& tracker) : tracker_(tracker) {}
 
-    /// As the last ReadyForQuery told it: I, T or E.
+    /// Returns the status of the last ReadyForQuery: I, T or E.
     char status() const
     {
         if (!is_gone_) return tracker_.status();
         return untold_loss_ ? 'T' : 'E';
     }
-    /// While there is one: the node that has its writes.
+    /// Returns the node that has the writes of the open transaction.
     int node() const { return node_; }
     void is_at(int node) { node_ = node; }
 
-    // A unit, which is a transaction of its own outside of one.
+    // A request (`unit`) outside a transaction block is a transaction of its own.
     void begin_unit(int main)
     {
         always_assert(!is_in_unit_);
@@ -45,17 +43,17 @@ public:
         is_in_unit_ = false;
     }
     bool is_in_unit() const { return is_in_unit_; }
-    /// A transaction block or a request is open.
+    /// Returns true if a transaction block or a request is open.
     bool is_open() const { return status() != 'I' || is_in_unit_; }
-    /// Nothing of it is on the node where it began; -1: nor is it known where it will be.
+    /// Moves a request that has left nothing on its first node. -1 means not yet known.
     void move_unit(int node) { unit_node_ = node; }
-    /// The node that had the writes of the last unit, or of this one.
+    /// Returns the node that has the writes of the current or last request.
     int unit_node() const { return unit_node_; }
 
-    /// The node that has what was written last.
+    /// Returns the node that has the latest writes.
     int writing_node() const { return status() == 'I' ? unit_node_ : node_; }
 
-    /// Where the next write goes. `primary`: of the view, which may have changed since.
+    /// Returns the node for the next write. `primary` is from the view, which may have changed.
     int main_node(int primary) const
     {
         if (status() != 'I') return node_;
@@ -63,55 +61,55 @@ public:
     }
 
     bool is_gone() const { return is_gone_; }
-    /// Its server is lost. `untold`: that node, if the client has no error for it yet.
+    /// Records the loss of the server. `untold` is its node if the client has no error for it yet.
     void lose(std::optional<int> untold)
     {
-        // One that had failed is as its client believes it to be.
+        // A transaction that had failed is already in the state that the client knows.
         const bool had_failed = status() == 'E';
         lost_node_ = untold.value_or(writing_node());
         untold_loss_ = had_failed ? std::nullopt : untold;
         is_gone_ = true;
         forget();
     }
-    /// Nothing of it is anywhere any more.
+    /// Records that no server has any part of the transaction.
     void forget()
     {
         node_ = -1;
         touches_data = false;
     }
-    /// The node whose loss the client has still to hear of; nothing: there is none. From now on it
-    /// has heard.
+    /// Returns the node whose loss is unreported, or nullopt. The loss then counts as reported.
     std::optional<int> take_untold_loss() { return std::exchange(untold_loss_, std::nullopt); }
-    /// The client asks for what went with the server, as a savepoint, and hears why: the node, told
-    /// before or not; nothing: none was lost.
+    /// Returns the lost node, reported or not, or nullopt. Called when the client asks for
+    /// something that was lost with the server, such as a savepoint.
     std::optional<int> tell_loss()
     {
         untold_loss_.reset();
         return lost_node_;
     }
-    /// The client has ended it on a server, and may be in the next one: what it has still to hear.
+    /// Returns the unreported loss, if any, when the client has ended the transaction on a server.
+    /// The client may be in the next transaction already.
     std::optional<int> take_end()
     {
         lost_node_.reset();
         return take_untold_loss();
     }
     bool has_untold_loss() const { return untold_loss_.has_value(); }
-    /// The client has ended it.
+    /// Records that the client has ended a lost transaction.
     void end_gone()
     {
         always_assert(is_gone_);
         is_gone_ = false;
         (void)take_end();
     }
-    /// Another server gets a failed one in its place: meanwhile there is none. What the client has
-    /// to hear goes with it.
+    /// Begins the replacement by a failed transaction; meanwhile there is none. Returns the
+    /// unreported loss, for end_remaking().
     std::optional<int> begin_remaking()
     {
         always_assert(is_gone_);
         is_gone_ = false;
         return take_untold_loss();
     }
-    /// `at`: where it is now; nothing: it couldn't be made, and the client has been told.
+    /// Ends the replacement. `at` is the new node, or nullopt if the client has received an error.
     void end_remaking(std::optional<int> at, std::optional<int> untold_loss)
     {
         always_assert(!is_gone_);
@@ -121,11 +119,11 @@ public:
         untold_loss_ = untold_loss;
     }
 
-    /// It, or the unit at work, did something that is not proven read-only.
+    /// The transaction or the current request has done something that is not proven read-only.
     bool touches_data = false;
-    /// A standby has run a query of it.
+    /// A standby has run a query of the transaction.
     bool reader_has_queried = false;
-    /// A query of ours has run on the primary, so that its characteristics can't change any more.
+    /// An internal query has run on the primary, so the characteristics can no longer change.
     bool is_fixed = false;
 
 private:
@@ -134,7 +132,7 @@ private:
     int node_ = -1;
     int unit_node_ = -1;
     std::optional<int> untold_loss_;
-    std::optional<int> lost_node_;  // until the client ends what had its writes there
+    std::optional<int> lost_node_;  // kept until the client ends the transaction
     const routing::session_tracker& tracker_;
 };
 

@@ -9,7 +9,7 @@
 
 namespace pgtorii::core {
 
-/// Where the relaying of one request stands.
+/// Holds the progress of relaying one request.
 struct relay_state {
     enum class status : std::uint8_t {
         running,

@@ -5,17 +5,17 @@
 
 namespace pgtorii::core {
 
-// A read that a standby has refused, or lost, before the client got anything of its answer, is run
-// again on the primary.
+// Retries a read on the primary if a standby rejects or loses it before the client has received any
+// of the answer.
 
-/// The link was lost before it had answered anything that the client has seen: to a server that is
-/// down, or after its refusal. Where only this connection has ended, the statement itself may be
-/// the cause, or somebody's wish. True: the unit is to be run again, and the link is gone.
+/// Returns true, and drops the lost connection, if the request is to be retried: the client has
+/// seen no reply, and the server is down or had rejected the request. If only the connection has
+/// ended, the statement or an administrator may be the cause, so there is no retry.
 runtime::task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work,
                                          server_link& link);
-/// Runs the unit again on the primary. Null: that can't be, and the client has been told.
+/// Sends the request to the primary. Returns null if the client has received an error or is gone.
 runtime::task<server_link*> retry_on_primary(connection_parts session, const unit& what);
-/// The primary has run what a standby has refused since it writes: that is remembered.
+/// Remembers that a statement writes, after a standby has rejected it and the primary has run it.
 void remember_refusal(const client& client, const session_record& record, const unit_at_work& work);
 
 }  // namespace pgtorii::core

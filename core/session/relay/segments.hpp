@@ -5,19 +5,19 @@
 
 namespace pgtorii::core {
 
-// Serves an extended unit whose parts may belong to several servers: before it changes servers
-// everything that the first one owes has come, without an error.
+// Serves an extended request whose segments may go to different servers. The request changes
+// servers only after the previous one has answered everything without an error.
 
-/// The link that serves a unit now, and whether there was a segment to serve. Null: the rest of the
-/// unit is not served, and the client has been told.
+/// Tells which connection now serves the request, and whether a segment had arrived. `link` is null
+/// if the rest of the request is dropped and the client has received an error.
 struct served_segment {
     server_link* link = nullptr;
     bool was_there = false;
 };
 
-/// More of a unit may be sent to its link: what it owes, and what waits to be sent, is bounded.
+/// Returns true if outstanding replies and unsent bytes leave room for another segment.
 bool may_take_segment(const client& client, const server_link& link);
-/// Serves the next segment of the unit at work, when it is there.
+/// Serves the next segment of the current request, if it has arrived.
 runtime::task<served_segment> serve_segment(connection_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -4,13 +4,12 @@
 
 namespace pgtorii::core {
 
-// The client's messages of a unit that is not over.
+// Forwards the remaining messages of a request as they arrive.
 
-/// While a server owes so many replies nothing more is sent to it.
+/// Nothing more is sent to a server that owes this many replies.
 inline constexpr std::size_t ledger_size_max = 50'000;
 
-/// Moves what can be moved between the client and `link` now, in both directions. False: the link
-/// is lost.
+/// Moves all bytes that can be moved now, in both directions. Returns false if `link` is lost.
 bool pump(connection_parts session, server_link& link);
 
 }  // namespace pgtorii::core

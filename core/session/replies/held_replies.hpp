@@ -6,22 +6,24 @@
 #include <cstddef>
 #include <span>
 
+// Holds replies back from the client while a request may still be retried.
+
 namespace pgtorii::core {
 
-/// The server serves the unit: what it has answered goes out, and there is no way back.
+/// Sends the held replies. The request can then no longer be retried.
 inline void release_held(client& client, unit_at_work& work)
 {
     work.repair.release([&](std::span<const std::byte> held) { client.send(held); });
 }
 
-/// Replies for the client: sent, or held until it is certain that the server serves this unit.
+/// Sends replies to the client, or holds them while a retry is possible.
 inline void pass(client& client, cache_state& caching, unit_at_work& work,
                  std::span<const std::byte> bytes)
 {
     auto& repair = work.repair;
     if (caching.recorded) caching.recorded->add(bytes);
     if (!repair.takes(bytes)) return client.send(bytes);
-    // A server that talks before it works (notices): it serves the unit.
+    // A server that sends this much (notices) before its result keeps the request.
     const auto limit = static_cast<std::size_t>(client.settings->repair_bytes_max);
     if (repair.may_run_again() && repair.held_bytes() > limit) release_held(client, work);
 }

@@ -7,11 +7,9 @@
 
 namespace pgtorii::core {
 
-// Queries of our own on an idle link, and the wait for their answer. What they give stands in
-// unit_at_work::own.
+// Runs internal queries on an idle server connection. The results are in unit_at_work::own.
 
-/// Waits until all that was sent for ourselves has been answered. False: it failed, or the link is
-/// lost.
+/// Waits for all internal replies. Returns false if a query has failed or the connection is lost.
 runtime::task<bool> finish_internal(query_parts session, server_link& link);
 /// Runs a query and waits for its end.
 runtime::task<bool> run_internal(query_parts session, server_link& link, std::string_view sql);

@@ -4,19 +4,19 @@
 
 namespace pgtorii::core {
 
-// Replies of servers on their way to the client, with flat memory.
+// Forwards the replies of servers to the client in constant memory.
 
-/// A session with much to pass on gives the others of its worker a turn after so many reads.
+/// A session yields to the others of its worker after this many reads.
 inline constexpr int read_count_max = 16;
 
-/// Moves what can be moved now between a link and the client. `feed` sends more to the link, and
-/// tells whether it has. False: the link is lost.
+/// Moves all bytes that can be moved now between `link` and the client. `feed` sends more to the
+/// server, and returns whether it did. Returns false if the connection is lost.
 template <class Feed>
 bool pump_link(query_parts session, server_link& link, Feed feed)
 {
     auto& client = session.client();
     auto& work = session.work();
-    // A server that hangs says nothing: what the control plane has found out counts.
+    // A hung server sends nothing, so the control plane's finding applies.
     if (link.is_lost || session.lease().is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;
@@ -34,9 +34,9 @@ bool pump_link(query_parts session, server_link& link, Feed feed)
         }
     }
 }
-/// What a link owes; nothing more is sent there.
+/// Works like pump_link(), but sends no further messages of the client.
 bool pump_replies(query_parts session, server_link& link);
-/// What it owes is ours.
+/// Works like pump_replies() for replies to internal queries.
 bool pump_internal(query_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -8,8 +8,8 @@
 
 namespace pgtorii::core {
 
-/// A server has sent an error: what it means for the session. Whether the client hears it as it is;
-/// else unit_at_work::told_instead is what it hears, if anything.
+/// Applies a server's error to the session. Returns true if the client receives it unchanged.
+/// Otherwise the client receives unit_at_work::told_instead, if that is set.
 bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
               const protocol::step& what);
 

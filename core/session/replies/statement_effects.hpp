@@ -4,11 +4,11 @@
 
 namespace pgtorii::core {
 
-// What statements that servers have completed have changed for the session.
+// Applies the effects of completed statements to the session.
 
-/// Tables that are written and committed, for readers of other sessions (dml_adaptive_global).
+/// Publishes the tables of committed writes to other sessions, for dml_adaptive_global.
 void note_published(const client& client, const session_record& record);
-/// A statement has been completed.
+/// Applies the effects of one completed statement.
 void apply_effects(reply_parts session, server_link& link, const routing::statement_facts& facts,
                    std::string_view text, std::string_view tag);
 

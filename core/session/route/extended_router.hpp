@@ -5,10 +5,9 @@
 
 namespace pgtorii::core {
 
-// Which server serves which part of an extended unit.
+// Chooses the node for each segment of an extended request.
 
-/// Reads the messages of a segment into work_->items, and decides for all of them: it goes to one
-/// server, a standby only when every statement in it may. Cuts it where one server can't serve it
-/// all.
+/// Decodes a segment into unit_at_work::items and routes it to one node, which is a standby only if
+/// every statement allows that. Cuts the segment where a single node cannot serve it.
 unit_route route_extended(route_parts session, unit& what);
 }  // namespace pgtorii::core

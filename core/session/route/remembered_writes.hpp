@@ -4,10 +4,10 @@
 
 namespace pgtorii::core {
 
-// Statements that look like reads, and of which a standby has found that they write.
+// Remembers statements that look like reads but that a standby has rejected as writes.
 
 bool is_remembered_write(const client& client, const session_record& record, std::string_view sql);
-/// The next time it goes to the primary at once.
+/// Makes the statement go straight to the primary next time.
 void remember_write(const client& client, const session_record& record, std::string_view sql);
 
 }  // namespace pgtorii::core

@@ -32,7 +32,7 @@ inline unit_route route_request(route_parts session, unit& what, const analyzed_
     return route_extended(session, what);
 }
 
-/// Both stages, for a segment and for a request that has waited.
+/// Runs both stages, for a segment or for a request that has waited.
 inline unit_route analyze_and_route(route_parts session, unit& what)
 {
     return route_request(session, what, analyze_request(session, what));

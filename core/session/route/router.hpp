@@ -4,50 +4,49 @@
 
 namespace pgtorii::core {
 
-// Where statements go.
+// Applies the routing rules to a session's statements, and chooses their nodes.
 
-/// Whether a decision is about a statement that any standby may be tried with.
+/// Returns true if a statement routed for this reason may be tried on any standby.
 inline bool is_read_of_any(routing::reason why)
 {
     return why == routing::reason::read_balanced || why == routing::reason::catalog_unknown;
 }
-/// A node that reads may go to, as far as the view and this session know.
+/// Returns true if reads may go to `node`, according to the cluster view and this session.
 bool is_fit(cluster_context& cluster, const lease& lease, int node);
-/// What the catalog says for a decision about `facts`. Null: not known, or not needed.
+/// Returns the catalog facts for routing `facts`, or null if they are unknown or not needed.
 const routing::catalog_facts* catalog_of(analysis_parts session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared);
-/// Where a statement may go.
+/// Decides where a statement may go.
 routing::decision judge(route_parts session, const routing::query_facts_ptr& facts,
                         std::string_view sql, bool is_extended);
-/// Fills in the node of a decision.
+/// Chooses the node for a decision.
 unit_route resolve(route_parts session, routing::decision why);
-/// A read that could come from a standby or the cache, unless code has set something on the
-/// primary.
+/// Returns true if a read could use a standby or the cache, unless user code has changed a setting
+/// on the primary.
 bool wants_primary_checked(analysis_parts session, const unit_route& route);
-/// Code may have set something on a standby, which any statement would have to see.
+/// Returns true if user code may have changed a setting on a standby. Any statement must see it.
 bool has_standby_to_check(const transaction& transaction, const lease& lease);
-/// Either of these.
+/// Returns true if the primary or a standby needs a state check before this request.
 bool must_check_state(analysis_parts session, const unit_route& route);
-/// A decision that may become another one when something else is known.
+/// Returns true if the route may change after a state check, catalog lookup or wait for a standby.
 bool must_wait(route_parts session, const unit_route& route);
-/// An EXPLAIN (ROUTE) whose statement can't be told more about is still ours to answer.
+/// Returns true for an EXPLAIN (ROUTE) that must be answered although facts are still missing.
 bool must_answer_locally(const unit_at_work& work, const unit_route& route);
-/// The standby on which the portals are that FETCH, MOVE or CLOSE name in SQL, or DECLARE, which is
-/// refused there. Returns -1 if one is no portal of the protocol, or not sent yet: then all go to
-/// the primary.
+/// Returns the standby that has the portals named by FETCH, MOVE or CLOSE, or by DECLARE, which
+/// fails there. Returns -1, meaning the primary, if one is not a protocol portal or not yet sent.
 int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts);
 /// Routes the Query that has been analyzed.
 unit_route route_query(route_parts session, std::string_view sql);
-/// EXPLAIN (ROUTE): the way of the statement in it, rule by rule.
+/// Returns the lines of EXPLAIN (ROUTE): the route of the inner statement, rule by rule.
 std::vector<std::string> explain_route(route_parts session);
-/// A standby that may serve any read, whatever its weight; -1: none.
+/// Returns a standby that can serve any read, whatever its weight, or -1.
 int spare_reader(route_parts session);
-/// A read while the primary can't be had: another standby serves it. It may be one that is the
-/// primary's only because nobody could be asked about its names: a standby lets nothing be written.
+/// Reroutes a read to a standby while the primary is unavailable; returns false if there is none.
+/// That is safe even if the read's names could not be looked up, because a standby rejects writes.
 bool serve_elsewhere(route_parts session, unit_route& route);
-/// While the session waited, another server has become the primary, or a switchover has begun.
-/// Nothing may begin on the old one any more: what looks like a read may write.
+/// Returns true if the primary has changed, or a switchover has begun, during a wait. Nothing may
+/// then begin on the old primary, because an apparent read may write.
 bool has_moved(const client& client, const transaction& transaction, const lease& lease,
                const unit_route& route, const server_link& link);
 

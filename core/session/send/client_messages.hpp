@@ -4,26 +4,25 @@
 
 namespace pgtorii::core {
 
-// A unit's way to its link: what is expected back, and what the session has to remember.
+// Sends the client's messages, and records their expected replies and effects.
 
-/// What the session has to remember of statements that are about to be sent.
-/// `runs_content`: it is a PREPARE whose statement a Bind has named.
+/// Records the effects of statements that are about to be sent. `runs_content` means that a Bind
+/// has named the statement made by this PREPARE.
 void note_sent(send_parts session, server_link& link, const routing::query_facts_ptr& facts,
                bool runs_content = false);
-/// What was noted of the last unit is forgotten.
+/// Clears the notes of the previous request.
 void begin_unit(unit_at_work& work);
-/// One more part of a Query that is too long to be kept. At its end it has told whether it was a
-/// single INSERT or the like; any other text has effects that nobody knows.
+/// Scans the next part of a Query that is too long to buffer. Unless the whole turns out to be a
+/// single INSERT or similar, its effects are unknown.
 void read_long_text(send_parts session, std::span<const std::byte> part);
-/// Sends a Query, as far as it is there.
+/// Sends as much of a Query as has arrived.
 void send_query(send_parts session, server_link& link, const unit& what,
                 std::span<const std::byte> bytes);
-/// Writes a message that names a statement which stands under another name on links, as far as it
-/// is there.
+/// Sends as much of a message as has arrived, with the statement's name on server connections.
 void write_renamed(session_home& home, server_link& link, const unit_item& item,
                    std::span<const std::byte> bytes);
-/// Notes what a message of an extended unit does, and what answers it. `is_away`: the link is not
-/// that of the session's writes.
+/// Records the effects and the expected reply of an extended message. `is_away` means that the
+/// session's writes go to another connection.
 void expect_item(send_parts session, server_link& link, const unit_item& item, bool is_away);
 /// Sends the messages in unit_at_work::items.
 void send_extended(send_parts session, server_link& link, std::span<const std::byte> bytes);

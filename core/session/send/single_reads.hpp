@@ -7,12 +7,12 @@
 
 namespace pgtorii::core {
 
-// What drivers send most: one plain read as a whole unit, outside of a transaction, with the
-// unnamed portal: [Parse] Bind [Describe] Execute Sync. Nothing of it outlives the unit but its
-// statement, and all of it goes to one server: so it is looked at once, and not message by message.
+// Sends the most common request of drivers: one plain read outside a transaction, as [Parse] Bind
+// [Describe] Execute Sync with the unnamed portal. Only its statement outlives the request, and it
+// goes to one server, so it is handled as a whole and not message by message.
 
-/// Sends it. False: nothing was sent, since there is more to do than that (the link lacks the
-/// statement, or somebody wants a log of it).
+/// Returns false, and sends nothing, if the read needs more work: for example, `link` lacks the
+/// statement, or statements are logged.
 [[nodiscard]] bool send_single_read(send_parts session, server_link& link,
                                     std::span<const std::byte> bytes);
 

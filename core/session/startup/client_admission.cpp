@@ -1,4 +1,4 @@
-// The server that lets a client in.
+// Finds a server that accepts the client's login.
 
 #include "core/session/startup/client_login.hpp"
 

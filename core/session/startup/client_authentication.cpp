@@ -1,4 +1,4 @@
-// Who a client is: what pool_hba.conf or the servers ask of him, and how he shows it.
+// Authenticates a client by the method that pool_hba.conf or the servers require.
 
 #include "core/session/startup/client_login.hpp"
 

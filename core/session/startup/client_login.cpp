@@ -1,4 +1,4 @@
-// A client's login, from the start-up packet to the welcome.
+// Runs a client's login, from the startup message to the first ReadyForQuery.
 
 #include "core/session/startup/client_login.hpp"
 

@@ -22,21 +22,20 @@
 
 namespace pgtorii::core {
 
-/// What an administrator can do for users whose password is not known here.
+/// Tells an administrator what to do about users whose password pgtorii does not know.
 inline constexpr const char* unknown_password_hint =
     "Set auth_query, put the user into pool_passwd, or set allow_clear_text_frontend_auth to on.";
 
-/// From the accepted socket to the first ReadyForQuery: what a client asks for, who it is, and a
-/// server that lets it in. client_login.cpp has the order of things; it builds on
-/// client_startup.cpp (the first packets), client_proof.cpp (who it is), client_admission.cpp (a
-/// server) and client_answers.cpp (what a client says when it is asked).
+/// Takes a client from the accepted socket to the first ReadyForQuery. client_login.cpp has the
+/// order of the steps: client_startup.cpp (the first packets), client_authentication.cpp (the
+/// user), client_passwords.cpp (the client's answers) and client_admission.cpp (a server).
 ///
 /// Invariants:
-/// - Nothing is told of users to who has not proven to be one of them.
-/// - No link that was opened with a secret serves who has not shown that he knows it.
+/// - An unauthenticated client learns nothing about users.
+/// - A connection opened with a secret serves only clients that have proven that they know it.
 class client_login {
 public:
-    /// False: the session is over, and the client has been told what there is to tell.
+    /// Returns false if the session is over. The client has then received the error, if any.
     static runtime::task<bool> log_in(client& who, lease& links);
 
 private:
@@ -95,7 +94,7 @@ private:
     runtime::task<const config::hba_record*> find_record(const login_rules& rules,
                                                          const protocol::startup_result& asked,
                                                          const std::vector<std::string>& roles);
-    /// Runs `work` where nobody waits, and gives what it gives. Nothing: the login is over.
+    /// Runs `work` on a side thread and returns its result, or nullopt if the login has ended.
     template <class Work>
     runtime::task<std::optional<std::invoke_result_t<Work>>> run_aside(runtime::side_threads& where,
                                                                        Work work)
@@ -121,10 +120,9 @@ private:
     session_home& home_;
     lease& lease_;
     scoped_timeout timeout_{client_};  // authentication_timeout
-    bool must_be_judged_ = false;      // nobody but a server can tell whether the password is right
-    bool has_server_user_ =
-        false;                // by server_user_list: the servers have nothing to ask the client
-    bool was_asked_ = false;  // for a password, by us
+    bool must_be_judged_ = false;      // only a server can verify the password
+    bool has_server_user_ = false;     // by server_user_list; servers do not challenge the client
+    bool was_asked_ = false;           // pgtorii has asked for a password
 };
 
 }  // namespace pgtorii::core

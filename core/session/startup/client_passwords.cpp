@@ -1,4 +1,4 @@
-// What a client says during its login, and the last words to one who may not log in.
+// Reads a client's answers during authentication, and rejects failed logins.
 
 #include "core/session/startup/client_login.hpp"
 

@@ -1,4 +1,4 @@
-// The first packets of a client: what it asks for, and TLS.
+// Reads a client's first packets, and negotiates TLS.
 
 #include "core/session/startup/client_login.hpp"
 

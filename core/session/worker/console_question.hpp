@@ -7,16 +7,16 @@
 
 namespace pgtorii::core {
 
-/// A command of PgBouncer's console.
+/// Holds a command of the PgBouncer-style admin console.
 struct console_question {
     std::string text;
     std::string user;
-    std::string client;               ///< For the log: where it is.
-    bool may_act = false;             ///< Else it may only look.
-    std::function<bool()> is_wanted;  ///< False: the client has gone, or has cancelled it.
+    std::string client;               ///< The client's address, for the log.
+    bool may_act = false;             ///< If false, the user may only read.
+    std::function<bool()> is_wanted;  ///< Returns false if the client is gone or has canceled.
 };
 
-/// Databases whose transactions wait to begin; an empty name stands for all. Null: none.
+/// Lists the paused databases; an empty name means all. Null if none is paused.
 using paused_databases = std::shared_ptr<const std::set<std::string>>;
 
 }  // namespace pgtorii::core

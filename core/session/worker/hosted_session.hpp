@@ -6,11 +6,13 @@
 #include <cstdint>
 #include <string_view>
 
+// Defines how a worker sees and wakes its sessions.
+
 namespace pgtorii::core {
 
 class cluster_context;
 
-/// What may wake a session.
+/// Lists the events that can wake a session.
 enum session_event : std::uint32_t {
     event_client_in = 1,
     event_client_out = 2,
@@ -35,27 +37,27 @@ enum session_event : std::uint32_t {
     event_stop = 1048576,    // with event_end: the process stops
 };
 
-/// What an administrator's command waits for at a node.
+/// Tells what an administrator's command waits for on a node.
 enum class node_wait : std::uint8_t {
     transactions,  ///< A switchover: the end of transactions and of session state.
-    connections,   ///< A graceful detach: the end of all links.
+    connections,   ///< A graceful detach: the end of all server connections.
 };
 
-/// A session as its home knows it. Home worker only.
+/// Is the interface of a session to its worker. Only that worker may use it.
 class hosted_session {
 public:
     virtual ~hosted_session() = default;
     virtual void start() = 0;
-    /// Something that it waits for has happened.
+    /// Wakes the session with session_event bits.
     virtual void wake(std::uint32_t event) = 0;
     virtual void on_view_changed() = 0;
     /// Ends the session if it holds up this wait, and is past client_idle_limit_in_recovery.
     virtual void evict_if_idle(int node, node_wait awaited) = 0;
-    /// For a census.
+    /// Describes the session for the session list.
     virtual session_facts facts_now() const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;
     virtual bool is_of(std::string_view database) const = 0;
-    /// It has not logged in, and another client wants its place.
+    /// Ends a session that has not logged in, because another client needs its slot.
     virtual void make_room(bool is_told) = 0;
     virtual bool has_place_since(clock::time_point then) const = 0;
 };

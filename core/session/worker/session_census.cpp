@@ -1,4 +1,4 @@
-// A census of all sessions, for SHOW: asked of every worker, answered by each for its own.
+// Lists all sessions for SHOW. Each worker reports its own.
 
 #include "core/session/worker/session_census.hpp"
 

@@ -15,11 +15,11 @@ namespace pgtorii::core {
 
 class catalog_service;
 
-/// Writes whose link is gone while the server may still commit them: it looks for its client only
-/// when it has something to say. Home worker only, but for count().
+/// Tracks writes that a server may still commit after their connection is gone, since a server
+/// notices the loss only when it sends. Only the owning worker may use it, except for count().
 ///
-/// Invariant: what depends on their tables is not cached until the server's process has ended, or
-/// another server is the primary.
+/// Invariant: results that depend on their tables are not cached until the server process has
+/// exited, or another server is the primary.
 class unfinished_writes {
 public:
     unfinished_writes(const link_home& home, ha::causal_board& causal, catalog_service& catalog)
@@ -30,7 +30,7 @@ public:
     }
 
     void keep(std::unique_ptr<pending_writes> what, const server_link& by);
-    /// Asks the servers. To be called each second while there are any.
+    /// Asks the servers whether those processes still run. Call it each second while count() > 0.
     void look();
     std::size_t count() const { return count_.load(std::memory_order_relaxed); }
 
