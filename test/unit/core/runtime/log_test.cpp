@@ -3,6 +3,7 @@
 #include "core/runtime/descriptor.hpp"
 #include "core/runtime/log_file.hpp"
 #include "core/runtime/log_text.hpp"
+#include "test/unit/core/stderr_to_file.hpp"
 #include "test/unit/temporary_directory.hpp"
 
 #include <catch2/catch.hpp>
@@ -17,6 +18,7 @@
 using namespace pgtorii;
 using namespace pgtorii::runtime;
 using config::message_level;
+using test::stderr_to_file;
 
 namespace {
 
@@ -59,21 +61,6 @@ std::string visible(std::string_view text)
     log::append_visible(out, text);
     return out;
 }
-
-/// Sends standard error to a file until the end of the scope.
-class stderr_to_file {
-public:
-    explicit stderr_to_file(const std::filesystem::path& path) : saved_(::dup(STDERR_FILENO))
-    {
-        const descriptor file{
-            ::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600)};
-        ::dup2(file.get(), STDERR_FILENO);
-    }
-    ~stderr_to_file() { ::dup2(saved_.get(), STDERR_FILENO); }
-
-private:
-    descriptor saved_;
-};
 
 /// Runs `body` in a process of its own, whose standard error is a file: the collector stays on in a
 /// process once it is.

@@ -151,6 +151,29 @@ TEST_CASE("Deadlines are told in time, whatever their lengths, and not after the
     CHECK_FALSE(all.next());
 }
 
+TEST_CASE("A deadline has passed from its expiry until it is armed or disarmed again")
+{
+    ready_list ready;
+    event_set events{ready};
+    deadlines all;
+    deadline limit{events, 1};
+    const clock::time_point start{};
+    all.arm(limit, seconds{2}, start);
+    all.expire(start + seconds{1});
+    CHECK_FALSE(limit.has_passed());
+    all.expire(start + seconds{2});
+    CHECK(limit.has_passed());
+    SECTION("armed")
+    {
+        all.arm(limit, seconds{2}, start + seconds{2});
+    }
+    SECTION("disarmed")
+    {
+        limit.disarm();
+    }
+    CHECK_FALSE(limit.has_passed());
+}
+
 TEST_CASE("A short read is followed by another one only when the peer has closed")
 {
     readiness source;

@@ -61,6 +61,17 @@ public:
             if (message.front() == 'E') last_error = sqlstate_of(message);
         }
     }
+    /// Takes all messages that have arrived, and returns their types with the text of a Query, the
+    /// value of a row, an SQLSTATE or a transaction status: "T D(1) C Z(I)". Never waits.
+    std::string received()
+    {
+        std::string all;
+        for (auto next = receive({}); !next.empty(); next = receive({})) {
+            all += (all.empty() ? "" : " ") + next.substr(0, 1);
+            if (const auto detail = detail_of(next); !detail.empty()) all += "(" + detail + ")";
+        }
+        return all;
+    }
     void hang_up() { mine_ = {}; }
 
     std::string last_error;  ///< SQLSTATE of the last ErrorResponse.
@@ -70,6 +81,18 @@ private:
     {
         const auto at = error.find(std::string{'\0'} + 'C');
         return at == std::string::npos ? "" : error.substr(at + 2, 5);
+    }
+    static std::string detail_of(const std::string& message)
+    {
+        constexpr std::size_t body = protocol::frame_header::size;
+        constexpr std::size_t first_value = body + 6;
+        switch (message.front()) {
+        case 'Q': return message.substr(body, message.size() - body - 1);
+        case 'D': return message.substr(std::min(first_value, message.size()));
+        case 'E': return sqlstate_of(message);
+        case 'Z': return message.substr(body);
+        default: return {};
+        }
     }
     std::string take(std::size_t count, std::chrono::milliseconds patience)
     {
@@ -89,69 +112,36 @@ private:
     runtime::descriptor mine_;
 };
 
-/// A worker with its home, and one server, node 0, as the test speaks for it. Its pool has a link
-/// that is ready, so that no login is played.
-class session_stage {
+/// A worker with all that its sessions need, and the pool of user "u" in database "d". The nodes
+/// have no addresses: the only server connections are those that the test offers.
+class session_surroundings {
 public:
-    explicit session_stage(config::settings values = quick_settings())
+    session_surroundings(const session_surroundings&) = delete;
+    session_surroundings& operator=(const session_surroundings&) = delete;
+
+protected:
+    session_surroundings(config::settings values, int node_count)
         : settings_(std::make_shared<const config::settings>(std::move(values))),
-          view_(one_server()),
+          view_(view_of(node_count)),
           home_(loop_, services_, settings_, std::make_shared<const login_rules>(), {})
     {
         cluster_.emplace(home_, links_, shared_, view_);
         const auto packet = protocol::startup_packet("u", "d", {});
         pool_ = links_.find(packet, "u", "d");
         links_.set_welcome(*pool_, std::make_shared<const welcome>(welcome{{}, clock::now()}));
-        thread_ = std::thread{[this] { loop_.run(); }};
     }
-    ~session_stage()
-    {
-        client.hang_up();
-        server.hang_up();
-        (void)has_ended();
-        loop_.stop();
-        thread_.join();
-    }
-    session_stage(const session_stage&) = delete;
-    session_stage& operator=(const session_stage&) = delete;
+    ~session_surroundings() = default;
 
-    /// The server is connected, and its link parked.
-    void offer_link()
+    /// Puts an idle connection to `server` into the pool, so that no login is played.
+    void offer_link(peer& server, int node)
     {
-        auto made = links_.make(pool_, 0);
+        auto made = links_.make(pool_, node);
         REQUIRE_FALSE(made->transport.open(source_, server.connect(), events_, 1, 2));
         made->is_message_cut = false;
+        made->isolation = link_isolation::read_committed;
         links_.put(std::move(made), clock::now());
     }
-    /// The client connects and is let in.
-    void log_in()
-    {
-        auto socket = std::make_shared<runtime::descriptor>(client.connect());
-        ++home_.session_count;
-        loop_.post([this, socket] { home_.adopt(std::move(*socket), "[local]", 0); });
-        protocol::message_buffer hello;
-        const auto packet = protocol::startup_packet("u", "d", {});
-        hello.raw(std::as_bytes(std::span{packet}));
-        client.send(hello);
-        REQUIRE(client.types_of_answer() == "RKZ");
-    }
-    session_home& home() { return home_; }
-    /// Everything that the session had is where it was.
-    bool is_over() const { return home_.session_count == 0; }
-    /// Waits for that.
-    bool has_ended() const
-    {
-        for (int i = 0; i < 1'000 && !is_over(); ++i)
-            std::this_thread::sleep_for(std::chrono::milliseconds{10});
-        return is_over();
-    }
-    std::size_t parked_count() const { return links_.parked_count(); }
-    bool has_free_turn() const { return links_.has_free_turn(*pool_); }
 
-    peer client;
-    peer server;
-
-private:
     struct no_commands final : local_commands {
         bool needs_census(const routing::statement_facts& /*statement*/) const override
         {
@@ -164,21 +154,24 @@ private:
         }
     };
 
-    static config::settings quick_settings()
+    static config::settings quick_settings(const std::string& text = {})
     {
-        auto quick = config::load_text("pgpool.conf", {}).values;
+        auto quick = config::load_text("pgpool.conf", text).values;
         quick.failover_hold_timeout = std::chrono::seconds{0};
         return quick;
     }
-    static ha::cluster_view_ptr one_server()
+    /// Node 0 is the primary. The last node has all the weight, so it serves every balanced read.
+    static ha::cluster_view_ptr view_of(int node_count)
     {
-        ha::node_view server;
-        server.weight = server.weight_normalized = 1;
-        server.status = ha::node_status::up;
-        server.role = ha::node_role::primary;
         ha::cluster_view view;
         view.primary = 0;
-        view.nodes.push_back(std::move(server));
+        for (int id = 0; id < node_count; ++id) {
+            auto& node = view.nodes.emplace_back();
+            node.id = id;
+            node.weight = node.weight_normalized = id == node_count - 1 ? 1 : 0;
+            node.status = ha::node_status::up;
+            node.role = id == 0 ? ha::node_role::primary : ha::node_role::standby;
+        }
         return std::make_shared<const ha::cluster_view>(std::move(view));
     }
 
@@ -231,6 +224,55 @@ private:
     runtime::readiness source_;
     runtime::ready_list ready_;
     runtime::event_set events_{ready_};
+};
+
+/// Whole sessions on a worker thread, with one server for which the test speaks.
+class session_stage : session_surroundings {
+public:
+    explicit session_stage(config::settings values = quick_settings())
+        : session_surroundings(std::move(values), 1),
+          thread_([this] { loop_.run(); })
+    {
+    }
+    ~session_stage()
+    {
+        client.hang_up();
+        server.hang_up();
+        (void)has_ended();
+        loop_.stop();
+        thread_.join();
+    }
+
+    void offer_link() { session_surroundings::offer_link(server, 0); }
+    /// The client connects and is let in.
+    void log_in()
+    {
+        auto socket = std::make_shared<runtime::descriptor>(client.connect());
+        ++home_.session_count;
+        loop_.post([this, socket] { home_.adopt(std::move(*socket), "[local]", 0); });
+        protocol::message_buffer hello;
+        const auto packet = protocol::startup_packet("u", "d", {});
+        hello.raw(std::as_bytes(std::span{packet}));
+        client.send(hello);
+        REQUIRE(client.types_of_answer() == "RKZ");
+    }
+    session_home& home() { return home_; }
+    /// Everything that the session had is where it was.
+    bool is_over() const { return home_.session_count == 0; }
+    /// Waits for that.
+    bool has_ended() const
+    {
+        for (int i = 0; i < 1'000 && !is_over(); ++i)
+            std::this_thread::sleep_for(std::chrono::milliseconds{10});
+        return is_over();
+    }
+    std::size_t parked_count() const { return links_.parked_count(); }
+    bool has_free_turn() const { return links_.has_free_turn(*pool_); }
+
+    peer client;
+    peer server;
+
+private:
     std::thread thread_;
 };
 

@@ -1,0 +1,90 @@
+#include "core/session/checkout/checkout.hpp"
+
+#include "core/session/failure/failed_request.hpp"
+#include "core/session/idle_events.hpp"
+#include "test/unit/core/session/stage_fixture.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace pgtorii::core::stage_test {
+
+TEST_CASE_METHOD(stage_fixture,
+                 "The first request takes a pool slot, and the next finds its connection at once")
+{
+    route(query(a_read));
+    CHECK_FALSE(check_out_at_once(session, request, chosen));
+    auto* const link = run(core::check_out(session, request, chosen));
+    REQUIRE(link);
+    CHECK(link->node() == standby_node);
+    CHECK(session.lease.has_turn());
+    CHECK(check_out_at_once(session, request, chosen) == link);
+}
+
+TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it serves a read")
+{
+    serve("SET work_mem = '8MB'", completed("SET"));
+    route(query(a_read));
+    auto checkout = start(core::check_out(session, request, chosen));
+    CHECK_THAT(standby.received(), Catch::Contains("work_mem") && Catch::Contains("8MB"));
+    int node = primary_node;
+    SECTION("it accepts them")
+    {
+        say(standby, completed("SET"));
+        CHECK(standby.received() == "Q(SHOW default_transaction_isolation)");
+        say(standby, one_row("read committed"));
+        node = standby_node;
+    }
+    SECTION("the primary serves if it refuses them")
+    {
+        say(standby, failed("22023"));
+    }
+    SECTION("the primary serves if it is lost")
+    {
+        disconnect(standby);
+    }
+    CHECK(result_of(checkout) == session.lease.link_to(node));
+    CHECK(chosen.node == node);
+    CHECK(client.received().empty());
+}
+
+TEST_CASE_METHOD(stage_fixture,
+                 "A standby joins a transaction with a BEGIN that the client does not see")
+{
+    begin_transaction();
+    route(query(a_read));
+    auto checkout = start(core::check_out(session, request, chosen));
+    CHECK_THAT(standby.received(), Catch::StartsWith("Q(BEGIN"));
+    say(standby, completed("BEGIN", 'T'));
+    const auto* const link = result_of(checkout);
+    REQUIRE(link);
+    CHECK(link->node() == standby_node);
+    CHECK(link->in_shared_transaction);
+    CHECK(client.received().empty());
+}
+
+TEST_CASE_METHOD(
+    stage_fixture,
+    "A write is refused with 57P03 if the primary cannot be reached, and the session goes on")
+{
+    disconnect(primary);
+    route(query(a_write));
+    CHECK_FALSE(run(core::check_out(session, request, chosen)));
+    CHECK(refuse_request(session, request) == request_outcome::refused);
+    CHECK(client.received() == "E(57P03) Z(I)");
+    CHECK(standby.received().empty());
+    CHECK(check_out(query(a_read)).node() == standby_node);
+}
+
+TEST_CASE_METHOD(stage_fixture,
+                 "The COMMIT of a transaction that was lost with its server gets 40001")
+{
+    begin_transaction();
+    disconnect(primary);
+    REQUIRE(handle_idle_events(session));
+    read(query("COMMIT"));
+    REQUIRE(must_hold(session.transaction, session.lease));
+    CHECK(run(hold_request(session, request)) == request_outcome::refused);
+    CHECK(client.received() == "E(40001) Z(I)");
+}
+
+}  // namespace pgtorii::core::stage_test

@@ -1,0 +1,127 @@
+#include "core/session/finish/finish.hpp"
+
+#include "core/session/request_loop.hpp"
+#include "test/unit/core/session/stage_fixture.hpp"
+#include "test/unit/core/stderr_to_file.hpp"
+#include "test/unit/temporary_directory.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <filesystem>
+#include <string>
+#include <utility>
+
+namespace pgtorii::core::stage_test {
+
+TEST_CASE_METHOD(stage_fixture, "A request counts as a query only if it was answered")
+{
+    using enum request_outcome;
+    const auto [outcome, count] = GENERATE(table<request_outcome, int>({
+        {answered, 1},
+        {answered_locally, 1},
+        {cache_hit, 1},
+        {refused, 0},
+        {connection_lost, 0},
+        {session_ended, 0},
+    }));
+    const bool is_in_transaction = GENERATE(false, true);
+    CAPTURE(name_of(outcome), is_in_transaction);
+    if (is_in_transaction) begin_transaction();
+    request_result result;
+    result.take(outcome);
+    if (outcome == answered || outcome == connection_lost)
+        result.watch.emplace(session.home().figures, primary_node, chosen.choice,
+                             session.home().loop.now());
+    CHECK(finish_request(session.client, session.transaction, *session.work, result) ==
+          (outcome != session_ended));
+    const auto& counted = *session.client.figures;
+    CHECK(std::cmp_equal(counted.queries.get(), count));
+    CHECK(std::cmp_equal(counted.transactions.get(), is_in_transaction ? 0 : count));
+}
+
+TEST_CASE_METHOD(stage_fixture,
+                 "A client whose primary is lost is told what became of its statement")
+{
+    const auto [is_in_transaction, sql, told] =
+        GENERATE(table<bool, std::string_view, std::string>({
+            {false, a_write, "E(08007) Z(I)"},
+            {true, a_write, "E(40001) Z(E)"},
+            {true, "COMMIT", "E(08007) Z(I)"},
+            {true, "ROLLBACK", "C Z(I)"},
+        }));
+    CAPTURE(is_in_transaction, sql);
+    if (is_in_transaction) begin_transaction();
+    relay(query(sql));
+    disconnect(primary);
+    CHECK(run(end_request()) == request_outcome::connection_lost);
+    CHECK(client.received() == told);
+    CHECK(session.client.last_sqlstate() == (told.front() == 'E' ? told.substr(2, 5) : ""));
+    CHECK(session.lease.links.empty());
+}
+
+TEST_CASE_METHOD(stage_fixture,
+                 "A session ends if its connection is lost in the middle of a long row")
+{
+    relay(query("DELETE FROM t RETURNING *"));
+    say(primary, messages{}.raw(row(std::string(10'000, 'x')).bytes().first(5'000)));
+    disconnect(primary);
+    CHECK(run(end_request()) == request_outcome::session_ended);
+    CHECK(session.client.last_sqlstate().empty());  // an error would become a part of the row
+}
+
+TEST_CASE_METHOD(
+    stage_fixture,
+    "When a standby fails in a transaction, ReadyForQuery waits until the primary has failed too")
+{
+    begin_transaction();
+    route(query(a_read));
+    auto checkout = start(core::check_out(session, request, chosen));
+    say(standby, completed("BEGIN", 'T'));
+    auto* const link = result_of(checkout);
+    REQUIRE(link);
+    send_request(session, *link, request);
+    relay_from(*link);
+    const bool is_lost = GENERATE(false, true);
+    if (is_lost)
+        disconnect(standby);
+    else
+        say(standby, failed("25006", 'E'));
+
+    auto end = start(end_request());
+    CHECK(client.received() == (is_lost ? "E(40001)" : "E(25006)"));
+    CHECK_THAT(primary.received(), Catch::StartsWith("Q(ROLLBACK TO SAVEPOINT"));
+    say(primary, failed("3B001", 'E'));
+    CHECK(result_of(end) ==
+          (is_lost ? request_outcome::connection_lost : request_outcome::answered));
+    CHECK(client.received() == "Z(E)");
+    CHECK(session.client.last_sqlstate() == (is_lost ? "40001" : "25006"));
+}
+
+TEST_CASE("At debug3 the end of each request is logged with its own outcome and SQLSTATE")
+{
+    const std::string level = GENERATE("debug3", "debug2");
+    stage_fixture fixture{"log_min_messages = " + level + "\n"};
+    const test::temporary_directory directory;
+    const auto log_of = [&](const messages& request, const messages& answer) {
+        std::filesystem::remove(directory / "log");
+        const test::stderr_to_file redirected{directory / "log"};
+        fixture.say(fixture.client, request);
+        bool is_over = false;
+        auto served = fixture.start(begin_work(fixture.session, is_over));
+        fixture.say(fixture.standby, answer);
+        CHECK(stage_fixture::result_of(served));
+        return test::read_file(directory / "log");
+    };
+    using Catch::Contains;
+    const auto of_error = log_of(query(a_read), failed("22012"));
+    const auto of_sync = log_of(messages{}.sync(), {});
+    if (level == "debug2") {
+        CHECK_THAT(of_error + of_sync, !Contains("request finished"));
+        return;
+    }
+    CHECK_THAT(of_error, Contains("request finished") && Contains("outcome: answered, node: 1") &&
+                             Contains("SQLSTATE: 22012"));
+    CHECK_THAT(of_sync, Contains("outcome: answered locally\n"));
+}
+
+}  // namespace pgtorii::core::stage_test

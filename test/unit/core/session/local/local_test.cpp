@@ -1,0 +1,40 @@
+#include "core/session/local/local.hpp"
+
+#include "test/unit/core/session/stage_fixture.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace pgtorii::core::stage_test {
+
+TEST_CASE_METHOD(stage_fixture,
+                 "EXPLAIN (ROUTE) is answered without a server, even if all connections are lost")
+{
+    disconnect(primary);
+    disconnect(standby);
+    route(query("EXPLAIN (ROUTE) SELECT 1"));
+    CHECK(run(answer_command(session, request)) == request_outcome::answered_locally);
+    CHECK_THAT(client.received(),
+               Catch::StartsWith("T D(") && Catch::Contains("node 1") && Catch::EndsWith("C Z(I)"));
+    CHECK(session.client.unread().empty());
+}
+
+TEST_CASE_METHOD(stage_fixture,
+                 "A Close and a Sync outside a transaction need no server connection")
+{
+    REQUIRE(route(messages{}.close_statement("s").sync()).choice.target == routing::target::local);
+    CHECK(run(answer_command(session, request)) == request_outcome::answered_locally);
+    CHECK(client.received() == "3 Z(I)");
+    CHECK(session.lease.links.empty());
+}
+
+TEST_CASE_METHOD(stage_fixture, "A command of pgtorii in a failed transaction gets 25P02")
+{
+    begin_transaction();
+    serve(a_write, failed("42P01", 'E'));
+    route(query("SHOW POOL_NODES"));
+    CHECK(run(answer_command(session, request)) == request_outcome::answered_locally);
+    CHECK(client.received() == "E(25P02) Z(E)");
+    CHECK(primary.received().empty());
+}
+
+}  // namespace pgtorii::core::stage_test

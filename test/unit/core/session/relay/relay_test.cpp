@@ -1,0 +1,86 @@
+#include "core/session/relay/relay.hpp"
+
+#include "test/unit/core/session/stage_fixture.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace pgtorii::core::stage_test {
+
+TEST_CASE_METHOD(stage_fixture,
+                 "The relay passes a standby's answer to the client, and ends at ReadyForQuery")
+{
+    relay(query(a_read));
+    say(standby, row("1").command_complete("SELECT 1"));
+    CHECK(relayed.is_running());
+    say(standby, messages{}.ready_for_query('I'));
+    CHECK(relayed.now == relay_state::status::done);
+    CHECK(client.received() == "T D(1) C Z(I)");
+}
+
+TEST_CASE_METHOD(
+    stage_fixture,
+    "A read that a standby cannot serve is retried on the primary, and gets one clean answer")
+{
+    relay(query(a_read));
+    SECTION("the standby refuses it with 25006")
+    {
+        say(standby, messages{}.row_description({"column"}).raw(failed("25006").bytes()));
+    }
+    SECTION("the standby goes down before any reply")
+    {
+        disconnect(standby);
+        mark_standby_down();
+    }
+    CHECK(primary.received() == "Q(SELECT 1)");
+    say(primary, one_row("from the primary"));
+    CHECK(run(end_request()) == request_outcome::answered);
+    CHECK(client.received() == "T D(from the primary) C Z(I)");
+    CHECK(session.client.last_sqlstate().empty());
+}
+
+TEST_CASE_METHOD(stage_fixture, "Another error of a standby reaches the client, and is not retried")
+{
+    relay(query(a_read));
+    say(standby, failed("22012"));
+    CHECK(run(end_request()) == request_outcome::answered);
+    CHECK(client.received() == "E(22012) Z(I)");
+    CHECK(session.client.last_sqlstate() == "22012");
+    CHECK(primary.received().empty());
+}
+
+TEST_CASE_METHOD(stage_fixture, "A read gets 08006 if its standby is lost after rows were returned")
+{
+    relay(query(a_read));
+    auto rows = row("1");
+    const std::string value(1'000, 'x');
+    for (int i = 0; i < 70; ++i) rows.data_row(std::span{&value, 1});  // more than is held back
+    say(standby, rows);
+    REQUIRE_THAT(client.received(), Catch::StartsWith("T D(1)"));
+    disconnect(standby);
+    CHECK(relayed.now == relay_state::status::link_lost);
+    CHECK(run(end_request()) == request_outcome::connection_lost);
+    CHECK(client.received() == "E(08006) Z(I)");
+    CHECK(primary.received().empty());
+}
+
+TEST_CASE_METHOD(
+    stage_fixture,
+    "The segments of a request go to different nodes, and the client gets one ReadyForQuery")
+{
+    const std::string value = "1";
+    const auto bound = messages{}.parse_complete().bind_complete();
+    relay(execution(a_read).flush());
+    CHECK(standby.received() == "P B E H");
+    say(standby, messages{bound}.data_row(std::span{&value, 1}).command_complete("SELECT 1"));
+    CHECK(client.received() == "1 2 D(1) C");
+
+    say(client, execution(a_write).sync());
+    CHECK(primary.received() == "P B E S");
+    say(primary, messages{bound}.command_complete("DELETE 1").ready_for_query('I'));
+    CHECK(standby.received() == "S");
+    say(standby, messages{}.ready_for_query('I'));
+    CHECK(run(end_request()) == request_outcome::answered);
+    CHECK(client.received() == "1 2 C Z(I)");
+}
+
+}  // namespace pgtorii::core::stage_test

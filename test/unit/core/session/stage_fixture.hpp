@@ -1,0 +1,206 @@
+#pragma once
+
+#include "core/session/checkout/checkout.hpp"
+#include "core/session/finish/finish.hpp"
+#include "core/session/read/read.hpp"
+#include "core/session/relay/relay.hpp"
+#include "core/session/route/route.hpp"
+#include "core/session/send/send.hpp"
+#include "test/unit/core/session/session_stage.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <string>
+#include <string_view>
+
+namespace pgtorii::core::stage_test {
+
+using messages = protocol::message_buffer;
+
+inline constexpr int primary_node = 0;
+inline constexpr int standby_node = 1;
+inline constexpr std::string_view a_read = "SELECT 1";
+inline constexpr std::string_view a_write = "DELETE FROM t";
+
+inline messages query(std::string_view sql)
+{
+    return messages{}.query(sql);
+}
+/// Parse, Bind and Execute, without a Sync.
+inline messages execution(std::string_view sql)
+{
+    return messages{}.parse("", sql).bind("", "").execute("");
+}
+inline messages completed(std::string_view tag, char status = 'I')
+{
+    return messages{}.command_complete(tag).ready_for_query(status);
+}
+inline messages failed(const std::string& sqlstate, char status = 'I')
+{
+    return messages{}
+        .error_response({.sqlstate = sqlstate, .message = "no"})
+        .ready_for_query(status);
+}
+/// The beginning of a result.
+inline messages row(const std::string& value)
+{
+    return messages{}.row_description({"column"}).data_row(std::span{&value, 1});
+}
+inline messages one_row(const std::string& value, char status = 'I')
+{
+    return row(value).command_complete("SELECT 1").ready_for_query(status);
+}
+
+/// A session that has logged in, with a primary and a standby. The test speaks for all three peers,
+/// and runs the worker on its own thread. The worker's clock stands still.
+class stage_fixture : session_surroundings {
+public:
+    /// With `trust` no request waits for the catalog, which would need a connection of its own.
+    explicit stage_fixture(const std::string& parameters = {})
+        : session_surroundings(quick_settings("pin_unknown_functions = trust\n" + parameters), 2)
+    {
+        loop_.stop();  // from now on run() only resumes what is ready
+        offer_link(primary, primary_node);
+        offer_link(standby, standby_node);
+        session.work = home_.take_work();
+        session.lease.select_cluster(*cluster_);
+        session.client.join(pool_, {});
+        session.client.figures = &figures_.of_database("d", 0);
+        session.client.is_logged_in = session.client.is_served = true;
+    }
+
+    /// Lets the session react to all that has happened.
+    void react()
+    {
+        for (bool is_busy = true; is_busy;) {
+            loop_.source().wait(0);
+            is_busy = !loop_.ready().empty();
+            loop_.run();
+        }
+    }
+    void say(peer& sender, const messages& said)
+    {
+        sender.send(said);
+        react();
+    }
+    void disconnect(peer& lost)
+    {
+        lost.hang_up();
+        react();
+    }
+    /// Expires the deadlines that are at most `length` long.
+    void let_pass(clock::duration length)
+    {
+        loop_.deadlines().expire(loop_.now() + length);
+        react();
+    }
+    /// Publishes a view in which the health check has found the standby down.
+    void mark_standby_down()
+    {
+        auto next = *cluster_->view;
+        ++next.epoch;
+        next.nodes[standby_node].status = ha::node_status::down;
+        cluster_->publish(std::make_shared<const ha::cluster_view>(std::move(next)));
+        session.client.events.raise(event_view);
+        react();
+    }
+    /// Runs a task up to its first wait for a peer.
+    template <class Value>
+    runtime::task<Value> start(runtime::task<Value> task)
+    {
+        task.start();
+        react();
+        return task;
+    }
+    /// Returns the result of a task that needs nothing more from a peer.
+    template <class Value>
+    Value run(runtime::task<Value> task)
+    {
+        return result_of(task = start(std::move(task)));
+    }
+    template <class Value>
+    static Value result_of(runtime::task<Value>& task)
+    {
+        REQUIRE(task.is_done());
+        return task.take();
+    }
+
+    // Each of these takes a new request through the stages up to the one in its name.
+    const unit& read(const messages& sent)
+    {
+        say(client, sent);
+        session.client.begin_request();
+        return request = read_request(session);
+    }
+    analyzed_request analyze(const messages& sent) { return analyze_request(session, read(sent)); }
+    const unit_route& route(const messages& sent)
+    {
+        const auto analyzed = analyze(sent);
+        begin_routing(session.causal, *session.work);
+        chosen = route_request(session, request, analyzed);
+        REQUIRE_FALSE(must_wait(session, chosen));
+        return chosen;
+    }
+    server_link& check_out(const messages& sent)
+    {
+        route(sent);
+        auto* const link = run(core::check_out(session, request, chosen));
+        REQUIRE(link);
+        return *link;
+    }
+    server_link& send(const messages& sent)
+    {
+        auto& link = check_out(sent);
+        send_request(session, link, request);
+        return link;
+    }
+    void relay(const messages& sent) { relay_from(send(sent)); }
+
+    /// Starts the relay of a request that has been sent. It goes on whenever the session reacts.
+    void relay_from(server_link& link)
+    {
+        relayed = {&link};
+        relay_ = start(relay_to_end());
+    }
+    /// Ends a request whose relay is over.
+    runtime::task<request_outcome> end_request()
+    {
+        result_of(relay_);
+        if (must_settle(*session.work, relayed))
+            co_return co_await settle_request(session, relayed);
+        co_return close_request(session, relayed.link);
+    }
+    /// Serves a whole Query on the primary, as preparation for a test.
+    void serve(std::string_view sql, const messages& answer)
+    {
+        relay(query(sql));
+        REQUIRE(primary.received() == "Q(" + std::string{sql} + ")");
+        say(primary, answer);
+        REQUIRE(run(end_request()) == request_outcome::answered);
+        (void)client.received();
+    }
+    void begin_transaction() { serve("BEGIN", completed("BEGIN", 'T')); }
+
+    peer client;
+    peer primary;
+    peer standby;
+    session_state session{home_, 1, client.connect(), "[local]", 0};
+    unit request;
+    unit_route chosen;
+    relay_state relayed{};
+
+private:
+    runtime::task<> relay_to_end()
+    {
+        while (relayed.is_running()) {
+            if (auto detour = core::relay(session, relayed, request))
+                co_await detour;
+            else if (relayed.is_running())
+                take_relay_events(session, relayed, co_await session.client.wait());
+        }
+    }
+
+    runtime::task<> relay_;
+};
+
+}  // namespace pgtorii::core::stage_test
