@@ -10,6 +10,7 @@
 #include "core/runtime/task.hpp"
 #include "core/runtime/transport.hpp"
 #include "core/session/parts/input_buffer.hpp"
+#include "core/session/worker/cluster_context.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "core/session/worker/session_home.hpp"
 #include "core/state/own_settings.hpp"
@@ -19,7 +20,6 @@
 #include "protocol/message.hpp"
 #include "protocol/pg_error.hpp"
 #include "routing/fact_cache.hpp"
-#include "core/session/worker/cluster_context.hpp"
 
 #include <array>
 #include <cstdint>
