@@ -325,11 +325,6 @@ pool_hba_outcome read_records(auth_lines& lines, const std::string& name, bool h
 
 }  // namespace
 
-std::string_view word_of(hba_kind kind)
-{
-    return find_text(kind_words, kind);
-}
-
 std::string_view word_of(hba_method method)
 {
     return find_text(method_words, method);

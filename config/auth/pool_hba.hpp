@@ -41,8 +41,6 @@ enum class hba_method : std::uint8_t {
     ldap,
 };
 
-/// As the file names it.
-std::string_view word_of(hba_kind kind);
 std::string_view word_of(hba_method method);
 
 enum class client_certificate : std::uint8_t {

@@ -249,7 +249,7 @@ awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseco
     runtime::timer pause{process_.control.get_executor()};
     for (;;) {
         const auto everybody = co_await take_census();
-        if (!everybody) co_return "the sessions could not be counted";
+        if (!everybody) co_return "could not collect the session list";
         const auto found = std::ranges::find(everybody->sessions, node, &session_facts::bound_node);
         if (found == everybody->sessions.end()) co_return "";
         on_each_context([node](cluster_context& context) {

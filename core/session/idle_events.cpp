@@ -3,7 +3,6 @@
 #include "core/session/checkout/release.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
-#include "core/session/replies/replies.hpp"
 
 #include <chrono>
 #include <utility>

@@ -1,5 +1,7 @@
 #include "ha/view/status_file.hpp"
 
+#include "core/base/ascii.hpp"
+
 #include <algorithm>
 #include <array>
 #include <cstring>
@@ -13,11 +15,7 @@ constexpr std::size_t old_form_bytes = node_count_max * sizeof(std::int32_t);
 
 bool begins_with(std::string_view line, std::string_view word)
 {
-    const auto is_same = [](char of_line, char of_word) {
-        return of_line == of_word || of_line == of_word - 'a' + 'A';
-    };
-    return line.size() >= word.size() &&
-           std::ranges::equal(line.substr(0, word.size()), word, is_same);
+    return equals_ignoring_case(line.substr(0, word.size()), word);
 }
 
 /// Nothing: none of Pgpool-II's words.

@@ -1,7 +1,6 @@
 #include "core/session/checkout/state_check.hpp"
 
 #include "core/session/analyze/pin_rules.hpp"
-#include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/parts/connections.hpp"

@@ -5,8 +5,6 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
-#include "core/session/failure/failed_request.hpp"
-#include "core/session/route/router.hpp"
 #include "protocol/message.hpp"
 
 #include <fmt/format.h>

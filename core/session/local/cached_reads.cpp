@@ -4,7 +4,6 @@
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
 #include "core/session/analyze/verdicts.hpp"
-#include "core/session/route/router.hpp"
 
 #include <algorithm>
 #include <optional>

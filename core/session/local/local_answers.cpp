@@ -124,9 +124,7 @@ task<> answer_after_census(local_parts session, const unit& what)
 
     if (client.is_over()) co_return;
     if (!taking->is_complete()) {
-        client.send_refusal(
-            {.sqlstate = "58000",
-             .message = "could not list the sessions: a worker thread did not respond"});
+        client.send_refusal({.sqlstate = "58000", .message = "could not collect the session list"});
         skip_request(session, what);
         co_return;
     }

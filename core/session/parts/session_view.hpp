@@ -26,7 +26,7 @@ private:
 /// Whether `Listed` grants `Part`. A mutable part also grants the const one.
 template <class Part, class... Listed>
 inline constexpr bool grants =
-    ((std::is_same_v<Part, Listed> || std::is_same_v<Part, const Listed>) || ...);
+    std::disjunction_v<std::is_same<Part, Listed>..., std::is_same<Part, const Listed>...>;
 
 /// Access to the listed parts of a session, read-only for those listed as const. Using another part
 /// does not compile, and a view converts only to a narrower one. It is one pointer, passed by

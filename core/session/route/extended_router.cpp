@@ -2,7 +2,6 @@
 
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
-#include "core/session/route/router.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>

@@ -8,7 +8,6 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/sequence_values.hpp"
-#include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/internal_messages.hpp"

@@ -1,7 +1,6 @@
 #include "core/session/send/single_reads.hpp"
 
 #include "core/session/analyze/extended_messages.hpp"
-#include "core/session/analyze/named_statements.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "protocol/client_messages.hpp"
