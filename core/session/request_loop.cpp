@@ -73,7 +73,7 @@ task<bool> serve_request(session_state& session, unit what)
         if (!link || client.is_over()) result.take(refuse_request(session, what));
     }
 
-    // Send and relay.
+    // Send and relay. The watch counts the route, and measures the time on the server.
     if (result.is_pending()) {
         result.was_in_transaction = session.transaction.status() != 'I';
         result.watch.emplace(client.home.figures, link->node(), route.choice,
@@ -86,6 +86,7 @@ task<bool> serve_request(session_state& session, unit what)
             else if (state.is_running())
                 take_relay_events(session, state, co_await client.wait());
         }
+        // Settling is closing when that must wait for a server.
         if (must_settle(work, state))
             result.take(co_await settle_request(session, state));
         else
@@ -103,7 +104,8 @@ bool is_finished(inspect_parts session)
            !session.stream().drops_until_sync();
 }
 
-/// The client's next message, and the end of a link, may come meanwhile.
+// The waits between requests, as work for begin_work().
+
 task<bool> check_state(check_parts session)
 {
     co_await check_session_state(session);
@@ -122,47 +124,26 @@ task<bool> wait_for_message(idle_parts session)
     co_return true;
 }
 
-}  // namespace
+/// Releases shared connections unless the session is pinned. Returns false if a state check must
+/// come first.
+bool try_release(session_state& session)
+{
+    note_hidden_pin(session);
+    if (is_state_check_due(session)) return false;
+    release_links(session);
+    return true;
+}
 
-task<bool> begin_work(session_state& session, bool& is_over)
+/// The client has no complete request. Returns as begin_work() does.
+task<bool> go_idle(session_state& session, bool& is_over)
 {
     auto& client = session.client;
-    is_over = session.lease.has_news() && !handle_idle_events(session);
-    if (is_over) return {};
-    if (is_finished(session)) [[unlikely]] {
-        client.is_ending = true;
-        is_over = is_session_over(session);
-        return {};
-    }
-    // A client that never pauses lets others have their turn, too.
-    if (session.lease.shares_links() &&
-        (session.cluster().links.has_waiters() || session.cluster().paused)) {
-        note_hidden_pin(session);
-        if (is_state_check_due(session)) return check_state(session);
-        release_links(session);
-    }
-    const auto what = read_request(session);
-    switch (what.type) {
-    case unit::kind::none: break;
-    case unit::kind::terminate:
-        client.log_received(client.input.bytes().first(protocol::frame_header::size));
-        is_over = true;
-        return {};
-    case unit::kind::broken: is_over = true; return {};
-    default:
-        session.idle_time.end();
-        client.note_activity(session_activity::serving);
-        return serve_request(session, what);
-    }
     is_over =
         is_session_over(session) || session.idle_time.is_too_long(session.transaction.is_open());
     if (is_over) return {};
-    if (session.lease.shares_links()) {
-        note_hidden_pin(session);
-        if (is_state_check_due(session)) return check_state(session);
-        release_links(session);
-    }
-    // At once: while the client is idle, the standby may be lost with what code has set there.
+    if (session.lease.shares_links() && !try_release(session)) return check_state(session);
+    // Read now what a function may have set on a standby, which could be lost while the client is
+    // idle.
     if (session.doubts.of_links && has_standby_to_check(session.transaction, session.lease))
         return check_standbys(session);
     session.idle_time.begin(session.transaction.is_open());
@@ -173,6 +154,38 @@ task<bool> begin_work(session_state& session, bool& is_over)
     if (session.transaction.status() == 'I' && session.work->is_done())
         session.home().rest(session.work);
     return {};
+}
+
+}  // namespace
+
+task<bool> begin_work(session_state& session, bool& is_over)
+{
+    auto& client = session.client;
+    is_over = session.lease.has_news() && !handle_idle_events(session);
+    if (is_over) return {};
+    if (is_finished(session)) [[unlikely]] {
+        client.is_ending = true;
+        is_over = is_session_over(session);  // sends the FATAL error
+        return {};
+    }
+    // A client that never pauses must also release its connections if others wait.
+    if (session.lease.shares_links() &&
+        (session.cluster().links.has_waiters() || session.cluster().paused) &&
+        !try_release(session))
+        return check_state(session);
+    const auto what = read_request(session);
+    switch (what.type) {
+    case unit::kind::none: return go_idle(session, is_over);
+    case unit::kind::terminate:
+        client.log_received(client.input.bytes().first(protocol::frame_header::size));
+        is_over = true;
+        return {};
+    case unit::kind::broken: is_over = true; return {};
+    default:
+        session.idle_time.end();
+        client.note_activity(session_activity::serving);
+        return serve_request(session, what);
+    }
 }
 
 void take_events(session_state& session, std::uint32_t events)

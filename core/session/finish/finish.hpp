@@ -21,7 +21,8 @@ runtime::task<request_outcome> settle_request(session_state& session, relay_stat
 /// Ends any other relayed request. `link` may be null, see relay_state.
 request_outcome close_request(session_state& session, server_link* link);
 
-/// Counts and logs a request. Every request ends here, once. Returns false if the session is over.
+/// Every request ends here, once. Counts it if it was answered, and logs it. Returns false if the
+/// session is over.
 bool finish_request(const client& client, const transaction& transaction, unit_at_work& work,
                     request_result& result);
 
