@@ -239,7 +239,10 @@ awaitable<bool> user_directory::converse(channel_ptr with)
     with->connection->limit_to(clock::time_point::max());
     if (!failure) failure = with->talk.failure();
     if (!failure) co_return true;
-    log_look_up(config::message_level::warning, "could not look up user", failure.message());
+    const auto& refusal = with->talk.refusal();
+    log_look_up(
+        config::message_level::warning, "could not look up user",
+        fmt::format("Server {}: {}", with->node, refusal.empty() ? failure.message() : refusal));
     if (with == channel_) close_channel();
     co_return false;
 }

@@ -169,8 +169,14 @@ task<bool> client_login::check_scram(credential_ptr known)
         told = server.client_final(body->view());
     }
     if (!told) {
-        co_await refuse_login(protocol::scram_failed(told.error(), client_.user()),
-                              told.error().message());
+        auto why = told.error().message();
+        if (told.error() == protocol::errc::scram_proof_wrong) {
+            why = !known ? "there is no password for this user"
+                  : known->is_fit_for(challenge::scram)
+                      ? "password does not match"
+                      : "the stored password cannot be used for SCRAM";
+        }
+        co_await refuse_login(protocol::scram_failed(told.error(), client_.user()), std::move(why));
         co_return false;
     }
     home_.replies.authentication_sasl_final(*told);
