@@ -36,7 +36,7 @@ constexpr refusal_row refusal_rows[] = {
     {cache_refusal::session_state, "session_state",
      "the session has state that is not fully tracked"},
     {cache_refusal::in_transaction, "in_transaction",
-     "the transaction has written, or needs a snapshot of its own"},
+     "the transaction has written, or its isolation level may be above READ COMMITTED"},
     {cache_refusal::partial, "partial", "the request has a row limit or several queries"},
     {cache_refusal::being_written, "being_written", "one of its tables is being written"},
     {cache_refusal::not_replayed, "not_replayed",

@@ -71,7 +71,7 @@ constexpr parameter health_check_rows[] = {
 
 constexpr parameter failover_rows[] = {
     row<&settings::auto_failback>("auto_failback", "off",
-                                  "Re-attaches a detached standby automatically once the primary "
+                                  "Re-attaches a failed standby automatically once the primary "
                                   "reports it as streaming again.")
         .at_reload(),
     row<&settings::auto_failback_interval>("auto_failback_interval", "1min",

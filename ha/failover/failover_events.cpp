@@ -107,6 +107,7 @@ std::string failover_machine::hint_to_promote(int node) const
     if (rules().asks_patroni && !(server && server->is_writable()))
         return hint + (hint.empty() ? "" : " ") +
                "Patroni does not respond at patroni_urls: check it and its configuration store.";
+    if (!old && !server) return hint + " Check that they accept sr_check_user.";
     if (!server) return hint.empty() ? "Start the servers that are down." : hint;
     hint += hint.empty() ? "To" : " Or, to";
     hint += fmt::format(" make node {} the primary and accept the data loss, run ", node);
@@ -144,8 +145,9 @@ void failover_machine::report_loss(const server_evidence& successor)
     if (!loss.synchronous_risk.empty()) verdict = "Synchronous commits may be lost.";
     if (is_safe)
         verdict = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";
-    event.detail = fmt::format("{}{} bytes of WAL are known to be lost. {}",
-                               is_safe ? "" : "At least ", event.lost_bytes, verdict);
+    event.detail =
+        fmt::format("{}{} bytes of WAL are known to be lost. {}",
+                    is_safe || event.lost_bytes == 0 ? "" : "At least ", event.lost_bytes, verdict);
     const int slots = record_.failover_slot_count - successor.facts.failover_slot_count;
     if (slots > 0)
         event.detail +=
