@@ -23,6 +23,7 @@ shell_outcome outcome_of(std::string text, std::chrono::milliseconds limit = lon
     boost::asio::io_context context{1};
     task_group tasks(context.get_executor());
     shell_outcome outcome;
+    // NOLINTNEXTLINE: the group keeps it to its end
     tasks.spawn([&]() -> awaitable<void> {
         shell_command command;
         command.text = std::move(text);
@@ -113,6 +114,7 @@ TEST_CASE("A cancelled task kills its command and waits for its end")
     boost::asio::io_context context{1};
     task_group tasks(context.get_executor());
     bool has_returned = false;
+    // NOLINTNEXTLINE: the group keeps it to its end
     tasks.spawn([&]() -> awaitable<void> {
         shell_command command;
         command.text = "sleep 300";
