@@ -184,7 +184,7 @@ def test_more_connections_than_the_servers_let_in_are_warned_of(cluster):
         assert gate.log.since().count("accepts 97") == len(cluster.servers)
     with Gate(cluster, num_init_children=31, max_pool=3) as gate:
         gate.wait_for_status(0, "up")
-        assert "lets in" not in gate.log.since()
+        assert "but pgtorii may open" not in gate.log.since()
 
 
 def test_a_full_house_refuses_clients_and_serves_their_cancel_requests(cluster):
