@@ -149,8 +149,9 @@ struct turn_bound {
 /// in the catalog hold one link and wait for nothing; those that use an extra turn may make
 /// `extra_turn_count_max` links more than the budget for the moment.
 ///
-/// Strangers, whom a server is to ask who they are, wait behind everybody else and hold a quarter
-/// of the turns at most: who says nothing then keeps others of his kind waiting, and nobody else.
+/// Unauthenticated clients ("strangers"), which a server is to authenticate, hold a quarter of the
+/// turns at most and have a queue of their own. Together they have one place among the other
+/// waiters: they cannot starve, and however many there are, only one goes ahead of any waiter.
 ///
 /// Process-wide behind one mutex, held for a few map operations. Where sessions share links, their
 /// workers keep turns and links between two transactions (idle_leases) and come here only when
@@ -202,10 +203,10 @@ public:
     enum class look_up_turn : std::uint8_t { none, session, extra };
     look_up_turn take_look_up_turn(pool& of);
     void return_look_up_turn(pool& of, int worker, look_up_turn which);
-    /// Whether anybody stands in the queue; a look without the mutex. Who keeps a turn idle looks
-    /// after it has told so (idle_leases), and who waits looks at the idle ones after it has
-    /// queued: one of them sees the other.
-    bool has_waiters() const { return waiter_count_.load(std::memory_order_seq_cst) > 0; }
+    /// Whether a session waits for a turn, other than a stranger beyond their quarter; read without
+    /// the mutex. A worker that keeps a turn idle checks this after publishing it (idle_leases),
+    /// and a waiter checks the idle turns after queuing: one of them sees the other.
+    bool has_waiters() const { return has_waiters_.load(std::memory_order_seq_cst); }
     /// How many stand before `who` in the queue of its pool.
     std::size_t count_ahead_of(const waiting_session& who) const;
     /// Which limit `who` waits for; the narrowest, when there are several.
@@ -310,6 +311,9 @@ private:
     waiting_session* next_waiter(const pool* of, int worker) const;
     bool has_turn_for_stranger() const;
     waiting_session* next_stranger() const;
+    waiting_session* next_in_line(const pool* of, int worker) const;
+    void move_strangers_to_end();
+    void publish_waiters();
     void leave(waiting_session& who);
     void grant_free_turns(int worker);
     void grant(waiting_session& who, int worker);
@@ -334,10 +338,12 @@ private:
     std::size_t turn_count_ = 0;
     std::size_t extra_turn_count_ = 0;
     std::vector<pool*> waited_for_;          // pools with a queue
-    std::list<waiting_session*> strangers_;  // who wait behind all others
+    std::list<waiting_session*> strangers_;  // in order of arrival
+    clock::time_point strangers_place_{};    // sessions that began to wait by then go first
     std::size_t strangers_turn_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};
     std::atomic<std::size_t> waiter_count_{0};
+    std::atomic<bool> has_waiters_{false};
 };
 
 }  // namespace pgtorii::core

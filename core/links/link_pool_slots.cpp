@@ -97,12 +97,14 @@ link_pool::turn link_pool::take_turn_or_queue(waiting_session& who)
     if (who.is_stranger) {
         who.place = strangers_.insert(strangers_.end(), &who);
         who.is_queued.store(true, std::memory_order_relaxed);
+        publish_waiters();
         return turn::queued;
     }
     if (of.queue.empty()) waited_for_.push_back(&of);
     who.place = of.queue.insert(of.queue.end(), &who);
     who.is_queued.store(true, std::memory_order_relaxed);
-    waiter_count_.fetch_add(1, std::memory_order_seq_cst);
+    waiter_count_.fetch_add(1, std::memory_order_relaxed);
+    publish_waiters();
     return turn::queued;
 }
 
@@ -138,6 +140,29 @@ waiting_session* link_pool::next_stranger() const
     return found == strangers_.end() ? nullptr : *found;
 }
 
+/// The next waiter, or the next stranger if it has the earlier place.
+waiting_session* link_pool::next_in_line(const pool* of, int worker) const
+{
+    auto* const waiter = next_waiter(of, worker);
+    if (strangers_.empty()) return waiter;
+    auto* const stranger = next_stranger();
+    if (!waiter || !stranger) return waiter ? waiter : stranger;
+    return std::max(stranger->since, strangers_place_) < waiter->since ? stranger : waiter;
+}
+
+void link_pool::move_strangers_to_end()
+{
+    for (const auto* each : waited_for_)
+        strangers_place_ = std::max(strangers_place_, each->queue.back()->since);
+}
+
+void link_pool::publish_waiters()
+{
+    const bool any = !waited_for_.empty() || (!strangers_.empty() && has_turn_for_stranger());
+    if (any != has_waiters_.load(std::memory_order_relaxed))
+        has_waiters_.store(any, std::memory_order_seq_cst);
+}
+
 bool link_pool::has_strangers() const
 {
     const std::lock_guard guard{mutex_};
@@ -161,11 +186,12 @@ void link_pool::leave(waiting_session& who)
     auto& of = *who.of;
     of.queue.erase(who.place);
     if (of.queue.empty()) std::erase(waited_for_, &of);
-    waiter_count_.fetch_sub(1, std::memory_order_seq_cst);
+    waiter_count_.fetch_sub(1, std::memory_order_relaxed);
 }
 
 void link_pool::grant(waiting_session& who, int worker)
 {
+    if (who.is_stranger && next_waiter(nullptr, -1)) move_strangers_to_end();
     leave(who);
     count_turn(*who.of, 1);
     if (who.is_stranger) ++strangers_turn_count_;
@@ -177,8 +203,8 @@ void link_pool::grant(waiting_session& who, int worker)
 /// One turn that was given back may let several on: those of a user or database with room again.
 void link_pool::grant_free_turns(int worker)
 {
-    while (auto* const next = next_waiter(nullptr, worker)) grant(*next, worker);
-    while (auto* const next = next_stranger()) grant(*next, worker);
+    while (auto* const next = next_in_line(nullptr, worker)) grant(*next, worker);
+    publish_waiters();
 }
 
 void link_pool::return_turn(pool& of, int worker, link_list&& links, clock::time_point now)
@@ -187,8 +213,8 @@ void link_pool::return_turn(pool& of, int worker, link_list&& links, clock::time
         const std::lock_guard guard{mutex_};
         count_turn(of, -1);
         if (links.empty()) return grant_free_turns(worker);
-        auto* const next = next_waiter(&of, worker);
-        if (next && next->worker == worker && next->of.get() == &of) {
+        auto* const next = next_in_line(&of, worker);
+        if (next && !next->is_stranger && next->worker == worker && next->of.get() == &of) {
             next->links = std::move(links);
             grant(*next, worker);
             return grant_free_turns(worker);
@@ -209,6 +235,7 @@ bool link_pool::leave_queue(waiting_session& who)
     const std::lock_guard guard{mutex_};
     if (!who.is_queued.load(std::memory_order_relaxed)) return false;
     leave(who);
+    publish_waiters();
     who.is_queued.store(false, std::memory_order_relaxed);
     return true;
 }

@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import socket
 import subprocess
+import threading
 from pathlib import Path
 
 import harness
@@ -232,6 +233,28 @@ def test_silent_clients_keep_nobody_out(cluster):
             client = silent.enter_context(wire.Wire(gate.port))
             assert client.send(wire.start_up(user="salted", database="postgres")).answer(until="RE").kinds == "R"
         assert outcome(gate, "salted", "right") == ""
+
+
+def test_busy_clients_keep_no_pass_through_login_out(cluster):
+    """With more clients than pool slots the queue is never empty; with as many, a slot is idle for microseconds."""
+    def work(client: wire.Wire, answers: list, stop: threading.Event) -> None:
+        while not stop.is_set():
+            answers.append(client.query("SELECT pg_sleep(0.1)").tags)
+
+    for count in (6, 2):
+        with Gate(cluster, num_init_children=2, max_pool=1, pool_mode="transaction", worker_threads=1,
+                  authentication_timeout=10) as gate, contextlib.ExitStack() as clients:
+            answers, stop = [], threading.Event()
+            busy = [clients.enter_context(gate.wire()) for _ in range(count)]
+            for client in busy:
+                thread = threading.Thread(target=work, args=(client, answers, stop))
+                thread.start()
+                clients.callback(thread.join)
+            clients.callback(stop.set)
+            harness.wait_until(lambda done=answers: len(done) > 12, "the clients are busy")
+            for _ in range(3):
+                assert outcome(gate, "salted", "right") == "", count
+        assert all(tags == ["SELECT 1"] for tags in answers)
 
 
 def test_what_a_server_remarks_at_a_login_comes_behind_it(cluster):

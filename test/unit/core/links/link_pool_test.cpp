@@ -754,3 +754,60 @@ TEST_CASE("Strangers wait behind all others, and hold a quarter of the turns")
     CHECK(pool.leave_queue(*strangers[3]));
     CHECK_FALSE(pool.has_strangers());
 }
+
+TEST_CASE("Unauthenticated clients share one place in a queue that never empties")
+{
+    link_pool pool{limits_of(1)};
+    const auto of = pool.find("a", "a", "d");
+    std::vector<std::unique_ptr<waiting_session>> sessions;
+    std::string order;
+    const auto queue = [&](char name) {
+        sessions.push_back(waiter_of(of, 0, static_cast<int>(sessions.size()) + 1,
+                                     [&order, name](bool) { order += name; }));
+        sessions.back()->is_stranger = name == '?';
+        REQUIRE(pool.take_turn_or_queue(*sessions.back()) == link_pool::turn::queued);
+    };
+    REQUIRE(pool.take_turn(of));
+    for (const char name : std::string_view{"a???bc"}) queue(name);
+    pool.return_turn(*of, 0);
+    // Each authenticated client queues again as soon as it has been served.
+    while (order.size() < 15) {
+        const char served = order.back();
+        if (served == '?') {
+            pool.end_strangers_turn();
+        } else {
+            queue(served);
+        }
+        pool.return_turn(*of, 0);
+    }
+    CHECK(order == "a?bca?bca?bcabc");
+    for (const auto& each : sessions) pool.leave_queue(*each);
+    CHECK_FALSE(pool.has_waiters());
+}
+
+TEST_CASE("An unauthenticated client that waits makes workers release their pool slots")
+{
+    bench links;
+    link_pool pool{limits_of(2)};
+    const auto of = pool.find("a", "a", "d");
+    REQUIRE(pool.take_turn(of));
+    REQUIRE(pool.take_turn(of));
+    const auto login = waiter_of(of, 0, 1, [](bool) {});
+    login->is_stranger = true;
+    REQUIRE(pool.take_turn_or_queue(*login) == link_pool::turn::queued);
+    CHECK(pool.has_waiters());
+    CHECK(pool.waiting_count() == 0);
+    const auto later = waiter_of(of, 0, 2, [](bool) {});
+    REQUIRE(pool.take_turn_or_queue(*later) == link_pool::turn::queued);
+
+    auto used = links.make(pool, of, 0);
+    link_list returned;
+    returned.push_back(std::move(used.link));
+    pool.return_turn(*of, 0, std::move(returned));
+    CHECK_FALSE(pool.is_queued(*login));
+    // It gets the slot, but never another client's connection.
+    CHECK(login->links.empty());
+    CHECK(pool.parked_count() == 1);
+    CHECK(pool.leave_queue(*later));
+    CHECK_FALSE(pool.has_waiters());
+}
