@@ -154,6 +154,24 @@ def test_who_is_refused_is_told_no_more_than_he_knows(cluster):
                                          f'database "{database}", SSL off')
 
 
+def test_the_log_tells_why_a_scram_login_failed(cluster):
+    files = {"pool_hba.conf": "host all all 127.0.0.1/32 scram-sha-256\n",
+             "pool_passwd": f"salted:right\nhashed:{stored(cluster, 'hashed')}\n"}
+    with Gate(cluster, files=files, enable_pool_hba="on", waits=False, auth_delay=0) as gate:
+        for role, cause in (("salted", "password does not match"), ("nobody", "there is no password for this user"),
+                            ("hashed", "the stored password cannot be used for SCRAM")):
+            mark = gate.log.mark()
+            assert outcome(gate, role, "wrong") == "28P01"
+            gate.log.wait_for(cause, mark)
+
+
+def test_the_log_tells_why_a_user_lookup_failed(cluster):
+    with Gate(cluster, auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1", auth_user="typed",
+              auth_password="wrong", auth_delay=0) as gate:
+        outcome(gate, "salted", "right")
+        gate.log.wait_for('password authentication failed for user "typed"')
+
+
 def test_an_unknown_user_is_asked_like_a_known_one(cluster):
     files = {"pool_hba.conf": "host all all 127.0.0.1/32 scram-sha-256\n", "pool_passwd": "salted:right\n"}
     with Gate(cluster, files=files, enable_pool_hba="on", waits=False, auth_delay=0) as gate:
