@@ -40,7 +40,7 @@ constexpr reason_row reason_rows[] = {
     {reason::session_pinned, "session_pinned",
      "the session has state that only one server connection has"},
     {reason::replication_delay, "replication_delay",
-     "the replication lag of the standby is too high"},
+     "the standby is lagging or excluded from load balancing"},
     {reason::catalog_unknown, "catalog_unknown",
      "the names in the query have not been looked up in the catalog"},
     {reason::unlogged_table, "unlogged_table", "the query reads an unlogged table"},
