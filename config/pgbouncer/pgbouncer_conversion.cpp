@@ -97,11 +97,6 @@ void pgbouncer_conversion::warn(const ini_entry& where, std::string message, std
     report(severity::warning, where, std::move(message), std::move(hint));
 }
 
-void pgbouncer_conversion::note(const ini_entry& where, std::string message)
-{
-    report(severity::notice, where, std::move(message), {});
-}
-
 void pgbouncer_conversion::take(std::vector<diagnostic> remarks)
 {
     for (auto& each : remarks) remarks_.push_back(std::move(each));

@@ -37,8 +37,6 @@ public:
 
     void fail(const ini_entry& where, std::string message, std::string hint = {});
     void warn(const ini_entry& where, std::string message, std::string hint = {});
-    /// For the text of pgpool.conf only.
-    void note(const ini_entry& where, std::string message);
     void take(std::vector<diagnostic> remarks);
 
     const conf_writer& conf() const { return conf_; }
