@@ -12,6 +12,8 @@ namespace pgtorii::admin::route {
 
 namespace {
 
+// Not Boost.JSON: the statements come from logs and go to terminals, and its serializer escapes
+// neither C1 control characters nor invalid UTF-8.
 using config::json_quoted;
 
 constexpr std::size_t line_bytes_max = 200;
