@@ -143,6 +143,7 @@ private:
     void start_history(const server_evidence& server);
     void set_primary(const server_evidence& server);
     void track_primary();
+    void warn_of_external_standbys();
     void note_positions(const server_evidence& server);
     void store_positions();
     void watch_commits();
@@ -246,6 +247,8 @@ private:
     std::optional<wal_positions> unstored_;
     clock::time_point position_stored_at_{};
     std::optional<clock::time_point> commits_wait_since_;
+    std::optional<clock::time_point> externals_since_;  // enough of them to block a failover
+    bool has_warned_of_externals_ = false;
 };
 
 }  // namespace pgtorii::ha

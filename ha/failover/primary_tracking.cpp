@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 namespace pgtorii::ha {
 namespace {
@@ -236,6 +237,31 @@ void failover_machine::take_new_timeline(const server_evidence& server)
     start_history(server);
 }
 
+/// Servers are probed at different times, so a standby that has just been repointed can look like
+/// one that is not a backend. The warning waits until all servers have been probed again.
+void failover_machine::warn_of_external_standbys()
+{
+    const auto& externals = record_.sync.externals;
+    const auto is_current = [](const auto& each) { return each.gone_lsn == 0; };
+    if (std::ranges::count_if(externals, is_current) < std::max(record_.sync.count, 1) ||
+        !rules().promotes()) {
+        externals_since_.reset();
+        has_warned_of_externals_ = false;
+        return;
+    }
+    if (!externals_since_) externals_since_ = when_.now;
+    const bool is_confirmed = std::ranges::all_of(seen_.servers, [&](const server_evidence& each) {
+        return !each.answers || each.progress.answered_at > *externals_since_;
+    });
+    if (!is_confirmed || std::exchange(has_warned_of_externals_, true)) return;
+    say(message_level::warning,
+        fmt::format("synchronous standby \"{}\" is not a backend",
+                    std::ranges::find_if(externals, is_current)->name),
+        "It may be the only standby that has a commit, so no standby is promoted automatically.",
+        "Set backend_application_nameN to the name of each standby, or change "
+        "synchronous_standby_names.");
+}
+
 void failover_machine::track_primary()
 {
     const auto found = condition();
@@ -250,18 +276,8 @@ void failover_machine::track_primary()
     if (server.facts.timeline > record_.timeline) take_new_timeline(server);
     record_.address = place_of(server.id());
     record_.failover_slot_count = server.facts.failover_slot_count;
-    const auto before = record_.sync;
     track_synchronous_set(record_, seen_, server);
-    if (std::ssize(record_.sync.externals) >= std::max(record_.sync.count, 1) &&
-        std::ssize(before.externals) < std::max(before.count, 1) && rules().promotes()) {
-        say(message_level::warning,
-            fmt::format("synchronous standby \"{}\" is not a backend",
-                        record_.sync.externals.front().name),
-            "It may be the only standby that has a commit, so no standby is promoted "
-            "automatically.",
-            "Set backend_application_nameN to the name of each standby, or change "
-            "synchronous_standby_names.");
-    }
+    warn_of_external_standbys();
     if (server.facts.lsn != 0) note_positions(server);
     // Until a lost member has left the set, a failover is refused: don't wait for sr_check_period.
     for (const auto& lost : seen_.servers) {

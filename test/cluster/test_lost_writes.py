@@ -85,6 +85,16 @@ def test_a_synchronous_standby_that_is_no_backend_counts():
                 gate.until_blocked('"standby2" (not a backend)')
 
 
+def test_a_synchronous_standby_that_is_no_backend_is_reported_in_advance():
+    with prepared(harness.Cluster(2), "ANY 1 (standby1, standby2)") as cluster:
+        unknown = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
+        with Operated(cluster, **unknown) as gate:
+            warning = 'synchronous standby "standby2" is not a backend'
+            gate.log.wait_for(warning)
+            gate.until_probed(cluster.primary)
+            assert gate.log.since().count(warning) == 1
+
+
 def test_a_potential_standby_counts_and_an_administrator_can_override():
     with scenario(synchronous="standby1, standby2", sr_check_period=100) as (servers, gate):
         cut(servers[1])

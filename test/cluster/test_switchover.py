@@ -31,6 +31,15 @@ def test_the_synchronous_standby_is_not_the_candidate():
         assert gate.write() == servers[2].port and row_count(servers[2]) == 2
 
 
+def test_a_repointed_standby_is_not_reported_as_unknown():
+    with scenario(synchronous="ANY 1 (standby1, standby2)", sr_check_period=2) as (servers, gate):
+        gate.write()
+        assert gate.ask("J", 2) == DONE
+        for server in servers[1:]:
+            gate.until_probed(server)
+        assert "is not a backend" not in gate.log.since()
+
+
 def test_a_candidate_that_could_not_commit_is_refused():
     for standbys, names in ((1, "*"), (2, "standby1")):
         with scenario(standbys, synchronous=names) as (servers, gate):
