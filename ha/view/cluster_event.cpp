@@ -32,7 +32,8 @@ log_text text_of_remembered(const cluster_event& event)
     switch (event.why_down) {
     case down_reason::administrator: text.detail = "An administrator has detached it."; break;
     case down_reason::unreachable:
-        text.detail = "It is reattached as soon as it responds.";
+        text.detail = "It is reattached automatically when it responds and, if it is a standby, "
+                      "streams from the primary.";
         text.hint = {};
         break;
     case down_reason::replaced:

@@ -67,8 +67,8 @@ std::vector<log_text> vote_log::on_vote(int member, int node, bool missed, bool 
     }
     if (!votes_.emplace(member, node).second || is_down) return {};
     return {{message_level::log, "failover requires the majority vote, waiting for consensus",
-             fmt::format("failover request noted: watchdog node {} cannot reach node {}", member,
-                         node)}};
+             fmt::format("failover request noted: watchdog node {} cannot reach backend node {}",
+                         member, node)}};
 }
 
 }  // namespace pgtorii::ha
