@@ -5,6 +5,7 @@ import itertools
 import socket
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
@@ -264,14 +265,14 @@ def test_busy_clients_keep_no_pass_through_login_out(cluster):
                   authentication_timeout=10) as gate, contextlib.ExitStack() as clients:
             answers, stop = [], threading.Event()
             busy = [clients.enter_context(gate.wire()) for _ in range(count)]
-            for client in busy:
-                thread = threading.Thread(target=work, args=(client, answers, stop))
-                thread.start()
-                clients.callback(thread.join)
+            threads = clients.enter_context(ThreadPoolExecutor(count))
+            workers = [threads.submit(work, client, answers, stop) for client in busy]
             clients.callback(stop.set)
             harness.wait_until(lambda done=answers: len(done) > 12, "the clients are busy")
             for _ in range(3):
                 assert outcome(gate, "salted", "right") == "", count
+        for worker in workers:
+            worker.result()  # a client that has failed would have made room
         assert all(tags == ["SELECT 1"] for tags in answers)
 
 

@@ -716,7 +716,7 @@ TEST_CASE("Links expire one after the other, and a pool keeps its minimum")
     CHECK(pool.parked_count() == 0);
 }
 
-TEST_CASE("Strangers wait behind all others, and hold a quarter of the turns")
+TEST_CASE("Unauthenticated clients yield on a tie, and hold a quarter of the pool slots")
 {
     link_pool pool{limits_of(8)};
     const auto of = pool.find("a", "a", "d");
