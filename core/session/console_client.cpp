@@ -8,6 +8,8 @@
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 
+#include <fmt/format.h>
+
 #include <string>
 
 namespace pgtorii::core {
