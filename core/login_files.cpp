@@ -1,5 +1,7 @@
 #include "core/login_files.hpp"
 
+#include "core/base/absent_file.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -11,12 +13,6 @@ namespace pgtorii::core {
 namespace {
 
 namespace fs = std::filesystem;
-
-bool is_present(const fs::path& path)
-{
-    std::error_code failure;
-    return fs::status(path, failure).type() != fs::file_type::not_found;
-}
 
 bool is_same_file(const fs::path& one, const fs::path& other)
 {
@@ -41,7 +37,7 @@ std::vector<std::string> login_files_in_use(const command_line& call,
     const auto directory = call.config_file.parent_path();
     std::vector<std::string> found;
     const auto add = [&found](const fs::path& path) {
-        if (is_present(path)) found.push_back(path);
+        if (!is_absent_file(path)) found.push_back(path);
     };
     if (values.enable_pool_hba) {
         add(call.hba_file);
@@ -59,7 +55,7 @@ std::vector<config::diagnostic> find_unused_login_files(const command_line& call
     const auto directory = call.config_file.parent_path();
     std::vector<config::diagnostic> found;
     const auto look_beside = [&](const char* name, const fs::path& used, char option) {
-        if (!is_present(directory / name) || is_same_file(directory / name, used)) return;
+        if (is_absent_file(directory / name) || is_same_file(directory / name, used)) return;
         found.push_back(
             {severity::warning, directory / name, 0,
              fmt::format("file is not used, because -{} specifies {}", option, used.string()),
@@ -68,7 +64,7 @@ std::vector<config::diagnostic> find_unused_login_files(const command_line& call
     look_beside(pcp_file_name, call.pcp_file, 'F');
     if (values.enable_pool_hba) {
         look_beside(hba_file_name, call.hba_file, 'a');
-    } else if (is_present(call.hba_file)) {
+    } else if (!is_absent_file(call.hba_file)) {
         const bool matters =
             is_same_file(call.hba_file.parent_path(), directory) && asks_for_proof(call.hba_file);
         found.push_back({matters ? severity::warning : severity::notice, call.hba_file, 0,

@@ -39,14 +39,9 @@ bool less_without_case(std::string_view a, std::string_view b)
     });
 }
 
-bool equal_without_case(std::string_view a, std::string_view b)
-{
-    return !less_without_case(a, b) && !less_without_case(b, a);
-}
-
 bool is_prefix_without_case(std::string_view prefix, std::string_view of)
 {
-    return prefix.size() <= of.size() && equal_without_case(prefix, of.substr(0, prefix.size()));
+    return equals_ignoring_case(prefix, of.substr(0, prefix.size()));
 }
 
 /// What a server goes by of a user's or database's name: PostgreSQL, ProcessStartupPacket.

@@ -1,5 +1,7 @@
 #pragma once
 
+#include "core/base/ascii.hpp"
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -64,10 +66,6 @@ void blank_comments(std::string& sql);
 constexpr bool is_blank(char c)
 {
     return c == ' ' || (c >= '\t' && c <= '\r');
-}
-constexpr bool is_digit(char c)
-{
-    return c >= '0' && c <= '9';
 }
 constexpr bool is_high(char c)
 {

@@ -56,15 +56,12 @@ const catalog_facts* relation_cache::find(const catalog_namespace_ptr& space,
         auto& known = found->second;
         if (known.is_refusal) return nullptr;
         known.was_used = true;
-        ++counts_.hits;
         return &known.facts;
     }
     if (is_nameless(*text)) return &nothing_;
     const validity valid{space->generation->load(std::memory_order_acquire),
                          clock::time_point::max()};
-    const auto* const facts = compose(space, text, valid, nullptr, now);
-    if (facts) ++counts_.hits;
-    return facts;
+    return compose(space, text, valid, nullptr, now);
 }
 
 const relation_cache::entry* relation_cache::find_name(const catalog_namespace& space,
@@ -281,7 +278,6 @@ relation_cache::asked relation_cache::ask(const catalog_namespace_ptr& space,
         asked_names_.erase({space.get(), name.kind, name.name});  // its key looks into an older one
         asked_names_.emplace(name_key{space.get(), name.kind, name.name}, id);
     }
-    ++counts_.look_ups;
     return asked::start;
 }
 
@@ -320,7 +316,6 @@ std::vector<std::uint64_t> relation_cache::failed(std::uint64_t id, look_up_fail
                                                   clock::time_point now)
 {
     const auto over = take(id);
-    ++counts_.failures;
     switch (why) {
     case look_up_failure::busy: break;
     case look_up_failure::refused_text: refuse(over.space, over.text, now + refusal_time); break;

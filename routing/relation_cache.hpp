@@ -112,13 +112,7 @@ public:
     void end_study(const catalog_namespace& space, const catalog_name& name,
                    std::uint64_t generation, function_study::outcome found, clock::time_point now);
 
-    struct counters {
-        std::uint64_t hits = 0;      ///< Texts whose facts were known.
-        std::uint64_t look_ups = 0;  ///< Begun.
-        std::uint64_t failures = 0;  ///< Of them.
-    };
-    const counters& counts() const { return counts_; }
-    /// For tests and SHOW.
+    /// For tests.
     std::size_t entry_count() const { return entries_.size(); }
     std::size_t verdict_count() const { return verdicts_.size(); }
     std::size_t look_up_count() const { return look_ups_.size(); }
@@ -198,7 +192,6 @@ private:
     std::uint64_t next_id_ = 1;
     unsigned newcomer_count_ = 0;
     const catalog_facts nothing_;
-    counters counts_;
 };
 
 }  // namespace pgtorii::routing

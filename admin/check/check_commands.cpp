@@ -2,6 +2,7 @@
 
 #include "admin/check/check_findings.hpp"
 #include "config/text/text.hpp"
+#include "core/base/absent_file.hpp"
 #include "core/runtime/pid_file.hpp"
 #include "ha/view/shell_word.hpp"
 
@@ -99,9 +100,7 @@ program_facts look_at_first_line(const fs::path& path)
     if (line.ends_with('\r')) return {program_fault::windows_lines, path};
     const auto trimmed = config::trimmed(line);
     const std::string interpreter{trimmed.substr(0, trimmed.find_first_of(" \t"))};
-    std::error_code failure;
-    const bool is_absent = fs::status(interpreter, failure).type() == fs::file_type::not_found;
-    if (interpreter.starts_with('/') && is_absent)
+    if (interpreter.starts_with('/') && is_absent_file(interpreter))
         return {program_fault::no_interpreter, interpreter};
     return {};
 }

@@ -3,6 +3,7 @@
 #include "config/auth/pcp_conf.hpp"
 #include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
+#include "core/base/absent_file.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/tls_loading.hpp"
@@ -22,13 +23,6 @@ namespace {
 
 using config::diagnostic;
 using config::severity;
-
-/// Whether a file is there for certain. Where that can't be told, reading it tells why.
-bool is_absent(const std::filesystem::path& path)
-{
-    std::error_code failure;
-    return std::filesystem::status(path, failure).type() == std::filesystem::file_type::not_found;
-}
 
 void append(std::vector<diagnostic> more, std::vector<diagnostic>& remarks)
 {
@@ -50,7 +44,7 @@ runtime::tls_contexts check_certificates(const config::settings& values, const s
 /// A start goes on without it, as Pgpool-II's does.
 void check_pcp_users(const std::string& file, std::vector<diagnostic>& remarks)
 {
-    if (is_absent(file)) {
+    if (is_absent_file(file)) {
         remarks.push_back(
             {severity::notice, file, 0, "file does not exist, so no PCP user can log in", {}});
         return;
@@ -69,7 +63,7 @@ checked_files check_files(const core::command_line& call)
     auto& outcome = read.configuration;
     auto& remarks = outcome.diagnostics;
     // At a start a missing file is Pgpool-II's warning; who asks for a check wants that file.
-    if (is_absent(call.config_file))
+    if (is_absent_file(call.config_file))
         remarks = {{severity::error, file, 0, "file does not exist",
                     "Specify the configuration file with -f."}};
     // Without it, nobody knows which other files count.

@@ -1,5 +1,6 @@
 #include "admin/route/route_log_record.hpp"
-#include "routing/lexer.hpp"
+
+#include "core/base/ascii.hpp"
 
 #include <algorithm>
 #include <string>
@@ -97,8 +98,7 @@ private:
 
 bool is_record(const csv_parser& fields)
 {
-    return fields.count() >= column_count_min && !fields[0].empty() &&
-           routing::is_digit(fields[0].front());
+    return fields.count() >= column_count_min && !fields[0].empty() && is_digit(fields[0].front());
 }
 
 log_record record_of(const csv_parser& fields, std::size_t line)

@@ -1,7 +1,7 @@
 #include "admin/route/route_input.hpp"
 
 #include "config/text/text.hpp"
-#include "routing/lexer.hpp"
+#include "core/base/ascii.hpp"
 
 #include <algorithm>
 #include <array>
@@ -23,7 +23,7 @@ bool begins_like(std::string_view text, std::string_view pattern)
 {
     if (text.size() < pattern.size()) return false;
     return std::equal(pattern.begin(), pattern.end(), text.begin(), [](char wanted, char found) {
-        return wanted == '0' ? routing::is_digit(found) : wanted == found;
+        return wanted == '0' ? is_digit(found) : wanted == found;
     });
 }
 

@@ -1,6 +1,6 @@
 #include "admin/route/route_log_record.hpp"
 
-#include "routing/lexer.hpp"
+#include "core/base/ascii.hpp"
 
 namespace pgtorii::admin::route {
 
@@ -18,8 +18,7 @@ bool take_duration(std::string_view& text)
 {
     auto rest = text;
     if (!take_prefix(rest, "duration: ")) return false;
-    while (!rest.empty() && (routing::is_digit(rest.front()) || rest.front() == '.'))
-        rest.remove_prefix(1);
+    while (!rest.empty() && (is_digit(rest.front()) || rest.front() == '.')) rest.remove_prefix(1);
     if (!take_prefix(rest, " ms  ")) return false;
     text = rest;
     return true;

@@ -1,6 +1,7 @@
 #include "config/text/lexer.hpp"
 
 #include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
 
 #include <algorithm>
 
@@ -8,11 +9,6 @@ namespace pgtorii::config {
 namespace {
 
 // The C library's classes depend on the locale; these are the lexer's own.
-bool is_digit(char c)
-{
-    return c >= '0' && c <= '9';
-}
-
 bool is_ascii_letter(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');

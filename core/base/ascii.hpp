@@ -1,11 +1,16 @@
 #pragma once
-// Case folding of ASCII letters, independent of the locale. Other bytes are left unchanged.
+// ASCII digits and case folding, independent of the locale. Other bytes are left unchanged.
 
 #include <algorithm>
 #include <string>
 #include <string_view>
 
 namespace pgtorii {
+
+constexpr bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
 
 constexpr char lower_case(char c)
 {

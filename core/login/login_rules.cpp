@@ -3,6 +3,7 @@
 #include "config/auth/password_cipher.hpp"
 #include "config/auth/pool_passwd.hpp"
 #include "config/text/text.hpp"
+#include "core/base/absent_file.hpp"
 
 #include <fmt/format.h>
 #include <openssl/evp.h>
@@ -130,13 +131,6 @@ struct password_file {
     bool is_sound = true;
 };
 
-/// Where that can't be told, reading it tells why.
-bool is_absent(const std::filesystem::path& path)
-{
-    std::error_code failure;
-    return std::filesystem::status(path, failure).type() == std::filesystem::file_type::not_found;
-}
-
 /// pool_passwd and its key. That it isn't there is nothing to speak of: not everybody has users in
 /// it. A file that is there, is needed and can't be used is an error, as with certificates.
 password_file read_passwords(const config::settings& settings, const login_files& files,
@@ -144,7 +138,7 @@ password_file read_passwords(const config::settings& settings, const login_files
 {
     password_file read;
     const auto path = path_in(files, settings.pool_passwd);
-    if (!settings.pool_passwd.empty() && !is_absent(path)) {
+    if (!settings.pool_passwd.empty() && !is_absent_file(path)) {
         auto outcome = config::load_pool_passwd(path);
         read.is_sound = take(outcome, remarks);
         read.entries = std::move(outcome.entries);
@@ -239,7 +233,7 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
         is_sound = take(hba, outcome.diagnostics);
         made->hba = std::move(hba.rules);
         const auto ident_path = path_in(files, ident_file_name);
-        if (!is_absent(ident_path)) {
+        if (!is_absent_file(ident_path)) {
             auto maps = config::load_ident_maps(ident_path);
             is_sound = take(maps, outcome.diagnostics) && is_sound;
             made->maps = std::move(maps.maps);

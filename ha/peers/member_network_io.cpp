@@ -6,6 +6,7 @@
 #include "ha/client/address_source_io.hpp"
 #include "ha/peers/member_settings.hpp"
 #include "ha/peers/peer_connection_io.hpp"
+#include "protocol/byte_reader.hpp"
 
 #include <fmt/format.h>
 
@@ -46,11 +47,6 @@ member_handshake::nonce fresh_nonce()
 // A sealed text that begins so is no message of the consensus, which begins with another byte.
 constexpr char settings_mark = 's';
 constexpr char words_mark = 'w';
-
-std::string_view text_from(std::span<const std::byte> bytes)
-{
-    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
 
 struct remote_end {
     std::string host;  // numeric; empty: it has gone already
@@ -250,7 +246,7 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line
     line->say(settings_mark + settings_);
     const auto first = co_await line->receive();
     if (!first) co_return false;
-    const auto its = text_from(*first);
+    const auto its = protocol::as_text(*first);
     if (!its.starts_with(settings_mark)) {
         line->refuse("remote node did not send its settings first");
         co_return false;
@@ -378,7 +374,8 @@ runtime::awaitable<void> member_network::listen_to(const peer& from, line_ptr li
 /// `bytes` are what this member has sent, and nobody else.
 void member_network::take(const peer& from, std::span<const std::byte> bytes)
 {
-    if (text_from(bytes).starts_with(words_mark)) return hear_(from.id, text_from(bytes).substr(1));
+    if (protocol::as_text(bytes).starts_with(words_mark))
+        return hear_(from.id, protocol::as_text(bytes).substr(1));
     auto message = decode_member_message(bytes);
     if (message.has_error()) {
         complain(fmt::format("ignoring message from watchdog node {}: {}", from.id,

@@ -20,16 +20,12 @@ namespace pgtorii::ha {
 namespace {
 
 using runtime::descriptor;
+using runtime::last_error;
 
 /// The kernel never sends more in one datagram to who takes this much.
 constexpr std::size_t datagram_bytes_max = 32 * 1024;
 /// A request has a socket of its own, so that no other answer can come.
 constexpr std::uint32_t sequence = 1;
-
-error_code last_error()
-{
-    return {errno, boost::system::system_category()};
-}
 
 /// The kernel has made its answer before send() returns: nothing is waited for.
 result<std::vector<held_address>> ask_kernel(const octets& request)
