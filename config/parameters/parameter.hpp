@@ -42,6 +42,7 @@ struct word {
     std::string_view text;
     std::int64_t number;
     bool is_alias = false;
+    bool is_refused = false;  ///< Parsed only so that a cross-check can say why it is refused.
 };
 
 inline constexpr std::int64_t int_max = std::numeric_limits<std::int32_t>::max();

@@ -21,7 +21,8 @@ std::string limits_of(const parameter& row)
     if (row.kind == kind::word || !row.words.empty()) {
         std::string list;
         for (const auto& each : row.words) {
-            if (!each.is_alias) list += fmt::format("{}{}", list.empty() ? "" : ", ", each.text);
+            if (!each.is_alias && !each.is_refused)
+                list += fmt::format("{}{}", list.empty() ? "" : ", ", each.text);
         }
         return fmt::format(" Values: {}.", list);
     }

@@ -17,6 +17,12 @@ constexpr word named(std::string_view text, Enum number, bool is_alias = false)
     return {text, static_cast<std::int64_t>(number), is_alias};
 }
 
+constexpr word refused(word of)
+{
+    of.is_refused = true;
+    return of;
+}
+
 // Pgpool-II prints "debug" for debug2, so the alias stands first.
 inline constexpr word message_levels[] = {
     named("debug5", message_level::debug5),   named("debug4", message_level::debug4),
@@ -29,11 +35,11 @@ inline constexpr word message_levels[] = {
 };
 inline constexpr word clustering_modes[] = {
     named("streaming_replication", clustering_mode::streaming_replication),
-    named("native_replication", clustering_mode::native_replication),
+    refused(named("native_replication", clustering_mode::native_replication)),
     named("logical_replication", clustering_mode::logical_replication),
     named("slony", clustering_mode::logical_replication, true),
     named("raw", clustering_mode::raw),
-    named("snapshot_isolation", clustering_mode::snapshot_isolation),
+    refused(named("snapshot_isolation", clustering_mode::snapshot_isolation)),
 };
 inline constexpr word management_modes[] = {
     named("static", management_mode::static_),
