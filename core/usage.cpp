@@ -35,7 +35,7 @@ constexpr option_row options[] = {
      "key for encrypted passwords ($PGPOOLKEYFILE, pool_key, ~/.pgpoolkey)", ""},
     {'n', "dont-detach", nullptr, "stay in the foreground, log to standard error", ""},
     {'D', "discard-status", nullptr, "discard the saved node status", ""},
-    {'C', "clear-oidmaps", nullptr, "clear the query cache's table maps (memcached only)", ""},
+    {'C', "clear-oidmaps", nullptr, "accepted; the query cache always starts empty", ""},
     {'d', "debug", nullptr, "log debug messages", ""},
     {'x', "debug-assertions", nullptr, "accepted; internal checks are always on", ""},
     {'m', "mode", "MODE", "shutdown mode: smart (default), fast or immediate", ""},
