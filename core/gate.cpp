@@ -1,5 +1,6 @@
 #include "core/gate.hpp"
 
+#include "core/base/counted.hpp"
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
@@ -289,8 +290,8 @@ awaitable<> gate::finish_sessions()
     runtime::timer pause{control_.get_executor()};
     while (session_count() > 0 && *stopping_ == stop_mode::draining) {
         if (clock::now() >= limit) {
-            log(config::message_level::log,
-                fmt::format("terminating {} sessions after shutdown_timeout", session_count()));
+            log(config::message_level::log, fmt::format("terminating {} after shutdown_timeout",
+                                                        counted(session_count(), "session")));
             co_return;
         }
         pause.expires_after(smart_look_period / 5);

@@ -1,6 +1,7 @@
 #include "admin/route/route_report.hpp"
 
 #include "config/text/text.hpp"
+#include "core/base/counted.hpp"
 #include "routing/literal_key.hpp"
 
 #include <fmt/format.h>
@@ -43,12 +44,6 @@ std::string verdict_json(const verdict& what)
                        json_quoted(routing::name_of(what.why.target)), nodes,
                        json_quoted(routing::name_of(what.why.reason)),
                        json_quoted(routing::text_of(what.why.reason)));
-}
-
-/// "1 statement", "2 statements".
-std::string counted(std::uint64_t count, std::string_view what)
-{
-    return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
 }
 
 /// What is one text in the list of differences: its literals don't count.

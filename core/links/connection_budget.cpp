@@ -1,5 +1,6 @@
 #include "core/links/connection_budget.hpp"
 
+#include "core/base/counted.hpp"
 #include "core/links/link_pool.hpp"
 
 #include <fmt/format.h>
@@ -71,8 +72,8 @@ std::optional<budget_shortage> find_budget_shortage(const config::settings& sett
     const auto wanted = (is_listed ? *listed : link_count) + own_count;
     if (wanted <= node.connection_count_max) return std::nullopt;
     budget_shortage found;
-    found.message = fmt::format("node {} accepts {} connections, but pgtorii may open up to {}",
-                                node.id, node.connection_count_max, wanted);
+    found.message = fmt::format("node {} accepts {}, but pgtorii may open up to {}", node.id,
+                                counted(node.connection_count_max, "connection"), wanted);
     const auto of_clients =
         is_listed ? fmt::format("node_connection_limit_list allows {} for clients", *listed)
                   : fmt::format("num_init_children * max_pool = {} * {} = {} for clients",
@@ -81,8 +82,8 @@ std::optional<budget_shortage> find_budget_shortage(const config::settings& sett
                                "its reserved connections is {}.",
                                of_clients, own_count, node.connection_count_max);
     if (settings.max_client_connections > 0) {
-        found.detail += fmt::format(" At most {} clients may connect (max_client_connections).",
-                                    settings.max_client_connections);
+        found.detail += fmt::format(" At most {} may connect (max_client_connections).",
+                                    counted(settings.max_client_connections, "client"));
     }
     found.hint =
         is_listed

@@ -75,7 +75,7 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now)
         if (!self.is_there(each, now)) absent.push_back(each.id);
         const auto trouble =
             trouble_of(each, state_of(each, self, now), [](int) { return std::string{}; });
-        text += fmt::format("; node {}: {}", each.id, trouble);
+        text += fmt::format("; watchdog node {}: {}", each.id, trouble);
     }
     if (absent.empty()) return text;
     return fmt::format("{}. Start watchdog node {}. If a node is permanently gone, remove its "

@@ -49,7 +49,7 @@ def test_a_waiting_client_is_told_which_limit_it_waits_for(cluster):
     for settings, whose, parameter in (
             ({"num_init_children": 2, "max_pool": 3}, "2 server connections for this user, database and",
              "num_init_children"),
-            ({"user_connection_limit_list": "postgres:1"}, "1 server connections for this user ",
+            ({"user_connection_limit_list": "postgres:1"}, "1 server connection for this user ",
              "user_connection_limit_list"),
             ({"database_connection_limit_list": "postgres:2"}, "2 server connections for this database ",
              "database_connection_limit_list"),
@@ -59,7 +59,7 @@ def test_a_waiting_client_is_told_which_limit_it_waits_for(cluster):
             holders = [busy(gate) for _ in range(int(whose[0]))]
             with gate.wire() as waiting:
                 told = waiting.send(wire.query("SELECT 1")).read().fields()
-                assert told["D"].startswith(f"All {whose}"), told
+                assert told["D"].startswith(f"The limit of {whose}"), told
                 assert told["H"] == f"The limit is set by {parameter}."
             for each in holders:
                 each.close()

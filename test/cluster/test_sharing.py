@@ -1163,7 +1163,7 @@ def test_who_would_wait_behind_too_many_is_told(cluster):
             refused = waiting.pop(select.select(list(waiting), [], [], harness.WAIT_LIMIT)[0][0])
             told = refused.answer().error
             assert (told["C"], told["D"]) == (
-                "53300", "1 clients are waiting for a server connection (query_wait_queue_max).")
+                "53300", "The queue for server connections is full with 1 client (query_wait_queue_max).")
             first.query("COMMIT")
             (patient,) = waiting.values()
             assert patient.answer().one == "2" and refused.query("SELECT 2").one == "2"

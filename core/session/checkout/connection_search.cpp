@@ -1,5 +1,6 @@
 #include "core/session/checkout/connection_search.hpp"
 
+#include "core/base/counted.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/state_replay.hpp"
@@ -260,8 +261,8 @@ bool has_taken_slot(client& client, lease::turn_outcome outcome)
          .detail =
              outcome == lease::turn_outcome::refused
                  ? fmt::format(
-                       "{} clients are waiting for a server connection (query_wait_queue_max).",
-                       settings.query_wait_queue_max)
+                       "The queue for server connections is full with {} (query_wait_queue_max).",
+                       counted(settings.query_wait_queue_max, "client"))
                  : fmt::format("No server connection became free within {} s.",
                                settings.query_wait_timeout.count())});
     return false;

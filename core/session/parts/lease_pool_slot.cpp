@@ -2,6 +2,7 @@
 
 #include "core/session/parts/lease.hpp"
 
+#include "core/base/counted.hpp"
 #include "core/session/worker/cluster_context.hpp"
 
 #include <algorithm>
@@ -50,9 +51,9 @@ void lease::tell_of_wait()
         config::message_level::notice,
         {.sqlstate = "53300",
          .message = "waiting for a server connection",
-         .detail = fmt::format(
-             "All {} server connections{} are in use, and {} clients are ahead in the queue.",
-             bound.count, words.whose, pool.count_ahead_of(*waiting_)),
+         .detail = fmt::format("The limit of {}{} is reached, with {} ahead in the queue.",
+                               counted(bound.count, "server connection"), words.whose,
+                               counted(pool.count_ahead_of(*waiting_), "client")),
          .hint = std::string{words.hint}});
 }
 

@@ -2,6 +2,7 @@
 
 #include "core/session/startup/client_login.hpp"
 
+#include "core/base/counted.hpp"
 #include "core/links/connection_budget.hpp"
 #include "core/runtime/tls_stream.hpp"
 
@@ -102,8 +103,8 @@ bool client_login::take_place(const protocol::startup_result& asked)
                                                  : "sorry, too many clients already"};
     client_.log(
         config::message_level::log, full.message,
-        fmt::format("at most {} clients may connect{}; user={} database={} host={} port={}",
-                    limits.client_count,
+        fmt::format("at most {} may connect{}; user={} database={} host={} port={}",
+                    counted(limits.client_count, "client"),
                     limits.is_reserved ? " (num_init_children minus reserved_connections)" : "",
                     asked.user, asked.database, client_.peer_name(), client_.peer_port));
     client_.send_fatal(full);
