@@ -2,6 +2,8 @@
 
 #include "core/session/worker/cluster_context.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <utility>

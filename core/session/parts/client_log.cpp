@@ -7,6 +7,8 @@
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 namespace pgtorii::core {
