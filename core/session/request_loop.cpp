@@ -3,6 +3,7 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/checkout.hpp"
+#include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/state_check.hpp"
@@ -69,7 +70,13 @@ task<bool> serve_request(session_state& session, unit what)
     if (result.is_pending()) {
         work.way.reason = route.choice.reason;
         link = check_out_at_once(session, what, route);
-        if (!link) link = co_await check_out(session, what, route);
+        // On a full pool every request queues. Waiting here saves it the frame of check_out().
+        bool has_slot = link || session.lease.has_turn();
+        if (!has_slot) {
+            has_slot = has_taken_slot(client, co_await session.lease.take_turn(true));
+            if (has_slot) link = check_out_after_queue(session, what, route);
+        }
+        if (has_slot && !link) link = co_await check_out(session, what, route);
         if (!link || client.is_over()) result.take(refuse_request(session, what));
     }
 

@@ -71,17 +71,17 @@ server_link* check_out_at_once(connection_parts session, const unit& what, const
     return has_moved(session.client(), session.transaction(), lease, route, *link) ? nullptr : link;
 }
 
+server_link* check_out_after_queue(connection_parts session, const unit& what,
+                                   const unit_route& route)
+{
+    session.work().way.plain_read = nullptr;  // the view may have changed during the wait
+    if (session.client().is_over() || session.client().wants_cancel) return nullptr;
+    return check_out_at_once(session, what, route);
+}
+
 task<server_link*> check_out(connection_parts session, const unit& what, unit_route& route)
 {
     auto& client = session.client();
-    // Most requests wait for no more than a pool slot, which comes with a connection that is ready.
-    if (!session.lease().has_turn()) {
-        if (!has_taken_slot(client, co_await session.lease().take_turn(true))) co_return nullptr;
-        session.work().way.plain_read = nullptr;  // the view may have changed during the wait
-        if (!client.is_over() && !client.wants_cancel) {
-            if (auto* const link = check_out_at_once(session, what, route)) co_return link;
-        }
-    }
     for (;;) {
         auto* const link = co_await check_out_link(session, route);
         if (!link || client.is_over()) co_return nullptr;

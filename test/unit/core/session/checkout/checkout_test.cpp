@@ -20,6 +20,14 @@ TEST_CASE_METHOD(stage_fixture,
     CHECK(check_out_at_once(session, request, chosen) == link);
 }
 
+TEST_CASE_METHOD(stage_fixture, "A request that was canceled in the queue gets no connection")
+{
+    const auto& link = check_out(query(a_read));
+    CHECK(check_out_after_queue(session, request, chosen) == &link);
+    session.client.wants_cancel = true;
+    CHECK_FALSE(check_out_after_queue(session, request, chosen));
+}
+
 TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it serves a read")
 {
     serve("SET work_mem = '8MB'", completed("SET"));
