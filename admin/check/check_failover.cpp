@@ -80,8 +80,17 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
                                 fmt::format("no standby will be promoted automatically: the "
                                             "synchronous standby \"{}\" is not a backend",
                                             record.sync.externals.front().name),
-                                "Set backend_application_nameN to the name of each standby, or "
+                                "Set backend_application_nameN to the name of each node, or "
                                 "change synchronous_standby_names."));
+    }
+    if (const auto name = ha::assumed_name_of(record, seen, *primary); !name.empty()) {
+        found.push_back(
+            finding(severity::warning, place_of(primary->config),
+                    fmt::format("\"{}\" in synchronous_standby_names is assumed to be this node; "
+                                "if it is another server, a failover can lose commits",
+                                name),
+                    fmt::format("Set backend_application_name{} to the name of this node.",
+                                primary->id())));
     }
     for (const auto& each : seen.servers) {
         if (each.is_standby()) check_candidate(seen, *primary, each, found);

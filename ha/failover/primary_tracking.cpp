@@ -258,7 +258,7 @@ void failover_machine::warn_of_external_standbys()
         fmt::format("synchronous standby \"{}\" is not a backend",
                     std::ranges::find_if(externals, is_current)->name),
         "It may be the only standby that has a commit, so no standby is promoted automatically.",
-        "Set backend_application_nameN to the name of each standby, or change "
+        "Set backend_application_nameN to the name of each node, or change "
         "synchronous_standby_names.");
 }
 

@@ -67,6 +67,19 @@ unexplained_receivers explain_receivers(const cluster_record& record, const clus
     return found;
 }
 
+/// The listed names that no backend is known to have.
+name_list unowned_names(const cluster_record& record, const cluster_evidence& seen,
+                        const standby_names& listed)
+{
+    auto unowned = listed.names;
+    std::erase(unowned, "*");
+    for (const auto& each : seen.servers) {
+        std::erase(unowned, standby_name_of(record, each));
+        std::erase(unowned, normalized_name(each.config.application_name));
+    }
+    return unowned;
+}
+
 /// Standbys that are connected or listed by name, and are no backend.
 name_list external_names(const cluster_record& record, const cluster_evidence& seen,
                          const server_evidence& primary, const standby_names& listed)
@@ -80,14 +93,10 @@ name_list external_names(const cluster_record& record, const cluster_evidence& s
     names.resize(std::min(names.size(), static_cast<std::size_t>(surplus)));
 
     // A listed standby may connect and confirm a commit between two probes.
-    auto unowned = listed.names;
-    std::erase(unowned, "*");
+    const auto unowned = unowned_names(record, seen, listed);
     std::size_t unknown_count = 0;
     for (const auto& each : seen.servers) {
-        const auto name = standby_name_of(record, each);
-        if (each.config.is_configured && name.empty()) ++unknown_count;
-        std::erase(unowned, name);
-        std::erase(unowned, normalized_name(each.config.application_name));
+        if (each.config.is_configured && standby_name_of(record, each).empty()) ++unknown_count;
     }
     for (const auto& name : unowned) {
         if (names.size() + unknown_count < unowned.size() && std::ranges::count(names, name) == 0)
@@ -184,6 +193,16 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
     sync.is_optional = primary.facts.commits_locally;
     track_members(record, seen, primary, listed);
     track_externals(record, seen, primary, listed);
+}
+
+std::string assumed_name_of(const cluster_record& record, const cluster_evidence& seen,
+                            const server_evidence& primary)
+{
+    if (!standby_name_of(record, primary).empty()) return {};
+    auto names = unowned_names(record, seen, parse_standby_names(record.sync.setting));
+    for (const auto& each : receiver_names(primary.facts)) std::erase(names, each);
+    for (const auto& each : record.sync.externals) std::erase(names, each.name);
+    return names.empty() ? std::string{} : names.front();
 }
 
 std::uint64_t confirmed_position(const cluster_record& record, const cluster_evidence& seen,

@@ -15,6 +15,12 @@ namespace pgtorii::ha {
 void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
                            const server_evidence& primary);
 
+/// Returns a listed name that the guard ignores because it may be the primary's own, which is not
+/// known; empty if there is none. Many clusters list all servers, and could otherwise not fail
+/// over.
+std::string assumed_name_of(const cluster_record& record, const cluster_evidence& seen,
+                            const server_evidence& primary);
+
 /// Returns the position that enough synchronous standbys are known to have replayed.
 std::uint64_t confirmed_position(const cluster_record& record, const cluster_evidence& seen,
                                  const server_evidence& primary);
