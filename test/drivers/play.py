@@ -12,8 +12,8 @@ import subprocess
 from pathlib import Path
 
 import harness
+import npm
 from gate import Gate
-from run import Skip
 
 PROGRAMS = Path(__file__).parent / "programs"
 PROGRAM_LIMIT = 60  # seconds
@@ -114,20 +114,8 @@ def compile_java(program: str) -> str:
 
 def fetch_node_program(program: str) -> Path:
     """A copy of it beside the packages that it needs."""
-    if not works("node", "--version") or not works("npm", "--version"):
-        raise Skip("there is no node or no npm")
-    directory = harness.make_directory()
-    shutil.copy(PROGRAMS / program, directory)  # node looks for packages beside the program
-    try:
-        fetched = subprocess.run(["npm", "install", "--no-audit", "--no-fund", "--no-save", "--ignore-scripts",
-                                  *NODE_PACKAGES],
-                                 cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
-                                 timeout=60)
-    except subprocess.TimeoutExpired:
-        raise Skip("npm's registry does not answer") from None
-    if fetched.returncode:
-        print(fetched.stderr[-2000:])
-        raise Skip("npm could not fetch the packages")
+    directory = npm.install(NODE_PACKAGES)
+    shutil.copy(PROGRAMS / program, directory)
     return directory / program
 
 

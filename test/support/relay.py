@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import threading
+from collections.abc import Callable
 
 import harness
 
@@ -33,6 +34,10 @@ class Relay:
     def cut(self) -> None:
         self._is_cut.set()
 
+    def make_observer(self) -> Callable[[bytes], None] | None:
+        """A subclass may return a function that is called with the data that a new client sends."""
+        return None
+
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
             while True:
@@ -46,15 +51,17 @@ class Relay:
                     near.close()
                     continue
                 self._sockets.append(far)
-                for one, other in ((near, far), (far, near)):
+                for one, other, observer in ((near, far, self.make_observer()), (far, near, None)):
                     one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    threading.Thread(target=self._hand_on, args=(one, other), daemon=True).start()
+                    threading.Thread(target=self._hand_on, args=(one, other, observer), daemon=True).start()
 
-    def _hand_on(self, one: socket.socket, other: socket.socket) -> None:
+    def _hand_on(self, one: socket.socket, other: socket.socket, observer: Callable[[bytes], None] | None) -> None:
         with contextlib.suppress(OSError):
             while data := one.recv(CHUNK):
                 if self._is_cut.is_set():
                     return
+                if observer:
+                    observer(data)
                 other.sendall(data)
             if not self._is_cut.is_set():
                 other.shutdown(socket.SHUT_WR)
