@@ -243,6 +243,17 @@ message_buffer& message_buffer::negotiate_protocol_version(std::uint16_t minor,
     return *this;
 }
 
+message_buffer& message_buffer::notification_response(std::uint32_t sender,
+                                                      std::string_view channel,
+                                                      std::string_view payload)
+{
+    const frame message{*this, 'A'};
+    put_uint32(sender);
+    put_string(channel);
+    put_string(payload);
+    return *this;
+}
+
 message_buffer& message_buffer::command_complete(std::string_view tag)
 {
     const frame message(*this, 'C');

@@ -54,6 +54,8 @@ public:
     /// carries the full version number, as PostgreSQL's does.
     message_buffer& negotiate_protocol_version(std::uint16_t minor,
                                                std::span<const std::string> options);
+    message_buffer& notification_response(std::uint32_t sender, std::string_view channel,
+                                          std::string_view payload);
     message_buffer& command_complete(std::string_view tag);
     /// All columns are text.
     /// `types`: OIDs, one for each column; none at all: they are texts.

@@ -17,7 +17,7 @@ CONFIG = stack("config", "text parameters load auth pgbouncer")
 HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni failover")
 SESSION = [*stack("core/session", "worker parts startup read analyze route cache replies failure checkout local send "
                                   "relay finish"), "core/session"]
-CORE = [*stack("core", "state login links catalog cache"), *SESSION, "core/cluster", "core"]
+CORE = [*stack("core", "state login links notify catalog cache"), *SESSION, "core/cluster", "core"]
 ADMIN = [*stack("admin", "server show metrics pcp rest cli pcp_client route check init"), "admin"]
 BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, "routing"]
 # Each group, and what it may include besides core/base. Within a group a folder may include those before it.

@@ -114,6 +114,8 @@ std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
         .recall_idle = [this] { recall_idle(); },
         .leave_database = [this](const std::string& name) { leave_database(name); }};
     auto made = std::make_unique<cluster_context>(home, pool_, std::move(shared), view_);
+    if (!notifications_) notifications_ = &made->host_notifications();
+    made->notifications = notifications_;
     contexts_.push_back(made.get());
     return made;
 }
@@ -188,6 +190,7 @@ ha::cluster_view_ptr cluster::allowed_view()
 void cluster::publish_view()
 {
     const auto view = allowed_view();
+    if (!publish_to_listeners(view)) return;
     bool is_other_server = false;  // at the primary's address
     for (const auto& node : view->nodes) {
         const auto id = static_cast<std::size_t>(node.id);

@@ -115,6 +115,9 @@ private:
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
     runtime::awaitable<> settle();
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
+    runtime::awaitable<> drain_listeners();
+    runtime::awaitable<> wait_for_listeners();
+    bool publish_to_listeners(const ha::cluster_view_ptr& view);
     void publish_paused(std::set<std::string> names);
     bool is_paused(const std::string& database) const
     {
@@ -141,7 +144,10 @@ private:
     ha::cluster_view_ptr view_;
     std::uint64_t view_count_ = 0;  // of views that the watchdog has restricted
     paused_databases paused_;
-    std::vector<cluster_context*> contexts_;  // by worker
+    std::vector<cluster_context*> contexts_;     // by worker
+    notification_hub* notifications_ = nullptr;  // owned by the first context
+    enum class listener_move : std::uint8_t { none, due, running };
+    listener_move listener_move_ = listener_move::none;
     std::unique_ptr<ha::monitor> monitor_;
     std::unique_ptr<ha::failover> failover_;
     std::unique_ptr<ha::recovery> recovery_;

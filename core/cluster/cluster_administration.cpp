@@ -237,7 +237,9 @@ awaitable<ha::outcome> cluster::promote(int node, std::chrono::milliseconds unti
     const ha::proposal wanted{.what = ha::proposal::kind::promote,
                               .node = node,
                               .is_forced = until_left == forced_promotion_limit};
-    co_return co_await decide(wanted);
+    auto refused = co_await decide(wanted);
+    co_await wait_for_listeners();  // until then the sessions have no primary
+    co_return refused;
 }
 
 /// Waits, in a switchover, until no session is bound to the node. Returns why not, or an empty
@@ -245,13 +247,17 @@ awaitable<ha::outcome> cluster::promote(int node, std::chrono::milliseconds unti
 /// before it is asked for its sessions.
 awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
+    co_await wait_for_listeners();  // an earlier switchover may be holding the view back
     const auto until = clock::now() + limit;
     runtime::timer pause{process_.control.get_executor()};
     for (;;) {
         const auto everybody = co_await take_census();
         if (!everybody) co_return "could not collect the session list";
         const auto found = std::ranges::find(everybody->sessions, node, &session_facts::bound_node);
-        if (found == everybody->sessions.end()) co_return "";
+        if (found == everybody->sessions.end()) {
+            co_await drain_listeners();
+            co_return "";
+        }
         on_each_context([node](cluster_context& context) {
             context.evict_idle_sessions(node, node_wait::transactions);
         });

@@ -1,6 +1,7 @@
 #include "core/session/client_session.hpp"
 
 #include "core/session/checkout/release.hpp"
+#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/console_client.hpp"
 #include "core/session/replication_client.hpp"
 #include "core/session/request_loop.hpp"
@@ -124,6 +125,7 @@ void client_session::end_service()
     auto& client = session_.client;
     auto& services = session_.home().services;
     session_.idle_time.end();
+    stop_listening(client, session_.lease);
     client.note_activity(session_activity::leaving);
     if (!client.is_gone) client.flush();
     client.is_served = false;
@@ -148,6 +150,8 @@ void client_session::evict_if_idle(int node, node_wait awaited)
     const auto* const link = session_.lease.link_to(node);
     if (limit.count() == 0 || !link || !session_.idle_time.is_now()) return;
     if (session_.home().loop.now() - session_.idle_time.since() < limit) return;
+    const auto* const listener = session_.lease.listener();
+    if (listener && listener->is_pin_brief && !session_.transaction.is_open()) return;
     const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
                                                             : facts_now().bound_node == node;
     if (holds_up) wake(event_evicted);

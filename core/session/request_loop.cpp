@@ -6,6 +6,7 @@
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/routing_waits.hpp"
+#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/finish/finish.hpp"
@@ -170,6 +171,12 @@ task<bool> begin_work(session_state& session, bool& is_over)
     auto& client = session.client;
     is_over = session.lease.has_news() && !handle_idle_events(session);
     if (is_over) return {};
+    if (session.lease.listener()) [[unlikely]] {
+        is_over = !deliver_notifications(client, session.lease);
+        if (is_over) return {};
+        review_listener_pin(session);
+        if (!client.is_over() && is_state_check_due(session)) return check_state(session);
+    }
     if (is_finished(session)) [[unlikely]] {
         client.is_ending = true;
         is_over = is_session_over(session);  // sends the FATAL error

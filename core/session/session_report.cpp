@@ -21,6 +21,8 @@ void report_pinning(report_parts session, session_facts& facts)
                                session.work().now.node() == session.transaction().unit_node();
         facts.bound_node =
             may_go_on ? session.transaction().unit_node() : session.work().now.node();
+        // State stays on the primary while a standby serves a read.
+        if (session.pinning().has_state()) facts.bound_node = session.pinning().state_node();
         facts.bound_by = "a statement";
     } else if (session.pinning().has_state() || session.pinning().is_pinned()) {
         facts.bound_node = session.pinning().has_state() ? session.pinning().state_node()

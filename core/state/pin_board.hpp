@@ -6,6 +6,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -37,9 +38,16 @@ public:
     /// The oldest first.
     std::vector<pin> all() const;
 
+    /// Describes the pins that fill at least half of a limit of `slot_count` pool slots, for the
+    /// log. An empty `user` or `database` matches all. Returns an empty string if there are fewer,
+    /// or within a minute of the last description.
+    std::string report_shortage(std::string_view user, std::string_view database,
+                                std::size_t slot_count, std::chrono::system_clock::time_point now);
+
 private:
     mutable std::mutex mutex_;
     std::map<session_key, pin> pins_;
+    std::chrono::system_clock::time_point reported_at_{};
 };
 
 }  // namespace pgtorii::core

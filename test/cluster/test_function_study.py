@@ -135,7 +135,8 @@ def test_what_a_function_leaves_at_last_is_found(cluster):
     calls += ["CALL leaving({})", "INSERT INTO watched VALUES ({})", "UPDATE parent SET n = {}",
               "UPDATE first SET n = {}"]
     for call in calls:
-        with sharing(cluster) as gate, gate.wire() as first, gate.wire() as second:
+        start = {"client_encoding": "LATIN1"} if "in_case" in call else {}  # so that its LISTEN pins
+        with sharing(cluster) as gate, gate.wire(**start) as first, gate.wire(**start) as second:
             assert stays_asked_about(cluster, first, call.format(0)), call
             assert not keeps_link(first, second, PRIMARY_PID), call
             assert not first.query(call.format(1)).error, call

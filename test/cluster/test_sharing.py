@@ -391,7 +391,7 @@ def keeps(cluster, *texts: str, **settings) -> bool:
 
 
 def test_what_keeps_a_session_on_its_link(cluster):
-    for text in ("CREATE TEMP TABLE own (i int)", "LISTEN news", "SELECT pg_advisory_lock(1)", "LOAD 'plpgsql'",
+    for text in ("CREATE TEMP TABLE own (i int)", "SELECT pg_advisory_lock(1)", "LOAD 'plpgsql'",
                  "DECLARE c CURSOR WITH HOLD FOR SELECT 1",
                  "SELECT set_config('work_mem', '7' || 'MB', false)",
                  "SELECT pg_advisory_lock(1), 1 / (length(name) - 3) FROM place",
@@ -685,7 +685,6 @@ def test_what_a_function_may_have_left(cluster):
 # A body of plpgsql, and what takes back what it leaves.
 LEAVING = (("PERFORM set_config('work_mem', '7MB', false)", "RESET work_mem"),
            ("CREATE TEMP TABLE own (i int)", "DROP TABLE own"),
-           ("LISTEN news", "UNLISTEN news"),
            ("PERFORM pg_advisory_lock(5)", "SELECT pg_advisory_unlock(5)"),
            ("EXECUTE 'PREPARE hidden AS SELECT 1'", "DEALLOCATE hidden"))
 
@@ -763,7 +762,7 @@ def test_a_pin_ends_with_its_cause(cluster):
                   ("DECLARE c CURSOR WITH HOLD FOR SELECT 1", "CLOSE c"),
                   ("SELECT set_config('work_mem', '7' || 'MB', false)", "RESET work_mem")):
         assert not keeps(cluster, *texts), texts
-    for texts in (("LISTEN news", "LISTEN more", "UNLISTEN news"),
+    for texts in (("SET client_encoding = LATIN1", "LISTEN news", "LISTEN more", "UNLISTEN news"),
                   ("CREATE TEMP TABLE own (i int)", "DROP VIEW IF EXISTS none"),
                   ("SELECT pg_advisory_lock(1)", "SELECT pg_advisory_lock(1)", "SELECT pg_advisory_unlock(1)")):
         assert keeps(cluster, *texts), texts

@@ -3,6 +3,8 @@
 #include "core/base/counted.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/release.hpp"
+#include "core/session/checkout/shared_channels.hpp"
+#include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/connection_loss.hpp"
@@ -202,6 +204,9 @@ struct link_search {
 task<bool> find_server(connection_parts session, unit_route& route, const link_search& search)
 {
     if (search.is_read && serve_elsewhere(session, route)) co_return true;
+    // A switchover would wait for the session's pin, and the session for the switchover.
+    if (session.lease().listener()) review_listener_pin(session);
+    if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
         session.client().send_refusal(search.why_not);
         co_return false;
@@ -249,6 +254,21 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
     return reroute(session, route, failed);
 }
 
+/// Closes a connection that did not take the session's channels. Returns as leave_unfit() does.
+bool leave_without_channels(connection_parts session, unit_route& route, server_link& link,
+                            link_search& search)
+{
+    const auto error = std::move(session.work().own.error);
+    const bool is_refused =
+        error && !link.is_spoiled && !is_bound(session.lease(), session.pinning());
+    link.is_spoiled = true;
+    if (session.client().is_over()) return false;
+    if (!is_refused) return leave_unfit(session, route, link, readiness_of_link::lost, search);
+    drop_link(session.client(), session.lease(), session.work(), link);
+    session.client().send_refusal(*error);
+    return false;
+}
+
 }  // namespace
 
 bool has_taken_slot(client& client, lease::turn_outcome outcome)
@@ -282,10 +302,12 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
         auto* link = lease.link_to(route.node);
+        // A listener's transaction is pinned, and cannot leave foreign names behind later.
+        const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
-            const auto outcome =
-                co_await lease.obtain(route.node, search.must_be_unused,
-                                      is_blind_to_names(session.transaction(), session.work()));
+            const auto outcome = co_await lease.obtain(
+                route.node, search.must_be_unused,
+                !is_final && is_blind_to_names(session.transaction(), session.work()));
             link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty()) search.why_not = outcome.error;
@@ -294,13 +316,19 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
                 continue;
             }
         }
-        if (shows_foreign_names(session, *link)) {
+        if (shows_foreign_names(session, *link) ||
+            (is_final && !link->custom_names.are_within(session.record().custom_names))) {
             link = co_await leave_names(session, *link);
             if (!link) continue;
         }
         const auto state = co_await replay_state(session, *link);
         if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
             drop_link(client, lease, session.work(), *link);
+            continue;
+        }
+        if (state == readiness_of_link::ready && must_reclaim_channels(session, route.node)) {
+            if (co_await reclaim_channels(session, *link)) continue;
+            if (!leave_without_channels(session, route, *link, search)) co_return nullptr;
             continue;
         }
         if (state == readiness_of_link::ready) {

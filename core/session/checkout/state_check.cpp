@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
@@ -157,8 +158,9 @@ bool has_foreign_statements(const server_link& link, std::string_view statements
 
 enum class finding : std::uint8_t {
     nothing,
-    locks,  ///< Or LISTEN, or cursors: they keep the link, and are no matter of reads elsewhere.
-    state,  ///< Settings, temporary tables or prepared statements that no record holds.
+    channels,  ///< Only LISTEN, which the listening connection can take over.
+    locks,     ///< Or cursors: they keep the link, and are no matter of reads elsewhere.
+    state,     ///< Settings, temporary tables or prepared statements that no record holds.
     no_answer,
 };
 
@@ -191,6 +193,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
             co_return finding::no_answer;
     }
     link.doubt = routing::doubt::none;
+    if (answer.found == "LISTEN") co_return finding::channels;
     co_return answer.found.empty() ? finding::nothing : finding::locks;
 }
 
@@ -199,7 +202,9 @@ task<finding> check_pin_causes(replay_parts session, server_link& link)
 {
     if (!co_await run_internal(session, link, state_query(session.pinning().traces(), {})))
         co_return finding::no_answer;
-    co_return parts_of(session.work().own.value).found.empty() ? finding::nothing : finding::state;
+    const auto found = parts_of(session.work().own.value).found;
+    if (found == "LISTEN") co_return finding::channels;
+    co_return found.empty() ? finding::nothing : finding::state;
 }
 
 /// With no link in doubt, the record says what names resolve to.
@@ -267,6 +272,7 @@ task<> check_session_state(check_parts session)
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
     auto worst = finding::nothing;
+    server_link* with_channels = nullptr;
     for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
         auto& link = *lease.links[i];
         if (link.settings_version != record.settings.version()) {
@@ -276,11 +282,16 @@ task<> check_session_state(check_parts session)
         }
         worst = std::max(worst, asks_all ? co_await check_all_state(session, link)
                                          : co_await check_pin_causes(session, link));
+        if (worst == finding::channels && !with_channels) with_channels = &link;
     }
     end_doubts(session);
-    if (worst != finding::nothing) co_return;
+    if (worst > finding::channels) co_return;
     for (std::size_t i = 0; i < lease.links.size(); ++i)
         co_await learn_names(session, *lease.links[i]);
+    if (with_channels) {
+        session.pinning().note_state("LISTEN", with_channels->node());
+        if (!co_await share_channels(session, *with_channels)) co_return;
+    }
     session.pinning().unpin();
     session.pinning().forget_state();
     session.doubts().has_temporary = false;

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
@@ -154,6 +155,7 @@ server_link* ready_link(connection_parts session, int node)
     if (is_left_in_transaction(session.transaction(), lease, *link) || !suits_names(session, *link))
         return nullptr;
     if (lacks_defaults(session.cluster(), *link)) return nullptr;
+    if (must_reclaim_channels(session, node)) return nullptr;
     if (work.facts &&
         !foreign_statements(session.record(), lease, work, *link, *work.facts).empty())
         return nullptr;

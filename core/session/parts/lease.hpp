@@ -6,6 +6,7 @@
 #include "core/links/server_link.hpp"
 #include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
+#include "core/session/parts/listener_state.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
@@ -184,6 +185,17 @@ public:
     void note_numbers_missed();
     void forget_numbers();
 
+    // LISTEN: checkout/shared_channels.cpp
+    /// Returns null unless a state check has found channels that the session still has.
+    listener_state* listener() { return seldom_ ? seldom_->listener.get() : nullptr; }
+    const listener_state* listener() const { return seldom_ ? seldom_->listener.get() : nullptr; }
+    listener_state& become_listener()
+    {
+        if (!listener()) seldom().listener = std::make_unique<listener_state>(client_.events);
+        return *listener();
+    }
+    void forget_listener() { seldom().listener.reset(); }
+
 private:
     /// Holds what most sessions never need.
     struct seldom_needed {
@@ -193,6 +205,7 @@ private:
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
         clock::time_point told_of_wait_at{};  // the last notice that the pool is exhausted
         clock::time_point held_since{};
+        std::unique_ptr<listener_state> listener;
     };
     seldom_needed& seldom()
     {

@@ -39,6 +39,23 @@ constexpr bound_words all_bound_words[] = {
      "The limit is set by node_connection_limit_list."},
 };
 
+/// Warns if pinned sessions are the reason for a long wait.
+void log_pinned_pool(const client& client, turn_bound bound)
+{
+    using kind = turn_bound::kind;
+    const bool is_pool = bound.what == kind::pool;
+    const auto detail = client.cluster().pins.report_shortage(
+        is_pool || bound.what == kind::user ? client.user() : "",
+        is_pool || bound.what == kind::database ? client.database() : "", bound.count,
+        std::chrono::system_clock::now());
+    if (detail.empty()) return;
+    client.write_log(
+        config::message_level::warning,
+        {.message = "clients are waiting for server connections held by pinned sessions",
+         .detail = detail,
+         .hint = "SHOW POOL_PINS lists the sessions."});
+}
+
 }  // namespace
 
 void lease::tell_of_wait()
@@ -46,6 +63,7 @@ void lease::tell_of_wait()
     seldom().told_of_wait_at = cluster_->loop.now();
     const auto& pool = cluster_->links;
     const auto bound = pool.bound_of(*waiting_);
+    if (shares_links()) log_pinned_pool(client_, bound);
     const auto& words = *std::ranges::find(all_bound_words, bound.what, &bound_words::what);
     client_.notify(
         config::message_level::notice,

@@ -302,8 +302,11 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     const bool is_ours = reply.what == protocol::verdict::swallow || work.repair.is_due();
     switch (type) {
     case 'D':
-        if (is_ours) note_internal_value(work, body);
-        return !is_ours;
+        if (!is_ours) return true;
+        note_internal_value(work, body);
+        if (auto* const listener = session.lease().listener(); listener && listener->rows)
+            listener->rows->push_back(work.own.value);
+        return false;
     case 'Z': {
         const auto status = protocol::read_ready_for_query(body);
         if (!status) return false;
@@ -344,7 +347,12 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
     case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(body);
-    case 'A': return on_notification(session.client(), work, link, body);
+    case 'A':
+        if (auto* const listener = session.lease().listener(); listener && listener->transfer) {
+            listener->transfer->add(protocol::as_text(body));
+            return false;
+        }
+        return on_notification(session.client(), work, link, body);
     case 'G':
         // COPY ... FROM STDIN: the client's data belongs to this unit; an extended one still needs
         // a Sync behind it.

@@ -2,6 +2,7 @@
 
 #include "core/cache/query_cache.hpp"
 #include "core/catalog/catalog_service.hpp"
+#include "core/notify/notification_hub.hpp"
 #include "core/session/worker/unfinished_writes.hpp"
 
 #include <utility>
@@ -25,6 +26,12 @@ cluster_context::cluster_context(session_home& home, link_pool& shared_links,
 }
 
 cluster_context::~cluster_context() = default;
+
+notification_hub& cluster_context::host_notifications()
+{
+    hosted_hub_ = std::make_unique<notification_hub>(*this, home_.services.calculations);
+    return *hosted_hub_;
+}
 
 void cluster_context::invalidate_results(std::string_view database)
 {

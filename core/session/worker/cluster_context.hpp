@@ -24,6 +24,7 @@
 namespace pgtorii::core {
 
 class catalog_service;
+class notification_hub;
 class unfinished_writes;
 
 /// What exists once for a cluster and is used by sessions of all workers. The objects outlive the
@@ -51,6 +52,8 @@ struct cluster_services {
     std::function<void()> recall_idle;
     /// Closes the idle connections to a database, for a statement that needs exclusive access.
     std::function<void(const std::string& database)> leave_database;
+    /// The listening connections. If null, LISTEN pins its session.
+    notification_hub* notifications = nullptr;
 };
 
 /// One worker's part of a cluster. Used on that worker only; the control thread posts to it. The
@@ -78,6 +81,9 @@ public:
     /// Invalidates the cached results of a database, also in memcached. Empty means all databases.
     void invalidate_results(std::string_view database);
 
+    /// Creates the cluster's notification hub on this worker.
+    notification_hub& host_notifications();
+
     void publish(settings_ptr new_settings);
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
     void publish(ha::cluster_view_ptr new_view);
@@ -92,6 +98,7 @@ private:
     session_home& home_;
     std::unique_ptr<catalog_service> catalog_;
     std::unique_ptr<unfinished_writes> unfinished_;
+    std::unique_ptr<notification_hub> hosted_hub_;
 };
 
 }  // namespace pgtorii::core

@@ -35,6 +35,7 @@ enum session_event : std::uint32_t {
     event_finish = 262144,   // the session is to end after its transaction
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
     event_stop = 1048576,    // with event_end: the process stops
+    event_notification = 2097152,
 };
 
 /// Tells what an administrator's command waits for on a node.

@@ -1,0 +1,267 @@
+#include "core/session/checkout/shared_channels.hpp"
+
+#include "core/notify/notification_hub.hpp"
+#include "core/session/parts/connections.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/session/route/router.hpp"
+#include "routing/verdict.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Reclaimed channels stay this long, so that a series of requests moves them only once.
+constexpr std::chrono::milliseconds reclaimed_time{20};
+constexpr std::chrono::seconds sharing_retry_time{5};
+constexpr std::chrono::seconds listening_wait_limit{30};
+/// PostgreSQL keeps channels in a list, so the cost of moving them is quadratic.
+constexpr std::size_t shared_channel_count_max = 1000;
+constexpr std::size_t delivery_bytes = 64 * 1024;
+
+/// Has no rows if the server converts the client's text, which the listening connection does not.
+constexpr std::string_view shareable_channels_sql =
+    "SELECT pg_catalog.pg_listening_channels() WHERE"
+    " pg_catalog.pg_client_encoding() OPERATOR(pg_catalog.=) pg_catalog.getdatabaseencoding() OR"
+    " pg_catalog.pg_client_encoding() OPERATOR(pg_catalog.=) 'SQL_ASCII'";
+
+/// The senders are other sessions, so none may appear with the client's process ID.
+void send_notifications(client& client, const std::vector<notification_ptr>& batch)
+{
+    for (const auto& each : batch) {
+        const auto sender = each->sender == client.pid ? each->sender ^ 1U : each->sender;
+        client.home.replies.notification_response(sender, each->channel, each->payload);
+        if (client.home.replies.size() >= delivery_bytes) client.send_replies();
+    }
+    client.send_replies();
+}
+
+/// Ends a session that would otherwise miss notifications.
+void terminate_listener(client& client, bool has_overflowed)
+{
+    if (client.is_over()) return;
+    protocol::pg_error error{.sqlstate = "57P01",
+                             .message =
+                                 "terminating connection because notifications may have been lost",
+                             .detail = "The server connection that served LISTEN has failed."};
+    if (has_overflowed) {
+        error = {.sqlstate = "54000",
+                 .message = "terminating connection because too many notifications are unread",
+                 .detail = fmt::format("The limit is {} MB for each client.",
+                                       subscription::queue_bytes_max / (1024 * 1024))};
+    }
+    client.write_log(
+        config::message_level::log,
+        {.message = error.message, .detail = error.detail, .sqlstate = error.sqlstate});
+    client.send_fatal(error);
+    client.is_ending = true;
+}
+
+void replace_subscription(const client& client, listener_state& listener, subscription_ptr next)
+{
+    if (auto old = std::exchange(listener.subscribed, std::move(next)))
+        client.cluster().notifications->unsubscribe(std::move(old));
+}
+
+/// Waits until the subscription has left the status `from`, or has received its marker.
+task<> wait_for_subscription(client& client, const subscription& awaited, subscription::status from)
+{
+    runtime::deadline limit{client.events, event_notification};
+    client.home.loop.arm(limit, listening_wait_limit);
+    while (awaited.state() == from && !awaited.has_marker() && !client.is_over() &&
+           !limit.has_passed()) {
+        client.note(co_await client.wait());
+        client.flush();
+    }
+}
+
+/// Returns the channels of `link`, or none if they cannot be shared.
+task<std::vector<std::string>> read_shareable_channels(query_parts session,
+                                                       listener_state& listener, server_link& link)
+{
+    listener.rows.emplace();
+    const bool is_read = co_await run_internal(session, link, shareable_channels_sql);
+    auto channels = *std::exchange(listener.rows, std::nullopt);
+    if (!is_read || channels.size() > shared_channel_count_max ||
+        std::ranges::count(channels, marker_channel()) > 0)
+        channels.clear();
+    co_return channels;
+}
+
+/// Runs `sql` and sends a marker in one transaction. Returns false unless the marker has come back
+/// on `link`; otherwise it also waits for the marker on the listening connection.
+task<bool> send_marker(query_parts session, listener_state& listener, server_link& link,
+                       std::string sql)
+{
+    listener.transfer = std::make_unique<channel_transfer>(listener.subscribed->expect_marker());
+    sql += listener.transfer->marker_statements();
+    if (!co_await run_internal(session, link, sql) || !listener.transfer->has_marker())
+        co_return false;
+    co_await wait_for_subscription(session.client(), *listener.subscribed,
+                                   subscription::status::active);
+    co_return true;
+}
+
+/// The client gets the notifications of `link` up to the marker, and the subscription's after it.
+task<bool> switch_to_subscription(check_parts session, listener_state& listener, server_link& link)
+{
+    auto& client = session.client();
+    const bool is_marked = co_await send_marker(session, listener, link, {});
+    const bool is_shared = is_marked && listener.subscribed->take_to_marker();
+    const auto sql = is_shared ? "UNLISTEN *" : channel_statement("UNLISTEN", marker_channel());
+    const bool is_clean = co_await run_internal(session, link, sql);
+    const auto received = std::move(listener.transfer);
+    send_notifications(client, received->before_marker());
+    if (!is_shared) send_notifications(client, received->after_marker());
+    if (received->has_gap() || (!is_shared && !is_clean))
+        terminate_listener(client, received->has_gap());
+    if (!is_clean) drop_link(client, session.lease(), session.work(), link);
+    co_return is_shared;
+}
+
+}  // namespace
+
+task<bool> share_channels(check_parts session, server_link& link)
+{
+    auto& client = session.client();
+    auto* const hub = session.cluster().notifications;
+    if (!hub || link.has_login_trigger) co_return false;
+    auto& listener = session.lease().become_listener();
+    if (listener.is_shared) {
+        // Code that was taken for a plain read has run LISTEN. Two sources would have no order.
+        terminate_listener(client, false);
+        co_return false;
+    }
+    listener.is_check_owed = listener.delay.is_armed();
+    if (listener.is_check_owed) co_return false;
+    listener.is_pin_brief = true;
+    auto channels = co_await read_shareable_channels(session, listener, link);
+    const bool is_shareable = !channels.empty();
+    if (is_shareable) {
+        const auto made = std::make_shared<subscription>(
+            client.pool, std::move(channels), [home = &client.home, id = client.id] {
+                home->loop.post([home, id] { home->wake(id, event_notification); });
+            });
+        hub->subscribe(made, link.node());
+        replace_subscription(client, listener, made);
+        co_await wait_for_subscription(client, *made, subscription::status::pending);
+        if (made->state() == subscription::status::active)
+            listener.is_shared = co_await switch_to_subscription(session, listener, link);
+    }
+    listener.is_pin_brief = false;
+    if (listener.is_shared) co_return true;
+    replace_subscription(client, listener, nullptr);
+    listener.is_check_owed = is_shareable;
+    client.home.loop.arm(listener.delay, sharing_retry_time);
+    co_return false;
+}
+
+bool may_use_channels(analysis_parts session)
+{
+    const auto is_unrelated = [&session](const routing::query_facts_ptr& facts) {
+        if (!facts || facts->is_multi()) return false;
+        const auto kind = facts->first().kind;
+        if (kind == routing::statement_kind::empty || kind == routing::statement_kind::show)
+            return true;
+        return facts->is_plain_read &&
+               (!routing::needs_catalog(*facts) ||
+                routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
+    };
+    const auto& work = session.work();
+    if (!work.way.has_end) return true;
+    if (work.items.empty()) return !is_unrelated(work.facts);
+    return !std::ranges::all_of(work.items, [&](const unit_item& item) {
+        return item.type == 'S' || item.type == 'C' ||
+               (item.statement && is_unrelated(item.statement->facts));
+    });
+}
+
+/// The client gets the subscription's notifications up to the marker, and those of `link` after it.
+task<bool> reclaim_channels(check_parts session, server_link& link)
+{
+    auto& client = session.client();
+    auto& pins = session.pinning();
+    auto& listener = *session.lease().listener();
+    auto& subscribed = *listener.subscribed;
+    // The pin comes before the first wait, so that a switchover waits for the move.
+    const bool was_pinned = pins.is_pinned();
+    const bool had_state = pins.has_state();
+    pins.pin("LISTEN", pinning::pin_end::audit, pinning::listening);
+    pins.note_state("LISTEN", link.node());
+
+    std::string sql;
+    for (const auto& each : subscribed.channels) sql += channel_statement("LISTEN", each);
+    bool is_moved = co_await send_marker(session, listener, link, std::move(sql));
+    const auto last = channel_statement("UNLISTEN", marker_channel());
+    if (is_moved) is_moved = co_await run_internal(session, link, last);
+    const auto received = std::move(listener.transfer);
+    const auto queued =
+        is_moved && !received->has_gap() ? subscribed.take_to_marker() : std::nullopt;
+    if (!queued) {
+        if (is_moved) {
+            terminate_listener(client, received->has_gap() ||
+                                           subscribed.state() == subscription::status::overflowed);
+        }
+        if (!had_state) pins.forget_state();
+        if (!was_pinned) pins.unpin();
+        co_return false;
+    }
+    subscribed.pause();
+    send_notifications(client, *queued);
+    send_notifications(client, received->after_marker());
+    listener.is_shared = false;
+    listener.is_check_owed = listener.is_pin_brief = true;
+    client.home.loop.arm(listener.delay, reclaimed_time);
+    if (!was_pinned) pins.note_asked();
+    co_return true;
+}
+
+void review_listener_pin(pin_parts session)
+{
+    auto& listener = *session.lease().listener();
+    auto& pins = session.pinning();
+    const auto& cluster = session.cluster();
+    if (listener.is_shared || session.transaction().is_open()) return;
+    if (!pins.is_pinned()) return stop_listening(session.client(), session.lease());
+    const bool is_wanted =
+        cluster.links.has_waiters() || cluster.paused || cluster.view->primary < 0;
+    if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
+    if (listener.delay.is_armed()) return;
+    if (std::exchange(listener.is_check_owed, false)) pins.note_doubt();
+    if (!pins.must_be_asked_about()) listener.is_pin_brief = false;
+}
+
+bool deliver_notifications(client& client, lease& lease)
+{
+    using enum subscription::status;
+    const auto& listener = *lease.listener();
+    if (!listener.is_shared || client.is_over() || lease.is_message_under_way()) return true;
+    const auto state = listener.subscribed->state();
+    if (state != overflowed) {
+        client.flush();
+        if (!client.output.is_empty()) return true;
+        const auto batch = listener.subscribed->take(delivery_bytes);
+        send_notifications(client, batch);
+        // The queue wakes the session only when it was empty.
+        if (!batch.empty()) client.events.yield(event_notification);
+        if (!batch.empty() || state == active) return true;
+    }
+    terminate_listener(client, state == overflowed);
+    return false;
+}
+
+void stop_listening(const client& client, lease& lease)
+{
+    auto* const listener = lease.listener();
+    if (!listener) return;
+    replace_subscription(client, *listener, nullptr);
+    lease.forget_listener();
+}
+
+}  // namespace pgtorii::core

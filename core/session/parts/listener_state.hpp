@@ -1,0 +1,31 @@
+#pragma once
+
+#include "core/notify/channel_transfer.hpp"
+#include "core/notify/subscription.hpp"
+#include "core/runtime/deadlines.hpp"
+#include "core/session/worker/hosted_session.hpp"
+
+namespace pgtorii::core {
+
+/// Holds the state of a session that has run LISTEN and shares server connections.
+///
+/// Invariant: the channels are either all shared, and served by the listening connection, or all on
+/// the session's connection to the primary, to which the session is then pinned.
+struct listener_state {
+    explicit listener_state(runtime::event_set& events) : delay(events, event_notification) {}
+
+    /// Is paused or null while the channels are not shared. A paused subscription keeps the
+    /// listening connection open for the return of the channels.
+    subscription_ptr subscribed;
+    /// Receives the notifications of the session's own connection while the channels move.
+    std::unique_ptr<channel_transfer> transfer;
+    /// Receives the rows of the internal query that lists the channels.
+    std::optional<std::vector<std::string>> rows;
+    /// While it is armed, the channels stay on the session's own connection.
+    runtime::deadline delay;
+    bool is_shared = false;
+    bool is_check_owed = false;  ///< A state check is due at the end of the delay.
+    bool is_pin_brief = false;   ///< The pin is for a request, not for a failure to share.
+};
+
+}  // namespace pgtorii::core
