@@ -183,6 +183,11 @@ void measure_cache()
         texts("SELECT abalance FROM pgbench_accounts WHERE aid = ", ";", 100'000);
     measure("cache and decide, 100,000 texts that differ in a literal", 100'000,
             [&](int i) { return session.route(by_literal[static_cast<std::size_t>(i)]); });
+    const auto by_comment =
+        texts("SELECT abalance FROM pgbench_accounts WHERE aid = 12345 /*traceparent='00-",
+              "-01'*/;", 100'000);
+    measure("cache and decide, 100,000 texts that differ in a comment", 100'000,
+            [&](int i) { return session.route(by_comment[static_cast<std::size_t>(i)]); });
     const auto by_name = texts("SELECT abalance FROM pgbench_accounts_", " WHERE aid = 1;", 1'000);
     measure("cache and decide, 1,000 texts that differ in a name", 100'000,
             [&](int i) { return session.route(by_name[static_cast<std::size_t>(i % 1'000)]); });

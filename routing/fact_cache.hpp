@@ -11,13 +11,14 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace pgtorii::routing {
 
 struct cache_limits {
-    std::size_t bytes_max = 16 * 1024 * 1024;   ///< Of the whole cache.
-    std::size_t text_bytes_max = 64 * 1024;     ///< Longer texts are analysed each time.
-    std::size_t key_text_bytes_max = 8 * 1024;  ///< Longer texts get no key without literals.
+    std::size_t bytes_max = 16 * 1024 * 1024;  ///< Of the whole cache.
+    std::size_t text_bytes_max = 64 * 1024;    ///< Longer texts are analysed each time.
+    std::size_t key_bytes_max = 8 * 1024;      ///< Of a key without literals.
 };
 
 /// What a session knows of how the server will read its texts.
@@ -27,9 +28,9 @@ struct text_rules {
         true;  ///< No byte of a multibyte character is ASCII: all but SJIS, BIG5, GBK, ...
 };
 
-/// Facts of texts, remembered: by the text without its literals where these don't matter, else by
-/// the exact text. One for each worker, used by its thread only. The answers are those of
-/// analyzer::analyze, whatever was asked before.
+/// Remembers the facts of texts, each under the most general key that determines them. One for each
+/// worker, used by its thread only. The answers are those of analyzer::analyze, whatever was asked
+/// before; only how often a long text lists one name may differ (repetition.hpp).
 class fact_cache {
 public:
     /// `seed` should be random for each process: clients choose the texts that are hashed.
@@ -40,8 +41,8 @@ public:
     query_facts_ptr find_or_analyze(std::string_view sql, const text_rules& rules);
 
     /// primary_routing_query_pattern_list after a start or reload; null or empty: none. Patterns
-    /// look at literals too, so with a list nothing is found but the exact text. Forgets what was
-    /// cached under other patterns.
+    /// see the whole text, with its literals and comments. Forgets what was cached under other
+    /// patterns.
     void set_query_patterns(std::shared_ptr<const config::pattern_list> patterns);
 
     struct counters {
@@ -53,24 +54,48 @@ public:
     std::size_t bytes() const { return known_.bytes(); }
 
 private:
-    query_facts_ptr analyze(std::string_view sql);
-    bool matches_pattern(std::string_view sql);
-
-    /// What was found by key lately, for texts that are like it.
+    /// From the most general to the most specific. All kinds share one table.
+    enum class key_kind : std::uint8_t {
+        without_literals,
+        without_comments,
+        comment_lengths,  // for several statements, whose facts hold offsets
+        exact,
+    };
+    struct table_key {
+        std::string_view text;
+        std::uint64_t hash = 0;
+    };
+    /// An entry that was found recently.
     struct known_shape {
         text_shape shape;
         query_facts_ptr facts;  // null: a free place
     };
-    void keep_shape(std::string_view sql, const query_facts_ptr& facts);
+    /// The patterns' result for a recent text.
+    struct known_match {
+        std::string text;  // empty: a free place
+        bool matches = false;
+    };
+
+    // `matches` is the result of matches_pattern() for the text, and a part of each of its keys.
+    table_key key_of(key_kind kind, std::string_view text, bool matches) const;
+    query_facts_ptr find_in_table(std::string_view sql, bool matches, known_shape& recent);
+    query_facts_ptr analyze(std::string_view sql, bool matches);
+    bool matches_pattern(std::string_view sql);
+    bool holds_for_literal_key(std::string_view sql, const query_facts& facts) const;
 
     cache_limits limits_;
+    analyze_limits bounds_;
     std::uint64_t seed_;
     analyzer analyzer_;
-    fact_table known_;  // by text, and by key; their hashes differ in the last bit
+    fact_table known_;
     std::shared_ptr<const config::pattern_list> patterns_;
-    std::array<known_shape, 128> shapes_;  // by shape_place
-    std::string key_;                      // borrowed by each call
-    std::string unquoted_;                 // likewise
+    std::array<known_shape, 256> shapes_;  // by shape_place
+    std::vector<known_match> matches_;     // by hash; empty without patterns
+    // Buffers that each call reuses.
+    std::string literal_key_;
+    std::string comment_key_;
+    std::string lengths_key_;
+    std::string unquoted_;
     counters counts_;
 };
 

@@ -22,27 +22,33 @@ token lexer::take(token_kind kind, std::size_t stop)
 {
     const token found{kind, sql_.substr(position_, stop - position_)};
     position_ = stop;
+    follows_escape_string_ = false;
     return found;
 }
 
 std::size_t comment_end(std::string_view sql, std::size_t at)
 {
     const auto start = sql.substr(std::min(at, sql.size()), 2);
-    if (start == "--") return std::min(sql.find_first_of("\r\n", at), sql.size());
+    if (start == "--") {
+        while (at < sql.size() && sql[at] != '\n' && sql[at] != '\r') ++at;
+        return at;
+    }
     if (start != "/*") return at;
-    std::size_t depth = 0;  // comments nest
-    for (std::size_t i = at; i + 1 < sql.size();) {
-        if (sql[i] == '/' && sql[i + 1] == '*') {
+    at += 2;
+    // Comments nest. Both delimiters have a star, which memchr() finds quickly.
+    for (std::size_t depth = 1; depth > 0;) {
+        const auto star = sql.find('*', at);
+        if (star == std::string_view::npos) return star;
+        const bool opens = star > at && sql[star - 1] == '/';
+        at = star + 1;
+        if (opens) {
             ++depth;
-            i += 2;
-        } else if (sql[i] == '*' && sql[i + 1] == '/') {
-            i += 2;
-            if (--depth == 0) return i;
-        } else {
-            ++i;
+        } else if (at < sql.size() && sql[at] == '/') {
+            --depth;
+            ++at;
         }
     }
-    return std::string_view::npos;
+    return at;
 }
 
 /// False: a comment without an end.
@@ -64,7 +70,11 @@ token lexer::quoted(token_kind kind, char quote, bool has_escapes)
     const std::string_view stop_bytes(stops, has_escapes ? 2 : 1);
     std::size_t i = sql_.find_first_of(stop_bytes, position_ + 1);
     while (i != std::string_view::npos) {
-        if (sql_[i] == quote && at(i + 1) != quote) return take(kind, i + 1);
+        if (sql_[i] == quote && at(i + 1) != quote) {
+            const auto found = take(kind, i + 1);
+            follows_escape_string_ = has_escapes;
+            return found;
+        }
         // Over the second of two quotes, or what a backslash escapes.
         i = sql_.find_first_of(stop_bytes, i + 2);
     }
@@ -162,14 +172,14 @@ token lexer::next()
     const char c = sql_[position_];
     if (is_word_start(c)) return word();
     if (is_digit(c) || (c == '.' && is_digit(at(position_ + 1)))) return number();
-    if (c == '\'') return quoted(token_kind::string, '\'', false);
+    if (c == '\'') return quoted(token_kind::string, '\'', follows_escape_string_);
     if (c == '"') return quoted(token_kind::quoted_word, '"', false);
     if (c == '$') return dollar();
     if (is_operator(c)) return operators();
     return take(token_kind::punctuation, position_ + 1);
 }
 
-void blank_comments(std::string& sql)
+void blank_comments(std::string& sql, char block_filler, char line_filler)
 {
     lexer tokens(sql);
     std::size_t at = 0;
@@ -180,7 +190,8 @@ void blank_comments(std::string& sql)
             is_end ? sql.size() : static_cast<std::size_t>(next.text.data() - sql.data());
         while (at < start) {
             const auto end = std::min(comment_end(sql, at), start);
-            std::fill(sql.data() + at, sql.data() + end, ' ');
+            std::fill(sql.data() + at, sql.data() + end,
+                      sql[at] == '/' ? block_filler : line_filler);
             at = std::max(end, at + 1);
         }
         if (is_end) return;

@@ -52,6 +52,7 @@ private:
     std::size_t position_ = 0;
     std::size_t signs_end_ = 0;
     bool has_comment_ = false;
+    bool follows_escape_string_ = false;  // the continuation of E'..' has escapes too
 };
 
 /// Where the comment that starts at `at` ends. Returns `at` if none starts there, npos if it has no
@@ -61,7 +62,7 @@ std::size_t comment_end(std::string_view sql, std::size_t at);
 /// Overwrites all comments with blanks, so that no offset changes. To PostgreSQL a comment is a
 /// blank; libpg_query makes a token of it, which parts words that its grammar reads as one
 /// (NOT IN, NULLS FIRST, WITH ORDINALITY, the parts of a string).
-void blank_comments(std::string& sql);
+void blank_comments(std::string& sql, char block_filler = ' ', char line_filler = ' ');
 
 constexpr bool is_blank(char c)
 {

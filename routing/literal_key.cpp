@@ -3,6 +3,7 @@
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <cstring>
@@ -54,6 +55,116 @@ constexpr bool is_plain(char c)
     return class_of(c) == byte_class::plain;
 }
 
+/// Excludes the vertical tab, which is white space only since PostgreSQL 16.
+constexpr bool is_plain_blank(char c)
+{
+    return is_blank(c) && is_plain(c);
+}
+
+/// Returns a zero byte beyond the end.
+char byte_at(std::string_view text, std::size_t at)
+{
+    return at < text.size() ? text[at] : '\0';
+}
+
+template <bool (*Test)(char)>
+std::size_t skip_while(std::string_view text, std::size_t at)
+{
+    while (at < text.size() && Test(text[at])) ++at;
+    return at;
+}
+
+constexpr std::size_t safe_digits = 9;  // fit 32 bits, whatever they are
+
+// Each of the following functions returns the length of a part at the start of `rest`, or zero if
+// that part is not there for certain.
+
+std::size_t number_length(std::string_view rest, char& mark)
+{
+    const auto digits = skip_while<is_digit>(rest, 0);
+    if (digits == 0) return 0;
+    auto stop = digits;
+    if (byte_at(rest, stop) == '.') stop = skip_while<is_digit>(rest, stop + 1);
+    if (lower_case(byte_at(rest, stop)) == 'e') {
+        ++stop;
+        if (byte_at(rest, stop) == '+' || byte_at(rest, stop) == '-') ++stop;
+        if (!is_digit(byte_at(rest, stop))) return 0;
+        stop = skip_while<is_digit>(rest, stop);
+    }
+    if (is_word_part(byte_at(rest, stop)) || byte_at(rest, stop) == '.') return 0;
+    bool is_integer = stop == digits;
+    if (is_integer && digits > safe_digits) {
+        // The lexer makes an integer of what fits 32 bits, whatever zeros stand in front.
+        if (rest[0] == '0') return 0;
+        is_integer = digits == 10 && rest.substr(0, digits) <= "2147483647";
+    }
+    mark = is_integer ? mark_integer : mark_number;
+    return stop;
+}
+
+/// Bytes beyond ASCII are fine here: the lexer skips them one by one.
+std::size_t string_length(std::string_view rest)
+{
+    if (!rest.starts_with('\'')) return 0;
+    for (std::size_t i = 1; i < rest.size() && rest[i] != '\\' && rest[i] != '\0'; ++i) {
+        if (rest[i] != '\'') continue;
+        // current_setting() of a server's setting has other facts than that of another name.
+        if (byte_at(rest, i + 1) != '\'')
+            return is_server_setting(rest.substr(1, i - 1)) ? 0 : i + 1;
+        ++i;
+    }
+    return 0;
+}
+
+std::size_t parameter_length(std::string_view rest)
+{
+    if (!rest.starts_with('$')) return 0;
+    const auto stop = skip_while<is_digit>(rest, 1);
+    return stop > 1 && stop <= 1 + safe_digits && !is_word_part(byte_at(rest, stop)) ? stop : 0;
+}
+
+std::size_t comment_length(std::string_view rest)
+{
+    const auto end = comment_end(rest, 0);
+    constexpr auto none = std::string_view::npos;
+    return end != none && rest.substr(0, end).find('\0') == none ? end : 0;
+}
+
+std::size_t list_item_length(std::string_view rest)
+{
+    if (rest.starts_with('\'')) return string_length(rest);
+    if (rest.starts_with('$')) return parameter_length(rest);
+    const std::size_t sign = rest.starts_with('-') ? 1 : 0;
+    char mark = 0;
+    const auto length = number_length(rest.substr(sign), mark);
+    return length == 0 ? 0 : sign + length;
+}
+
+/// Constants and parameters up to a closing parenthesis, either bare or all with the same cast
+/// ($1::uuid). The length excludes the last cast, which therefore stays in the key.
+std::size_t list_length(std::string_view rest, std::size_t& list_tokens)
+{
+    std::string_view first_cast;
+    std::size_t tokens = 0;
+    for (std::size_t at = 0;; at = skip_while<is_plain_blank>(rest, at + 1)) {
+        const auto end = at + list_item_length(rest.substr(at));
+        if (end == at) return 0;
+        const bool has_sign = rest[at] == '-';
+        const bool has_cast = rest.substr(end, 2) == "::" && is_word_start(byte_at(rest, end + 2));
+        const auto cast =
+            rest.substr(end, has_cast ? skip_while<is_word_part>(rest, end + 2) - end : 0);
+        if (at == 0) first_cast = cast;
+        // The grammar folds the sign into the number, except in -1::int, where it is an operator.
+        if (cast != first_cast || (has_sign && has_cast)) return 0;
+        tokens += 2U + (has_sign ? 1U : 0U) + (has_cast ? 3U : 0U);
+        at = skip_while<is_plain_blank>(rest, end + cast.size());
+        if (byte_at(rest, at) == ',') continue;
+        if (byte_at(rest, at) != ')') return 0;
+        list_tokens += tokens;
+        return end;
+    }
+}
+
 /// Steps over the text; every take_ function returns false for "refuse the whole text".
 class key_writer {
 public:
@@ -66,17 +177,25 @@ public:
     {
     }
 
-    bool write()
+    bool write(std::size_t bytes_max)
     {
         for (copy_plain(); at_ != end_; copy_plain()) {
-            if (!take()) return false;
+            if (size() > bytes_max || !take()) return false;
         }
-        return true;
+        return size() <= bytes_max && list_tokens_ <= list_tokens_max;
     }
-    char* out() const { return out_; }
+    std::size_t size() const { return static_cast<std::size_t>(out_ - start_); }
 
 private:
     char peek(std::ptrdiff_t ahead) const { return end_ - at_ > ahead ? at_[ahead] : '\0'; }
+    std::string_view rest() const { return {at_, end_}; }
+    bool replace(char mark, std::size_t length)
+    {
+        if (length == 0) return false;
+        at_ += length;
+        *out_++ = mark;
+        return true;
+    }
     void copy_to(const char* stop)
     {
         while (at_ != stop) *out_++ = *at_++;
@@ -111,17 +230,18 @@ private:
             break;
         case byte_class::digit:
             if (is_in_word()) break;
-            return take_number();
-        case byte_class::quote: return !is_prefixed() && take_string();
+            return replaces_list() || take_number();
+        case byte_class::quote: return replaces_list() || take_string();
         case byte_class::name_quote: return !is_prefixed() && take_name();
         case byte_class::dollar:
             if (is_in_word()) break;
-            return take_parameter();
+            return replaces_list() || take_parameter();
         case byte_class::dash:
-            if (peek(1) == '-') return false;
+            if (peek(1) == '-') return replace(mark_line_comment, comment_length(rest()));
+            if (replaces_list()) return true;
             break;
         case byte_class::slash:
-            if (peek(1) == '*') return false;
+            if (peek(1) == '*') return replace(mark_block_comment, comment_length(rest()));
             break;
         case byte_class::dot:
             if (is_digit(peek(1))) return false;
@@ -136,10 +256,10 @@ private:
     /// float(n) is one of two types, by n.
     bool is_float() const
     {
-        constexpr std::string_view rest = "loat";
-        for (std::size_t i = 0; i < rest.size(); ++i) {
+        constexpr std::string_view tail = "loat";
+        for (std::size_t i = 0; i < tail.size(); ++i) {
             // Lower case by one bit: what is no letter fails to compare.
-            if ((peek(static_cast<std::ptrdiff_t>(i) + 1) | 0x20) != rest[i]) return false;
+            if ((peek(static_cast<std::ptrdiff_t>(i) + 1) | 0x20) != tail[i]) return false;
         }
         return !is_in_word() && !is_word_part(peek(5));
     }
@@ -151,61 +271,40 @@ private:
         return at_ - begin_ >= 2 && at_[-1] == '&' && is_word_part(at_[-2]);
     }
 
+    /// Returns the part of the key before `end`, without its trailing blanks and comments.
+    std::string_view written_before(const char* end) const
+    {
+        const auto is_space = [](char c) {
+            return is_blank(c) || c == mark_block_comment || c == mark_line_comment;
+        };
+        while (end != start_ && is_space(end[-1])) --end;
+        return {start_, end};
+    }
+
+    /// Returns false, and changes nothing, unless an IN list starts here.
+    bool replaces_list()
+    {
+        auto before = written_before(out_);
+        if (!before.ends_with('(')) return false;
+        before = written_before(&before.back());
+        const auto length = before.size();
+        return length > 2 && equals_ignoring_case(before.substr(length - 2), "in") &&
+               !is_word_part(before[length - 3]) &&
+               replace(mark_list, list_length(rest(), list_tokens_));
+    }
+
     bool take_number()
     {
-        const char* stop = at_;
-        while (stop != end_ && is_digit(*stop)) ++stop;
-        const std::string_view digits(at_, static_cast<std::size_t>(stop - at_));
-        bool is_integer = true;
-        if (stop != end_ && *stop == '.') {
-            is_integer = false;
-            ++stop;
-            while (stop != end_ && is_digit(*stop)) ++stop;
-        }
-        if (stop != end_ && (*stop == 'e' || *stop == 'E')) {
-            is_integer = false;
-            ++stop;
-            if (stop != end_ && (*stop == '+' || *stop == '-')) ++stop;
-            if (stop == end_ || !is_digit(*stop)) return false;
-            while (stop != end_ && is_digit(*stop)) ++stop;
-        }
-        if (stop != end_ && (is_word_part(*stop) || *stop == '.')) return false;
-        at_ = stop;
-        if (is_integer && digits.size() >= 10) {
-            // The lexer makes an integer of what fits 32 bits, whatever zeros stand in front.
-            if (digits[0] == '0') return false;
-            is_integer = digits.size() == 10 && digits <= "2147483647";
-        }
-        *out_++ = is_integer ? mark_integer : mark_number;
-        return true;
+        char mark = 0;
+        const auto length = number_length(rest(), mark);
+        return replace(mark, length);
     }
 
-    /// Bytes beyond ASCII are fine here: the lexer skips them one by one.
     bool take_string()
     {
-        for (const char* stop = at_ + 1; stop != end_; ++stop) {
-            if (*stop == '\'') {
-                if (stop + 1 != end_ && stop[1] == '\'') {
-                    ++stop;
-                    continue;
-                }
-                // current_setting() of these is not like that of others.
-                if (is_server_setting({at_ + 1, stop}) || follows_string()) return false;
-                at_ = stop + 1;
-                *out_++ = mark_string;
-                return true;
-            }
-            if (*stop == '\\' || *stop == '\0') return false;
-        }
-        return false;
-    }
-
-    /// A string may have its parts on several lines.
-    bool follows_string() const
-    {
-        const char* before = out_;
-        while (before != start_ && is_blank(before[-1])) --before;
-        return before != start_ && before[-1] == mark_string;
+        // A string may continue on the next line, also after a comment.
+        return !is_prefixed() && !written_before(out_).ends_with(mark_string) &&
+               replace(mark_string, string_length(rest()));
     }
 
     bool take_name()
@@ -222,11 +321,10 @@ private:
 
     bool take_parameter()
     {
-        const char* stop = at_ + 1;
-        while (stop != end_ && is_digit(*stop)) ++stop;
-        if (stop == at_ + 1 || (stop != end_ && is_word_part(*stop))) return false;
-        copy_to(stop);
-        return true;
+        const auto length = parameter_length(rest());
+        if (list_tokens_ > 0) return replace(mark_parameter, length);
+        copy_to(at_ + length);
+        return length > 0;
     }
 
     const char* begin_;
@@ -234,37 +332,53 @@ private:
     const char* end_;
     const char* start_;  // of the key
     char* out_;
+    std::size_t list_tokens_ = 0;
 };
 
 }  // namespace
 
-std::size_t length_of_literal(char mark, std::string_view rest)
+std::size_t marked_length(char mark, std::string_view rest, std::size_t& list_tokens)
 {
-    constexpr std::size_t safe_digits = 9;  // fit 32 bits, whatever they are
-    std::size_t length = 0;
     if (mark == mark_integer) {
-        while (length < rest.size() && is_digit(rest[length])) ++length;
-        return length <= safe_digits ? length : 0;
+        // The most frequent case. The caller compares what follows with the key.
+        if (const auto digits = skip_while<is_digit>(rest, 0); digits <= safe_digits) return digits;
     }
-    if (mark != mark_string || rest.empty() || rest[0] != '\'') return 0;
-    length = 1;
-    while (length < rest.size() && rest[length] != '\'') {
-        if (rest[length] == '\\' || rest[length] == '\0') return 0;
-        ++length;
+    switch (mark) {
+    case mark_string: return string_length(rest);
+    case mark_list: return list_length(rest, list_tokens);
+    case mark_parameter: return parameter_length(rest);
+    case mark_block_comment: return rest[0] == '/' ? comment_length(rest) : 0;
+    case mark_line_comment: return rest[0] == '-' ? comment_length(rest) : 0;
+    default: break;
     }
-    const bool is_plain_string = length < rest.size() &&
-                                 (length + 1 == rest.size() || rest[length + 1] != '\'') &&
-                                 !is_server_setting(rest.substr(1, length - 1));
-    return is_plain_string ? length + 1 : 0;
+    char found = 0;
+    const auto length = number_length(rest, found);
+    return found == mark ? length : 0;
 }
 
-bool make_literal_key(std::string_view sql, std::string& key)
+bool make_literal_key(std::string_view sql, std::string& key, std::size_t bytes_max)
 {
     key.resize(sql.size());  // no key is longer than its text
     key_writer writer(sql, key.data());
-    if (!writer.write()) return false;
-    key.resize(static_cast<std::size_t>(writer.out() - key.data()));
+    if (!writer.write(bytes_max)) return false;
+    key.resize(writer.size());
     return true;
+}
+
+bool make_comment_key(std::string_view sql, std::string& key)
+{
+    constexpr auto none = std::string_view::npos;
+    if (sql.find("/*") == none && sql.find("--") == none) return false;
+    if (std::ranges::any_of(sql, [](char c) { return c == '\0' || is_mark(c); })) return false;
+    key.assign(sql);
+    blank_comments(key, mark_block_comment, mark_line_comment);
+    return key != sql;
+}
+
+void shorten_comments(std::string& key)
+{
+    const auto repeats = [](char left, char right) { return left == right && is_mark(left); };
+    key.erase(std::unique(key.begin(), key.end(), repeats), key.end());
 }
 
 }  // namespace pgtorii::routing

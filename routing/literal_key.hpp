@@ -6,26 +6,49 @@
 
 namespace pgtorii::routing {
 
-/// What stands in a key for a literal. No text with bytes below a blank gets a key, tabs and line
-/// ends aside, so that these can't be confused with text.
-enum literal_mark : char { mark_string = 1, mark_integer = 2, mark_number = 3 };
+/// What a key has in place of a part of the text. A text with such a byte outside the replaced
+/// parts gets no key, so a mark cannot be confused with text.
+enum literal_mark : char {
+    mark_string = 1,
+    mark_integer,    ///< Fits 32 bits.
+    mark_number,     ///< Any other number.
+    mark_list,       ///< An IN list, from its first constant or parameter to its last one.
+    mark_parameter,  ///< Only after a list, whose length shifts the numbers.
+    mark_block_comment,
+    mark_line_comment,
+};
 constexpr bool is_mark(char c)
 {
-    return c >= mark_string && c <= mark_number;
+    return c >= mark_string && c <= mark_line_comment;
 }
 
-/// The literal of that class which stands at the beginning of `rest`, as make_literal_key would
-/// take it: its length. Zero: there is none, or it takes a closer look.
-std::size_t length_of_literal(char mark, std::string_view rest);
+/// A text with more tokens in its IN lists gets no key.
+constexpr std::size_t list_tokens_max = 12'000;
 
-/// The text with each number and each plain string constant replaced by a mark, in `key` (its old
-/// contents are dropped). Two texts with equal keys are the same sequence of tokens but for the
-/// values of constants of the same class: string, integer that fits 32 bits, other number. False,
-/// and `key` is useless: the text holds something that this scanner does not understand for certain
-/// (a comment, a backslash, E'', $$, a prefix before a quote, letters beyond ASCII outside of
-/// strings, control bytes, a number followed by letters), or `float`, whose argument the grammar
-/// itself judges. It may only choose a cache key: what a text means is never read from it. Assumes
-/// standard_conforming_strings = on and an encoding whose multibyte characters have no ASCII bytes.
-bool make_literal_key(std::string_view sql, std::string& key);
+/// Returns the length of the part at the start of `rest` that make_literal_key replaces with
+/// `mark`, or zero if there is none. `rest` must not be empty. Adds the tokens of a list to
+/// `list_tokens`.
+std::size_t marked_length(char mark, std::string_view rest, std::size_t& list_tokens);
+
+/// Sets `key` to the text with marks for its numbers, plain strings, IN lists and comments. Two
+/// texts with equal keys are the same sequence of tokens except for those parts. The key only
+/// selects a cache entry; the meaning of a text is never read from it.
+///
+/// Returns false if the key would exceed `bytes_max`, if the text has `float`, whose argument the
+/// grammar checks, or if it has something that this scanner does not understand for certain: a
+/// backslash, $$, a prefix before a quote, a continued string, a name beyond ASCII, a control byte,
+/// a number followed by letters.
+///
+/// Assumes standard_conforming_strings = on, and multibyte characters without ASCII bytes.
+bool make_literal_key(std::string_view sql, std::string& key,
+                      std::size_t bytes_max = std::string::npos);
+
+/// Sets `key` to the text with a mark for every byte of its comments, so that no offset changes.
+/// Returns false if the text has no comment, or has a zero byte or a mark. Understands all tokens,
+/// but is slower than make_literal_key.
+bool make_comment_key(std::string_view sql, std::string& key);
+
+/// Leaves one mark for each comment in a key of make_comment_key.
+void shorten_comments(std::string& key);
 
 }  // namespace pgtorii::routing

@@ -97,7 +97,9 @@ void statement_scan::begin_string(char quote)
 {
     place_ = place::string;
     quote_ = quote;
-    has_escapes_ = quote == '\'' && word_size_ == 1 && (last_ == 'e' || last_ == 'E');
+    // The continuation of E'..' has escapes too.
+    const bool has_prefix = word_size_ == 1 && (last_ == 'e' || last_ == 'E');
+    has_escapes_ = quote == '\'' && (has_prefix || has_escapes_);
 }
 
 void statement_scan::take_tag(char c)
@@ -142,6 +144,7 @@ void statement_scan::note_word(char c)
 
 void statement_scan::note_token()
 {
+    if (place_ != place::string) has_escapes_ = false;
     is_multi_ = is_multi_ || is_between_;
     has_statement_ = true;
 }

@@ -7,15 +7,19 @@
 
 namespace pgtorii::routing {
 
-/// A key of make_literal_key, cut at its marks: whether a text has this key is told by comparing
-/// the runs between them, without making the text's own. Almost every text is one that has just
-/// been here with other literals.
+/// A key (literal_key.hpp), cut at its marks. Comparing the runs between the marks tells whether a
+/// text has this key, and is faster than making the text's own key.
 class text_shape {
 public:
     text_shape() = default;
-    explicit text_shape(std::string_view key);
+    explicit text_shape(std::string_view key) { assign(key); }
 
-    /// True: make_literal_key gives this key for the text. False: perhaps it does, perhaps not.
+    /// Reuses the memory of the previous key.
+    void assign(std::string_view key);
+    /// Afterwards only this text fits.
+    void assign_exact(std::string_view sql);
+
+    /// True: the text has this key. False: it may or may not have it.
     bool fits(std::string_view sql) const;
 
 private:
@@ -23,7 +27,7 @@ private:
     std::vector<std::size_t> marks_;  // where they stand in the key
 };
 
-/// A number by which to look for the shape of a text: by how it begins.
+/// Returns an 8-bit hash of the start of a text. Comments and strings do not change it.
 std::size_t shape_place(std::string_view sql);
 
 }  // namespace pgtorii::routing

@@ -365,9 +365,10 @@ void statement_reader::finish()
     }
     // Temporary objects are the session's own: they change nothing for others.
     if (facts_.creates_temp) facts_.changes_schema = false;
-    std::ranges::sort(facts_.fields);
-    const auto repeated = std::ranges::unique(facts_.fields);
-    facts_.fields.erase(repeated.begin(), repeated.end());
+    for (auto* const names : {&facts_.fields, &facts_.cast_types}) {
+        std::ranges::sort(*names);
+        names->erase(std::ranges::unique(*names).begin(), names->end());
+    }
     finish_targets();
 }
 

@@ -6,12 +6,12 @@ namespace pgtorii::core {
 
 namespace {
 
-/// What a statement is known by: its text but for literals, and what its names mean for this
-/// session.
+/// What a statement is known by: its text but for literals and comments, and what its names mean
+/// for this session.
 std::uint64_t fingerprint(const client& client, const session_record& record, std::string_view sql)
 {
     std::string key;
-    if (!routing::make_literal_key(sql, key)) key = sql;
+    if (!routing::make_literal_key(sql, key) && !routing::make_comment_key(sql, key)) key = sql;
     for (const auto part : {client.database(), client.user()}) {
         key += '\0';
         key += part;

@@ -103,7 +103,7 @@ TEST_CASE("Operators and casts are named when the catalog has something to tell 
             "INTERVAL '1' DAY FROM t")
             .cast_types.empty());
     CHECK(first_parsed("SELECT 'sad'::mood, CAST(a AS app.kind), mood 'x', b::mood[] FROM t")
-              .cast_types == names{"mood", "app.kind", "mood", "mood"});
+              .cast_types == names{"app.kind", "mood"});
 }
 
 TEST_CASE("Functions that the catalog must tell of")

@@ -38,6 +38,10 @@ const std::vector<std::string> seeds{
     "2",
     "VALUES (1, 'a'), (2, 'b')",
     "SELECT 1 INTO x",
+    "/* 'a' 1 */ SELECT 2-/*3*/4 FROM t -- 5 'b'\n WHERE a IN (6, -7, 'c', $8) LIMIT $9",
+    "SELECT 1 WHERE a IN ($1::uuid, $2::uuid) AND b in('x'::mood,'y'::mood) AND c IN (3, d)",
+    "BEGIN /* 1 'a' /* 2 */ 3 */ -- 4",
+    "SET a = 'b' /* 1 'c' */; /* 2 */ SELECT 3",
     "CALL p(1, 'x', s.f(2), 3::mood)",
     "DO 'BEGIN NULL; END'",
     "SELECT current_setting('a.b'), current_setting('in_hot_standby'), 'transaction_read_only'",
@@ -236,14 +240,33 @@ TEST_CASE("Keys keep apart what the grammar tells apart")
     CHECK(key_of("SELECT \"1\"") != key_of("SELECT \"2\""));
     CHECK(key_of("SELECT 'a'\n'b'") == "refused");
     CHECK(key_of("SELECT 'grün'") == key_of("SELECT 'rot'"));
-    for (const char* refused :
-         {"SELECT E'a'",        "SELECT e'a'",   "SELECT B'1'",       "SELECT X'1'",
-          "SELECT N'a'",        "SELECT U&'a'",  "SELECT U&\"a\"",    "SELECT $$a$$",
-          "SELECT $a$b$a$",     "SELECT 'a\\b'", "SELECT 1 -- c",     "SELECT /* c */ 1",
-          "SELECT 'open",       "SELECT \"open", "SELECT \xC3\xA4",   "SELECT \"\xC3\xA4\"",
-          "SELECT 1a",          "SELECT 1e",     "SELECT 1..2",       "SELECT .5",
-          "SELECT 0x1",         "SELECT 1_0",    "SELECT 0000000001", "SELECT \x01",
-          "SELECT a::FLOAT(3)", "SELECT $1a",    "SELECT 1$"}) {
+    for (const char* refused : {"SELECT E'a'",
+                                "SELECT e'a'",
+                                "SELECT B'1'",
+                                "SELECT X'1'",
+                                "SELECT N'a'",
+                                "SELECT U&'a'",
+                                "SELECT U&\"a\"",
+                                "SELECT $$a$$",
+                                "SELECT $a$b$a$",
+                                "SELECT 'a\\b'",
+                                "SELECT 'a' -- c\n'b'",
+                                "SELECT /* /* c */ 1",
+                                "SELECT 'open",
+                                "SELECT \"open",
+                                "SELECT \xC3\xA4",
+                                "SELECT \"\xC3\xA4\"",
+                                "SELECT 1a",
+                                "SELECT 1e",
+                                "SELECT 1..2",
+                                "SELECT .5",
+                                "SELECT 0x1",
+                                "SELECT 1_0",
+                                "SELECT 0000000001",
+                                "SELECT \x01",
+                                "SELECT a::FLOAT(3)",
+                                "SELECT $1a",
+                                "SELECT 1$"}) {
         INFO(refused);
         CHECK(key_of(refused) == "refused");
     }
@@ -333,7 +356,14 @@ TEST_CASE("Query patterns look at the exact text without its double quotes")
     CHECK_FALSE(matches("SELECT 't3'"));
     CHECK(matches("SELECT 't2'"));
     CHECK(matches("SELECT \"x\" FROM \"y\""));
-    CHECK(cache.counts().key_hits == 0);
+    const auto misses = cache.counts().misses;
+    for (int i = 0; i < 10; ++i) {
+        const auto start = "SELECT 1 /* " + std::to_string(i);
+        CHECK(matches((start + " 't2' */").c_str()));
+        CHECK(matches((start + "'t2' */").c_str()));
+        CHECK_FALSE(matches((start + " 't3' */").c_str()));
+    }
+    CHECK(cache.counts().misses == misses + 2);
     cache.set_query_patterns(nullptr);
     CHECK_FALSE(matches("SELECT 't2'"));
 }

@@ -49,6 +49,11 @@ inline std::string dump(const statement_facts& facts)
     add(facts.begin_not_deferrable);
     add(facts.begin_uncommitted);
     add(facts.chain);
+    add(facts.tells_moment);
+    add(facts.lists_statements);
+    add(facts.runs_texts);
+    add(facts.creates_from_query);
+    add(facts.wants_database_alone);
     add(facts.text_offset);
     add(facts.text_length);
     all += facts.name + "|" + facts.value;
