@@ -1,14 +1,16 @@
-"""Runs the workloads through all targets in turn, several rounds, and reports the medians."""
+"""Compares proxies by short paired runs in random order, and reports ratios with 95 % intervals."""
 
 import argparse
 import functools
 import os
+import random
 import re
 import resource
 import shutil
 import subprocess
 import sys
 import time
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +18,7 @@ import accounting
 import bulk_client
 import harness
 import report
+import server_counts
 import servers
 import targets
 import workloads
@@ -23,7 +26,7 @@ import workloads
 ROOT = Path(__file__).resolve().parent.parent
 FILES_MAX = 20_000  # 10,000 idle clients are as many descriptors here and in a proxy
 BEGIN = time.monotonic()
-BUDGET_SECONDS = {"quick": 165, "full": 840}
+RUN_ERRORS = (RuntimeError, OSError, bulk_client.ServerError, subprocess.TimeoutExpired)
 
 
 @dataclass
@@ -36,11 +39,9 @@ class Plan:
     work: list[workloads.Workload]
     idle: list[workloads.Idle]
     program: Path | None
+    pgbouncer: Path
+    with_calls: bool
     with_instructions: bool
-
-    def time_left(self) -> float:
-        """Seconds until the run should be over."""
-        return BUDGET_SECONDS["quick" if self.is_quick else "full"] - (time.monotonic() - BEGIN)
 
 
 def say(text: str) -> None:
@@ -55,38 +56,20 @@ class Bench:
         self.plan = plan
         self.cluster = cluster
         self.results = report.Results()
-        self.proxies: list[targets.Proxy] = []
-        self.scripts = cluster.directory / "scripts"
-        self.scripts.mkdir()
-        for name, text in workloads.SCRIPTS.items():
-            (self.scripts / name).write_text(text)
 
     def run(self) -> None:
         """All measurements. Who can't start ends the run; who fails in a workload is reported."""
-        try:
-            for size in dict.fromkeys(workload.size for workload in self.plan.work):
-                for kind in self.plan.kinds:
-                    if any(self.can_run(kind, workload) for workload in self.plan.work
-                           if workload.size == size):
-                        self.proxies.append(self.start(kind, size))
-                        self.warm_up(self.proxies[-1])
-            self.count_calls()
-            self.run_rounds()
-        finally:
-            for proxy in self.proxies:
-                proxy.stop()
+        server_counts.verify(self.cluster)
+        for workload in self.plan.work:
+            say(workload.key)
+            self.measure(workload)
         self.measure_idle()
         if self.plan.with_instructions:
             self.count_instructions()
 
     def start(self, kind: targets.Kind, size: targets.Size) -> targets.Proxy:
         """A new proxy of `kind`."""
-        return targets.Proxy(kind, self.cluster, size, self.plan.program)
-
-    def proxies_for(self, workload: workloads.Workload) -> list[targets.Proxy]:
-        """Those that run it."""
-        return [proxy for proxy in self.proxies
-                if proxy.size == workload.size and self.can_run(proxy.kind, workload)]
+        return targets.Proxy(kind, self.cluster, size, self.plan.program, pgbouncer=self.plan.pgbouncer)
 
     def warm_up(self, proxy: targets.Proxy) -> None:
         """Lets a proxy open all its server connections: to open one takes a server milliseconds."""
@@ -106,6 +89,8 @@ class Bench:
 
     def can_run(self, kind: targets.Kind, workload: workloads.Row) -> bool:
         """Whether this target knows what the workload needs."""
+        if kind.key == targets.TRANSACTION_REFERENCE and workload.key.startswith("prepared"):
+            return targets.pools_prepared_statements(self.plan.pgbouncer)
         return (not workload.key.startswith(kind.skips)
                 and (not kind.only or workload.key in kind.only)
                 and (kind.shares_links or not workload.needs_sharing))
@@ -116,36 +101,44 @@ class Bench:
         say(f"{kind.key} failed in {workload_key}: {text}")
         self.results.failures[workload_key, kind.key] = text
 
-    def run_rounds(self) -> None:
-        """Each workload through all targets, then the next; the first target differs by round."""
-        per_idle_row = 10 if self.plan.is_quick else 60
-        reserve = per_idle_row * len(self.plan.idle)  # for what comes after the rounds
-        longest = 0.0
-        for number in range(self.plan.rounds):
-            if number and self.plan.time_left() - reserve < 1.2 * longest:
-                say(f"the time is up after {number} of {self.plan.rounds} rounds")
-                break
-            say(f"round {number + 1} of {self.plan.rounds}")
-            begin = time.monotonic()
-            for workload in self.plan.work:
-                proxies = self.proxies_for(workload)
-                shift = number % max(1, len(proxies))
-                for proxy in proxies[shift:] + proxies[:shift]:
-                    self.run_once(workload, proxy, number)
-            longest = max(longest, time.monotonic() - begin)
+    def measure(self, workload: workloads.Workload) -> None:
+        """Runs a workload through new proxies, so that no earlier workload affects their pools."""
+        with ExitStack() as running:
+            proxies = []
+            for kind in self.plan.kinds:
+                if self.can_run(kind, workload):
+                    proxy = self.start(kind, workload.size)
+                    running.callback(proxy.stop)
+                    proxies.append(proxy)
+                    self.warm_up(proxy)
+            for number in range(self.plan.rounds + 1):
+                for proxy in random.sample(proxies, len(proxies)):
+                    sample = self.run_once(workload, proxy)
+                    if sample and number:  # round 0 fills the caches
+                        self.record(workload, proxy, number, sample)
+            if isinstance(workload, workloads.Pgbench):
+                if not isinstance(workload, workloads.Queue):  # its sample is a part of its run
+                    self.count_at_servers(workload, proxies)
+                if self.plan.with_calls and workload.counted:
+                    self.count_calls(workload, proxies)
 
-    def run_once(self, workload: workloads.Workload, proxy: targets.Proxy, number: int) -> None:
-        """One timed run, with what the proxy used beside it."""
+    def run_once(self, workload: workloads.Workload, proxy: targets.Proxy) -> workloads.Sample | None:
+        """Returns None if the target fails in this workload, now or earlier."""
+        if (workload.key, proxy.kind.key) in self.results.failures:
+            return None
         if isinstance(workload, workloads.Return):
             proxy.stop()
             proxy.start()
-        bout = workloads.Bout(proxy.port, self.scripts, self.plan.is_quick,
-                              lambda: accounting.Usage.of(proxy.pid))
         try:
-            sample = workload.run(bout)
-        except (RuntimeError, OSError, bulk_client.ServerError, subprocess.TimeoutExpired) as error:
+            return workload.run(workloads.Bout(proxy.port, workloads.SCRIPTS, self.plan.is_quick,
+                                               lambda: accounting.Usage.of(proxy.pid)))
+        except RUN_ERRORS as error:
             self.failed(workload.key, proxy.kind, error)
-            return
+            return None
+
+    def record(self, workload: workloads.Workload, proxy: targets.Proxy, number: int,
+               sample: workloads.Sample) -> None:
+        """Adds a timed run to the results."""
         measures = {"rate": sample.rate}
         measures |= {f"{name}_ms": value for name, value in sample.milliseconds.items()}
         if proxy.pid:
@@ -153,24 +146,32 @@ class Bench:
             measures["wake_ups"] = sample.used.wake_ups / sample.work
         self.results.add(workload.key, proxy.kind.key, number, measures)
 
-    def count_calls(self) -> None:
+    def count_at_servers(self, workload: workloads.Pgbench, proxies: list[targets.Proxy]) -> None:
+        """Counts statements and new connections in one more run, whose times are discarded."""
+        with server_counts.enabled(self.cluster):
+            for proxy in proxies:
+                before = server_counts.Counts.of(self.cluster)
+                if sample := self.run_once(workload, proxy):
+                    counts = server_counts.Counts.of(self.cluster) - before
+                    self.results.add(workload.key, proxy.kind.key, 0,
+                                     {"statements": counts.statements / sample.work,
+                                      "connections": counts.connections / sample.work})
+
+    def count_calls(self, workload: workloads.Pgbench, proxies: list[targets.Proxy]) -> None:
         """System calls of a transaction, under strace."""
-        say("system calls, under strace")
-        for workload in self.plan.work:
-            if not isinstance(workload, workloads.Pgbench) or not workload.counted or workload.script:
-                continue  # a script of our own makes the calls of select-only
-            for proxy in self.proxies_for(workload):
-                if proxy.pid:
-                    counting = functools.partial(accounting.counted_system_calls, proxy.pid,
-                                                 scratch=self.cluster.directory)
-                    try:
-                        calls = workload.count_calls(proxy.port, self.scripts, counting)
-                        self.results.set_calls(workload.key, proxy.kind.key, calls)
-                    except accounting.TraceRefused as reason:
-                        say(f"no system calls are counted: {reason}")
-                        return
-                    except (RuntimeError, OSError, subprocess.TimeoutExpired) as error:
-                        self.failed(workload.key, proxy.kind, error)
+        for proxy in proxies:
+            if not proxy.pid:
+                continue
+            counting = functools.partial(accounting.counted_system_calls, proxy.pid,
+                                         scratch=self.cluster.directory)
+            try:
+                calls = workload.count_calls(proxy.port, workloads.SCRIPTS, counting)
+                self.results.set_calls(workload.key, proxy.kind.key, calls)
+            except accounting.TraceRefused as reason:
+                say(f"no system calls are counted: {reason}")
+                return
+            except RUN_ERRORS as error:
+                self.failed(workload.key, proxy.kind, error)
 
     def measure_idle(self) -> None:
         """A proxy with one client and with many, each time a new one set up for that many."""
@@ -255,9 +256,9 @@ class Bench:
         out.chmod(0o777)
         wrapper = ["valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={out}/out.%p"]
         proxy = targets.Proxy(kind, self.cluster, workload.size, self.without_debug_info(),
-                              wrapper)
+                              wrapper, self.plan.pgbouncer)
         try:
-            workload.run_fixed(proxy.port, self.scripts, per_client)
+            workload.run_fixed(proxy.port, workloads.SCRIPTS, per_client)
         finally:
             proxy.stop()
         texts = [path.read_text(errors="replace") for path in out.iterdir()]
@@ -273,13 +274,16 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     every = [row.key for row in (*workloads.WORKLOADS, *workloads.IDLE)]
     parser = argparse.ArgumentParser(prog="bench/run", description=__doc__)
     parser.add_argument("--quick", action="store_true",
-                        help="under 3 minutes: fewer rounds, rows and clients")
-    parser.add_argument("--only", metavar="NAME,...",
-                        help=f"only these workloads: {', '.join(every)}")
-    parser.add_argument("--targets", metavar="NAME,...",
-                        help=f"only these targets: {', '.join(kind.key for kind in targets.KINDS)}")
-    parser.add_argument("--rounds", type=int, metavar="N",
-                        help="rounds (5; with --quick 3), time permitting")
+                        help="fewer rounds, less bulk data and fewer idle clients")
+    parser.add_argument("--only", metavar="NAME,...", default=workloads.DEFAULT,
+                        help=f"workloads (default: %(default)s): all, or some of {', '.join(every)}")
+    parser.add_argument("--targets", metavar="NAME,...", default=targets.DEFAULT,
+                        help="targets (default: %(default)s): all, or some of "
+                             + ", ".join(kind.key for kind in targets.KINDS))
+    parser.add_argument("--rounds", type=int, metavar="N", help="timed rounds (16; with --quick 4)")
+    parser.add_argument("--pgbouncer", type=Path, metavar="PATH", default=targets.PGBOUNCER,
+                        help="PgBouncer's program, instead of %(default)s")
+    parser.add_argument("--strace", action="store_true", help="also count system calls: takes longer")
     parser.add_argument("--json", type=Path, metavar="FILE",
                         help="write all samples and medians to FILE")
     parser.add_argument("--svg", type=Path, metavar="FILE",
@@ -292,8 +296,8 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--without-pgtorii", action="store_true", help="leave pgtorii out")
     options = parser.parse_args(arguments)
 
-    def chosen(text: str | None, known: list[str]) -> list[str]:
-        names = text.split(",") if text else known
+    def chosen(text: str, known: list[str]) -> list[str]:
+        names = known if text == "all" else text.split(",")
         for name in names:
             if name not in known:
                 parser.error(f"unknown name {name!r}; known are {', '.join(known)}")
@@ -305,6 +309,11 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         parser.error("--rounds must be 1 or more")
     if not options.without_pgtorii and not options.program.exists():
         parser.error(f"{options.program} does not exist; --without-pgtorii measures the others")
+    options.pgbouncer = options.pgbouncer.resolve()
+    try:
+        targets.pgbouncer_version(options.pgbouncer)
+    except (OSError, RuntimeError) as error:
+        parser.error(f"--pgbouncer: {error}")
     return options
 
 
@@ -312,19 +321,20 @@ def make_plan(options: argparse.Namespace) -> Plan:
     """The rows and columns that `options` ask for."""
     kinds = [kind for kind in targets.KINDS
              if kind.key in options.target_names
-             and not (options.quick and kind.is_extra and not options.targets)
              and not (options.without_pgtorii and kind.key.startswith("pgtorii"))]
     if options.without_pgtorii:
         say("pgtorii is left out (--without-pgtorii)")
-    rows = [row for row in workloads.WORKLOADS
-            if row.key in options.only_names
-            and not (options.quick and row.is_full_only and not options.only)]
+    if not targets.pools_prepared_statements(options.pgbouncer):
+        say("this PgBouncer skips prepared statements in transaction pooling; see --pgbouncer")
+    rows = {row.key: row for row in workloads.WORKLOADS}
     return Plan(is_quick=options.quick,
-                rounds=options.rounds or (3 if options.quick else 5),
+                rounds=options.rounds or (4 if options.quick else 16),
                 kinds=kinds,
-                work=rows,
+                work=[rows[key] for key in dict.fromkeys(options.only_names) if key in rows],
                 idle=[row for row in workloads.IDLE if row.key in options.only_names],
                 program=None if options.without_pgtorii else options.program.resolve(),
+                pgbouncer=options.pgbouncer,
+                with_calls=options.strace,
                 with_instructions=options.callgrind)
 
 
@@ -343,8 +353,8 @@ def main() -> int:
     raise_file_limit()
     harness.install_clean_up()
     try:
-        say("making a primary and a standby")
-        cluster = servers.make_cluster(scale=10)
+        say("starting PostgreSQL")
+        cluster = servers.make_cluster(scale=10, standbys=int(any(kind.uses_standby for kind in plan.kinds)))
         try:
             bench = Bench(plan, cluster)
             bench.run()
@@ -359,6 +369,8 @@ def main() -> int:
         harness.clean_up()
     rows = [*plan.work, *plan.idle]
     print(report.table(bench.results, rows, plan.kinds))
+    print(f"\nPgBouncer {targets.pgbouncer_version(plan.pgbouncer)}, {os.cpu_count()} cores, "
+          f"{plan.rounds} rounds. 95 % confidence intervals are in parentheses.")
     if options.json:
         options.json.write_text(report.as_json(bench.results, rows, plan.kinds))
     if options.svg:

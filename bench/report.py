@@ -1,6 +1,7 @@
 """Medians and ratios of what was measured, as a table, as JSON and as a picture."""
 
 import json
+import math
 import os
 import statistics
 from collections.abc import Mapping
@@ -12,6 +13,13 @@ from targets import KINDS, REFERENCE, TRANSACTION_REFERENCE, Kind
 from workloads import Row, Workload
 
 REFERENCES = {kind.key: kind.reference for kind in KINDS}
+
+
+def _student_t(degrees: int) -> float:
+    """The 97.5 % quantile of Student's t distribution, to within 0.01."""
+    if degrees <= 4:
+        return (12.706, 4.303, 3.182, 2.776)[degrees - 1]
+    return 1.96 + 2.372 / degrees + 2.823 / degrees**2 + 2.556 / degrees**3
 
 
 class Results:
@@ -41,20 +49,26 @@ class Results:
         own = REFERENCES[target]
         return own if (workload, own) in self.samples else REFERENCE
 
-    def ratio(self, workload: str, target: str, measure: str) -> float | None:
-        """The median of the rounds' ratios to the reference: slow drift of the machine cancels."""
+    def _log_ratios(self, workload: str, target: str, measure: str) -> list[float]:
+        """Pairs each run with the reference's run of the same round, so that drift cancels."""
         own = self.samples.get((workload, target), {}).get(measure, {})
         at = (workload, self.reference(workload, target))
         reference = self.samples.get(at, {}).get(measure, {})
-        ratios = [own[number] / reference[number] for number in own if reference.get(number)]
-        return statistics.median(ratios) if ratios else None
+        return [math.log(value / reference[number]) for number, value in own.items()
+                if value > 0 and reference.get(number, 0) > 0]
 
-    def spread(self, workload: str, target: str, measure: str) -> float | None:
-        """Half the distance between the lowest and the highest round, as a share of the median."""
-        values = list(self.samples.get((workload, target), {}).get(measure, {}).values())
-        if len(values) < 2 or not statistics.median(values):
+    def ratio(self, workload: str, target: str, measure: str) -> float | None:
+        """The geometric mean of the rounds' ratios to the reference."""
+        logs = self._log_ratios(workload, target, measure)
+        return math.exp(statistics.fmean(logs)) if logs else None
+
+    def interval(self, workload: str, target: str, measure: str) -> tuple[float, float] | None:
+        """The 95 % confidence interval of ratio(); None with fewer than two rounds."""
+        logs = self._log_ratios(workload, target, measure)
+        if len(logs) < 2:
             return None
-        return (max(values) - min(values)) / 2 / statistics.median(values)
+        error = _student_t(len(logs) - 1) * statistics.stdev(logs) / math.sqrt(len(logs))
+        return math.exp(statistics.fmean(logs) - error), math.exp(statistics.fmean(logs) + error)
 
     def set_calls(self, workload: str, target: str, calls: dict[str, float]) -> None:
         """System calls of a transaction by name; they count as one round."""
@@ -70,10 +84,6 @@ def _amount(value: float | None) -> str:
     if abs(value) >= 100:
         return f"{value:,.0f}"
     return f"{value:.1f}" if abs(value) >= 10 else f"{value:.2f}"
-
-
-def _times(value: float | None) -> str:
-    return "" if value is None else f"{value:.2f} ×"
 
 
 def _markdown(rows: list[list[str]]) -> list[str]:
@@ -110,21 +120,30 @@ class Column:
     measure: str
     is_ratio: bool = False
     divisor: int = 1
+    decimals: int | None = None  # None: about three digits
 
     def cell(self, results: Results, at: tuple[str, str]) -> str:
         """Empty for what was not measured."""
         if self.is_ratio:
-            return _times(results.ratio(*at, self.measure))
+            ratio, interval = results.ratio(*at, self.measure), results.interval(*at, self.measure)
+            if ratio is None or results.reference(*at) == at[1]:
+                return ""
+            return f"{ratio:.2f}" + (f" ({interval[0]:.2f}–{interval[1]:.2f})" if interval else "")
         median = results.median(*at, self.measure)
+        if median is not None and self.decimals:
+            return f"{median:.{self.decimals}f}"
         return _amount(None if median is None else median / self.divisor)
 
 
+SERVER_COLUMNS = (Column("server statements/tx", "statements", decimals=2),
+                  Column("new connections/tx", "connections", decimals=4))
 WORK_COLUMNS = (
     Column("{unit}/s", "rate"), Column("rate", "rate", True),
     Column("latency ms", "latency_ms"),
     Column("p50 ms", "p50_ms"), Column("p99 ms", "p99_ms"), Column("p99", "p99_ms", True),
     Column("max ms", "max_ms"), Column("worst client ms", "worst_client_ms"),
     Column("CPU µs/{unit}", "cpu_us"), Column("CPU", "cpu_us", True),
+    *SERVER_COLUMNS,
     Column("instructions/{unit}", "instructions"), Column("instr.", "instructions", True),
     Column("wake-ups/{unit}", "wake_ups"),
     Column("calls/{unit}", "calls"), Column("calls", "calls", True),
@@ -135,29 +154,29 @@ IDLE_COLUMNS = (
     Column("wake-ups/s", "quiet_wake_ups"), Column("with one client", "quiet_wake_ups_alone"),
 )
 SUMMARY_COLUMNS = (*(column for column in WORK_COLUMNS if column.is_ratio),
-                   *(column for column in IDLE_COLUMNS if column.is_ratio))
+                   *(column for column in IDLE_COLUMNS if column.is_ratio), *SERVER_COLUMNS)
 
 
 def _row(results: Results, columns: tuple[Column, ...], workload: Row, kind: Kind) -> list[str]:
     at = (workload.key, kind.key)
     if at in results.failures:
         reason = results.failures[at].splitlines()[0][:60]
-        return [kind.title, "", "", "failed", *[""] * (len(columns) - 1), reason]
-    spread = results.spread(*at, "cpu_us")
-    return [kind.title, results.reference(*at), "" if spread is None else f"± {spread:.0%}",
+        return [kind.title, "", "failed", *[""] * (len(columns) - 1), reason]
+    return [kind.title, results.reference(*at),
             *(column.cell(results, at) for column in columns),
             _frequent_calls(results.calls.get(at, {}))]
 
 
 def summary(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
-    """A Markdown table of the ratios alone, of what has one thread as PgBouncer has."""
+    """A Markdown table of ratios and server counts, for the targets with one thread."""
     rows = [["target", "workload", *(column.title for column in SUMMARY_COLUMNS)]]
     for kind in kinds:
         if kind.is_one_thread and kind.reference != kind.key:
             rows += [[kind.title, workload.key,
                       *(column.cell(results, (workload.key, kind.key))
                         for column in SUMMARY_COLUMNS)]
-                     for workload in workloads if (workload.key, kind.key) in results.samples]
+                     for workload in workloads if (workload.key, kind.key) in results.samples
+                     and (workload.key, kind.key) not in results.failures]
     title = "### summary: ratios to PgBouncer in the same pool mode"
     return "\n".join([title, "", *_markdown(rows)]) if len(rows) > 1 else ""
 
@@ -174,7 +193,7 @@ def table(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
         unit = getattr(workload, "unit", None)
         columns = WORK_COLUMNS if unit else IDLE_COLUMNS
         short = "tx" if unit == "transaction" else unit
-        rows = [["target", "ratios to", "spread",
+        rows = [["target", "ratios to",
                  *(column.title.format(unit=short) for column in columns), CALLS_TITLE]]
         rows += [_row(results, columns, workload, kind) for kind in tested]
         lines += _markdown(rows)
@@ -197,6 +216,7 @@ def as_json(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
                     "reference": results.reference(*at),
                     "measures": {name: {"median": results.median(*at, name),
                                         "ratio": results.ratio(*at, name),
+                                        "interval": results.interval(*at, name),
                                         "rounds": list(values.values())}
                                  for name, values in results.samples[at].items()},
                     "calls": results.calls.get(at, {})}

@@ -22,6 +22,9 @@ SETTINGS = {
     "checkpoint_timeout": "1h",
     "log_statement": "none",
     "log_min_messages": "fatal",
+    "shared_preload_libraries": "pg_stat_statements",  # server_counts.py enables it
+    "pg_stat_statements.track": "none",
+    "compute_query_id": "on",  # a statement that was prepared without an ID is never counted
 }
 
 
@@ -50,6 +53,7 @@ def make_cluster(scale: int, standbys: int = 1) -> harness.Cluster:
     harness.SERVER_SETTINGS |= SETTINGS
     cluster = harness.Cluster(standbys)
     cluster.primary.run(f"CREATE DATABASE {DATABASE}")
+    cluster.primary.run("CREATE EXTENSION pg_stat_statements")
     subprocess.run(["pgbench", "-i", "-q", "-s", str(scale), "-h", "127.0.0.1",
                     "-p", str(cluster.primary.port), "-U", "postgres", DATABASE],
                    check=True, capture_output=True)

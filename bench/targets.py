@@ -3,6 +3,8 @@
 All of them log errors only, and trust loopback but for one user.
 """
 
+import functools
+import re
 import shutil
 import signal
 import subprocess
@@ -32,8 +34,10 @@ class Site:
     server_ports: list[int]
     size: Size
     program: Path | None  # pgtorii's
+    pgbouncer: Path
 
 
+PGBOUNCER = Path(shutil.which("pgbouncer", path="/usr/sbin:/usr/bin") or "pgbouncer")
 REFERENCE = "pgbouncer"
 TRANSACTION_REFERENCE = "pgbouncer-transaction"
 
@@ -47,12 +51,31 @@ class Kind:
     command: Callable[[Site], list[str]] | None  # None: no proxy at all
     reference: str = REFERENCE  # the row that its ratios are to
     stop_signal: int = signal.SIGINT
-    is_extra: bool = False  # left out by --quick
     is_one_thread: bool = False  # its instructions are counted
     is_process_per_client: bool = False
     shares_links: bool = False  # a transaction holds a server connection, and no session does
     skips: tuple[str, ...] = ()  # workloads that it can't run, as prefixes of their keys
     only: tuple[str, ...] = ()  # empty: all others
+
+    @property
+    def uses_standby(self) -> bool:
+        """Whether it balances reads over two servers."""
+        return self.key.startswith(("pgpool", "pgtorii")) and "one-server" not in self.key
+
+
+@functools.cache
+def pgbouncer_version(program: Path) -> str:
+    """For example "1.24.1"."""
+    said = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
+    found = re.match(r"PgBouncer (\d+(\.\d+)+)", said)
+    if not found:
+        raise RuntimeError(f"{program} is not PgBouncer")
+    return found[1]
+
+
+def pools_prepared_statements(pgbouncer: Path) -> bool:
+    """Whether this PgBouncer supports prepared statements in transaction pooling."""
+    return [int(part) for part in pgbouncer_version(pgbouncer).split(".")] >= [1, 21]
 
 
 def _hba_file(site: Site) -> Path:
@@ -84,11 +107,12 @@ pool_mode = {pool_mode}
 max_client_conn = {site.size.clients + 100}
 default_pool_size = {site.size.links}
 so_reuseport = 0
+{"max_prepared_statements = 200" if pools_prepared_statements(site.pgbouncer) else ""}
 client_tls_sslmode = allow
 client_tls_cert_file = {servers.certificate().certificate}
 client_tls_key_file = {servers.certificate().key}
 """)
-    return [shutil.which("pgbouncer", path="/usr/sbin:/usr/bin") or "pgbouncer", "-q", str(config)]
+    return [str(site.pgbouncer), "-q", str(config)]
 
 
 def _pgpool_conf(site: Site) -> str:
@@ -152,7 +176,6 @@ def _pgtorii_alone(site: Site, pool_mode: str = "session") -> list[str]:
     return _pgtorii(replace(site, server_ports=site.server_ports[:1]), 1, pool_mode)
 
 
-WITH_ONE_SERVER = ("simple", "extended", "prepared", "queue")
 CACHED = ("new-texts", "one-text", "many-texts")
 
 KINDS = (
@@ -161,37 +184,40 @@ KINDS = (
          stop_signal=signal.SIGTERM, is_one_thread=True),
     Kind("pgbouncer-transaction", "PgBouncer, transaction",
          lambda site: _pgbouncer(site, "transaction"), TRANSACTION_REFERENCE,
-         stop_signal=signal.SIGTERM, is_one_thread=True, shares_links=True,
-         skips=("prepared",)),  # before 1.21 it knows no prepared statements in this mode
+         stop_signal=signal.SIGTERM, is_one_thread=True, shares_links=True),
+    Kind("pgbouncer-control", "PgBouncer against itself",
+         lambda site: _pgbouncer(site, "transaction"), TRANSACTION_REFERENCE,
+         stop_signal=signal.SIGTERM, is_one_thread=True, shares_links=True, only=("simple",)),
     Kind("pgpool", "Pgpool-II", _pgpool, is_process_per_client=True),
     Kind("pgtorii", "pgtorii, 1 worker", lambda site: _pgtorii(site, 1), is_one_thread=True),
     Kind("pgtorii-transaction", "pgtorii, 1 worker, transaction",
          lambda site: _pgtorii(site, 1, "transaction"), TRANSACTION_REFERENCE,
          is_one_thread=True, shares_links=True),
-    Kind("pgtorii-one-server", "pgtorii, 1 worker, one server", _pgtorii_alone, is_extra=True,
-         is_one_thread=True, only=WITH_ONE_SERVER),
+    Kind("pgtorii-one-server", "pgtorii, 1 worker, one server", _pgtorii_alone,
+         is_one_thread=True),
     Kind("pgtorii-one-server-transaction", "pgtorii, 1 worker, one server, transaction",
-         lambda site: _pgtorii_alone(site, "transaction"), TRANSACTION_REFERENCE,
-         is_extra=True, is_one_thread=True, shares_links=True, only=WITH_ONE_SERVER),
+         lambda site: _pgtorii_alone(site, "transaction"), TRANSACTION_REFERENCE, is_one_thread=True,
+         shares_links=True),
     Kind("pgtorii-transaction-2", "pgtorii, 2 workers, transaction",
-         lambda site: _pgtorii(site, 2, "transaction"), "pgtorii-transaction", is_extra=True,
+         lambda site: _pgtorii(site, 2, "transaction"), "pgtorii-transaction",
          shares_links=True,
          skips=("one-text", "many-texts", "new-texts", "reconnect", "result", "copy", "idle")),
     Kind("pgpool-cache", "Pgpool-II with its query cache",
-         lambda site: _pgpool(site, _cache_conf(site)), is_extra=True,
+         lambda site: _pgpool(site, _cache_conf(site)),
          is_process_per_client=True, only=CACHED),
     Kind("pgtorii-cache", "pgtorii, 1 worker, with its query cache",
-         lambda site: _pgtorii(site, 1, more=_cache_conf(site)), is_extra=True,
+         lambda site: _pgtorii(site, 1, more=_cache_conf(site)),
          is_one_thread=True, only=CACHED),
-    Kind("pgtorii-default", "pgtorii", lambda site: _pgtorii(site, 0), is_extra=True),
+    Kind("pgtorii-default", "pgtorii", lambda site: _pgtorii(site, 0)),
 )
+DEFAULT = "pgbouncer-transaction,pgbouncer-control,pgtorii-one-server-transaction"
 
 
 class Proxy:
     """A running program of one kind, or the primary itself for the kind without one."""
 
     def __init__(self, kind: Kind, cluster: harness.Cluster, size: Size, program: Path | None,
-                 wrapper: list[str] | None = None):
+                 wrapper: list[str] | None = None, pgbouncer: Path = PGBOUNCER):
         """Starts it, under the command `wrapper` if one is given."""
         self.kind = kind
         self.size = size
@@ -202,7 +228,7 @@ class Proxy:
         self.port = harness.hold_port()
         directory = harness.make_directory()
         server_ports = [server.port for server in cluster.servers]
-        site = Site(directory, self.port, server_ports, size, program)
+        site = Site(directory, self.port, server_ports, size, program, pgbouncer)
         self.log = harness.LogFile(directory / "output.log")
         self._command = [*(wrapper or []), *kind.command(site)]
         self.start()

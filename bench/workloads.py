@@ -20,17 +20,10 @@ SECONDS_PER_RUN = 1
 STEADY_SECONDS = 3
 
 MANY_COUNTED = (700, 1100)  # what is run often has been asked about by then
-SCRIPTS = {
-    "one-text.sql": "SELECT abalance FROM pgbench_accounts WHERE aid = 4242;\n",
-    "many-texts.sql": "\\set aid random(1, 1000)\n"
-                      "SELECT abalance FROM pgbench_accounts WHERE aid = :aid;\n",
-    "new-texts.sql": "\\set aid random(1, 1000000)\n\\set more random(1, 1000000000)\n"
-                     "SELECT abalance FROM pgbench_accounts WHERE aid = :aid AND :more > 0;\n",
-    "function.sql": "\\set aid random(1, 100000)\nSELECT bench_add(:aid);\n",
-}
+SCRIPTS = Path(__file__).resolve().parent / "scripts"
 
-
-FEW = Size(clients=80, links=80)
+FEW = Size(clients=200, links=20)
+UNSHARED = Size(clients=80, links=80)
 QUEUED = Size(clients=2000, links=20)
 RETURNING = Size(clients=5000, links=20)
 
@@ -67,8 +60,8 @@ class Pgbench:
     title: str
     options: tuple[str, ...]
     clients: int = 8
-    script: str | None = None  # of SCRIPTS; None: pgbench's select-only, almost always a new text
-    is_full_only: bool = False
+    script: str | None = None  # a file in SCRIPTS
+    builtin: str = "select-only"  # pgbench's own script, if there is no file
     counted: tuple[int, int] | None = None  # transactions of a client in the two counted runs
     by_tls: bool = False
     by_scram: bool = False
@@ -78,11 +71,11 @@ class Pgbench:
     @property
     def needs_sharing(self) -> bool:
         """Whether sessions that keep their server connections would starve the others."""
-        return self.size.clients > self.size.links
+        return self.clients > self.size.links
 
     def command(self, port: int, scripts: Path) -> list[str]:
         """pgbench's arguments but for the length of the run."""
-        what = ["-f", str(scripts / self.script)] if self.script else ["-S"]
+        what = ["-f", str(scripts / self.script)] if self.script else ["-b", self.builtin]
         user = servers.SCRAM_USER if self.by_scram else "postgres"
         return ["pgbench", "-n", "-h", "127.0.0.1", "-p", str(port), "-U", user,
                 "-c", str(self.clients), *self.options, *what,
@@ -157,7 +150,6 @@ class Queue(Pgbench):
 
     clients: int = QUEUED.clients
     size: Size = QUEUED
-    is_full_only: bool = True
 
     def run(self, bout: Bout) -> Sample:
         """Looks at what ends in some seconds of the steady state."""
@@ -232,7 +224,6 @@ class Bulk:
     row_bytes: int
     megabytes: int
     is_copy_in: bool = False
-    is_full_only: bool = False
     by_tls: bool = False
     size: Size = FEW
     needs_sharing: bool = False
@@ -262,7 +253,6 @@ class Return:
     key: str
     title: str
     size: Size
-    is_full_only: bool = True
     needs_sharing: bool = True
     unit: str = "client"
 
@@ -283,24 +273,33 @@ WORKLOADS: tuple[Workload, ...] = (
             counted=MANY_COUNTED),
     Pgbench("prepared", "select-only, prepared statements, 8 clients", ("-M", "prepared"),
             counted=MANY_COUNTED),
+    Pgbench("simple-200", "select-only, simple protocol, 200 clients", (), clients=200),
+    Pgbench("orm-read", "two reads in a transaction, simple protocol, 8 clients", (),
+            script="orm-read.sql", counted=MANY_COUNTED),
+    Pgbench("traced", "a read with a trace ID in a comment, simple protocol, 8 clients", (),
+            script="traced.sql", counted=MANY_COUNTED),
+    Pgbench("row-security", "SET LOCAL ROLE, set_config() and a read, extended protocol, 40 clients",
+            ("-M", "extended", "-D", "claim=request.user_id"), clients=40,
+            script="row-security.sql", counted=(50, 150)),
+    Pgbench("update", "simple-update (-N), extended protocol, 8 clients", ("-M", "extended"),
+            builtin="simple-update", counted=MANY_COUNTED),
     Pgbench("one-text", "one repeated text, simple protocol, 8 clients", (), script="one-text.sql",
             counted=MANY_COUNTED),
     Pgbench("many-texts", "1,000 distinct texts, simple protocol, 8 clients", (),
             script="many-texts.sql", counted=(300, 1100)),  # most texts were seen before
     Pgbench("new-texts", "texts that never come again, simple protocol, 8 clients", (),
-            script="new-texts.sql", counted=MANY_COUNTED, is_full_only=True),
+            script="new-texts.sql", counted=MANY_COUNTED),
     Pgbench("function", "a function of users that writes a row, simple protocol, 8 clients", (),
-            script="function.sql", counted=MANY_COUNTED, is_full_only=True),
+            script="function.sql", counted=MANY_COUNTED),
     Pgbench("reconnect", "a connection for each transaction (-C), 8 clients", ("-C", "-j", "8"),
             counted=(5, 25)),
     Pgbench("scram-reconnect", "the same with a SCRAM password", ("-C", "-j", "8"),
-            counted=(5, 25), by_scram=True, is_full_only=True),
-    Pgbench("simple-64", "select-only, simple protocol, 64 clients", (), clients=64,
-            is_full_only=True),
+            counted=(5, 25), by_scram=True),
+    Pgbench("simple-64", "select-only, simple protocol, 64 clients", (), clients=64, size=UNSHARED),
     Pgbench("extended-64", "select-only, extended protocol, 64 clients", ("-M", "extended"),
-            clients=64, is_full_only=True),
+            clients=64, size=UNSHARED),
     Pgbench("prepared-64", "select-only, prepared statements, 64 clients", ("-M", "prepared"),
-            clients=64, is_full_only=True),
+            clients=64, size=UNSHARED),
     Bulk("result", "a big result, rows of 1,000 bytes",
          "SELECT repeat('x', 1000) FROM generate_series(1, {rows})", 1000, 200),
     Bulk("result-narrow", "a big result, rows of 20 bytes",
@@ -312,16 +311,16 @@ WORKLOADS: tuple[Workload, ...] = (
     Pgbench("tls", "select-only by TLS, simple protocol, 8 clients", (), counted=MANY_COUNTED,
             by_tls=True),
     Pgbench("tls-reconnect", "a TLS connection for each transaction (-C), 8 clients",
-            ("-C", "-j", "8"), counted=(5, 25), by_tls=True, is_full_only=True),
+            ("-C", "-j", "8"), counted=(5, 25), by_tls=True),
     Bulk("tls-result", "a big result by TLS, rows of 1,000 bytes",
-         "SELECT repeat('x', 1000) FROM generate_series(1, {rows})", 1000, 200, by_tls=True,
-         is_full_only=True),
+         "SELECT repeat('x', 1000) FROM generate_series(1, {rows})", 1000, 200, by_tls=True),
     Queue("queue", "2,000 clients on 20 server connections, simple protocol", ("-j", "4"),
           counted=(1, 4)),
     Queue("queue-extended", "2,000 clients on 20 server connections, extended protocol",
           ("-j", "4", "-M", "extended")),
     Return("return", "5,000 clients that come back at once after a restart", RETURNING),
 )
+DEFAULT = "simple,extended,prepared,simple-200,reconnect,orm-read,traced,row-security,update"
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,63 @@
+"""Counts at the servers the statements and new connections in the benchmark's database."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import bulk_client
+import harness
+import servers
+
+TOTALS = ("SELECT (SELECT coalesce(sum(calls), 0)::bigint FROM pg_stat_statements WHERE dbid = datid),"
+          f" sessions FROM pg_stat_database WHERE datname = '{servers.DATABASE}'")
+
+
+@dataclass(frozen=True)
+class Counts:
+    """The sums over all servers, so far or between two moments."""
+
+    statements: int
+    connections: int
+
+    @classmethod
+    def of(cls, cluster: harness.Cluster) -> "Counts":
+        """Reads the counters through another database, which does not change them."""
+        rows = []
+        for server in cluster.servers:
+            with server.session() as session:
+                rows += session.rows(TOTALS)
+        return cls(sum(row[0] for row in rows), sum(row[1] for row in rows))
+
+    def __sub__(self, earlier: "Counts") -> "Counts":
+        return Counts(self.statements - earlier.statements, self.connections - earlier.connections)
+
+
+@contextmanager
+def enabled(cluster: harness.Cluster) -> Iterator[None]:
+    """The servers count statements only inside this block."""
+    def switch(track: str) -> None:
+        for server in cluster.servers:
+            server.set("pg_stat_statements.track", track)
+
+    switch("top")
+    yield
+    switch("none")
+
+
+def verify(cluster: harness.Cluster) -> None:
+    """Raises RuntimeError unless the counters find a known load, and no statement while disabled."""
+    def expect(statements: int) -> None:
+        before = Counts.of(cluster)
+        for server in cluster.servers:
+            client = bulk_client.Client(server.port, servers.DATABASE)
+            client.query("BEGIN; SET LOCAL work_mem = 64; SELECT 1; COMMIT")
+            client.query("DISCARD ALL")
+            client.close()
+        found = Counts.of(cluster) - before
+        expected = Counts(statements * len(cluster.servers), len(cluster.servers))
+        if found != expected:
+            raise RuntimeError(f"the servers report {found} instead of {expected}")
+
+    with enabled(cluster):
+        expect(5)
+    expect(0)
