@@ -9,7 +9,9 @@ import threading
 import harness
 import replies
 import wire
+from application_forms import converse, shown
 from gate import Gate, keeps_link
+from sharing_requests import Requests
 from wire import FLUSH, SYNC, bind, close_statement, execute, parse, query
 
 STANDBYS = 1
@@ -60,13 +62,17 @@ def prepare(cluster):
     cluster.wait_for_replay()
 
 
-def groups(seed: int) -> list[bytes]:
+def groups(seed: int, is_application: bool) -> list[bytes]:
     """A script: each part ends with a message that is answered by ReadyForQuery."""
     chance = random.Random(seed)
     made = []
-    for _ in range(chance.randint(10, 40)):
+    length = chance.randint(10, 40)
+    requests = Requests(chance) if is_application else None
+    while len(made) < length:
         kind = chance.random()
-        if kind < 0.35:
+        if requests and chance.random() < 0.35:
+            made += requests.next()
+        elif kind < 0.35:
             made.append(query(chance.choice(PLAIN)))
         elif kind < 0.6:
             made.append(query(chance.choice(CHANGES)))
@@ -91,15 +97,16 @@ def groups(seed: int) -> list[bytes]:
 
 
 def answer_to(client: wire.Wire, part: bytes) -> list[wire.Message]:
-    messages = client.send(part).answer().messages
+    messages = converse(client, part).messages
     return replies.without_repeated_reports([replies.comparable(each) for each in messages],
                                             vars(client).setdefault("reported", {}))
 
 
 def play(port: int, script: list[bytes]) -> list[list[wire.Message]]:
-    """The answers to each part."""
+    """The answers to each part, without the notice of a long wait for a connection that another session has pinned."""
     with wire.Wire(port).log_in(user="postgres", database="postgres", application_name="sharing") as client:
-        return [answer_to(client, part) for part in script]
+        return [[each for each in answer_to(client, part) if each.kind != "N" or each.fields()["C"] != "53300"]
+                for part in script]
 
 
 def is_as_wanted(wanted: list[wire.Message], got: list[wire.Message], in_failed: bool) -> bool:
@@ -109,7 +116,7 @@ def is_as_wanted(wanted: list[wire.Message], got: list[wire.Message], in_failed:
 
 
 def difference(seed: int, script: list[bytes], at: int, wanted: list[wire.Message], got: list[wire.Message]) -> str:
-    texts = "\n  ".join(str(part) for part in script[:at + 1])
+    texts = "\n  ".join(shown(part) for part in script[:at + 1])
     return f"seed {seed}, part {at}\n  {texts}\n  wanted {wanted}\n  got    {got}"
 
 
@@ -118,7 +125,7 @@ def check(gate: Gate, cluster, first: int, clients: int, count: int):
 
     def one(number: int):
         for seed in range(first + number * 100_000, first + number * 100_000 + count):
-            script = groups(seed)
+            script = groups(seed, is_application=seed % 3 == 0)
             wanted, got = play(cluster.primary.port, script), play(gate.port, script)
             is_failed = False
             for at, (left, right) in enumerate(zip(wanted, got, strict=True)):
@@ -309,14 +316,14 @@ class Turns:
         self._last = -1
         self.transactions = self.from_others = 0
 
-    def play(self, seeds: list[int], at_once: int) -> None:
+    def play(self, seeds: list[int], at_once: int, is_application: bool = False) -> None:
         """Each seed's script in a session of its own; a session in a transaction goes on until that is over. What is
         left of the last one, when it is alone, is not played."""
         ahead, now = list(seeds), {}
         while ahead or len(now) > 1:
             while ahead and len(now) < at_once:
                 seed = ahead.pop()
-                script = groups(seed)
+                script = groups(seed, is_application)
                 client = wire.Wire(self._gate.port).log_in(user="postgres", database="postgres",
                                                            application_name="sharing")
                 now[seed] = (client, script, iter(enumerate(play(self._primary.port, script))))
@@ -355,6 +362,13 @@ def test_random_sessions_in_turn_over_one_link(cluster):
         share = turns.from_others / turns.transactions
         print(f"{turns.transactions} transactions, {share:.1%} of them on a link that another session used just before")
         assert share >= 0.85
+
+
+def test_random_sessions_of_applications_in_turn(cluster):
+    """Some forms of set_config() pin, so the pool has a connection for each session."""
+    with Gate(cluster, pool_mode="transaction", num_init_children=3, max_pool=1, worker_threads=1) as gate:
+        seeds = range(4_000_000 + FIRST_SEED, 4_000_000 + FIRST_SEED + max(COUNT // 3, 3))
+        Turns(gate, cluster, random.Random(FIRST_SEED)).play(list(seeds), at_once=3, is_application=True)
 
 
 def test_one_link_serves_many_sessions_in_turn(cluster):

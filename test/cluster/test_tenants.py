@@ -2,7 +2,7 @@
 
 PGTORII_SEED is the first seed, PGTORII_SCRIPTS the number of scripts. A seed also chooses the configuration; with the
 server's version it makes the script. The test ends after PGTORII_FAILURES failing scripts, each of which is made short
-and printed. tenant_scripts.py tells what scripts do.
+and printed. tenant_scripts.py and tenant_applications.py tell what scripts do.
 """
 
 import contextlib
@@ -14,9 +14,10 @@ from dataclasses import dataclass
 import harness
 import tenant_schema
 from gate import Gate
+from tenant_applications import script_of
 from tenant_play import Difference, Player, compare, shrink
 from tenant_roads import WRITE_FUNCTION_LIST
-from tenant_scripts import CLIENTS, Step, Writer
+from tenant_scripts import CLIENTS, Step
 
 STANDBYS = 0  # the module's cluster is the oracle: no pgtorii uses it
 COUNT = int(os.environ.get("PGTORII_SCRIPTS", 360))
@@ -132,7 +133,7 @@ def test_scripts_give_the_same_on_two_servers(cluster):
     with (cluster_with("none") as twin, contextlib.closing(Player(twin.primary.port)) as tested,
           contextlib.closing(Player(cluster.primary.port, reuses_connections=True)) as oracle):
         for seed in seeds(share=10):
-            found = compare(Writer(seed, version, has_standbys=seed % 2 == 0).script(), oracle, tested)
+            found = compare(script_of(seed, version, has_standbys=seed % 2 == 0), oracle, tested)
             assert not found, f"seed {seed}:\n{found}"
 
 
@@ -153,7 +154,7 @@ def test_scripts_give_the_same_through_pgtorii(cluster):
             with (Gate(servers, weights=(0, 1) if servers.standbys else (1,), **configuration.settings()) as gate,
                   contextlib.closing(Trial(gate, oracle)) as trial):
                 for seed in own_seeds:
-                    if found := trial.try_script(Writer(seed, version, bool(servers.standbys)).script()):
+                    if found := trial.try_script(script_of(seed, version, bool(servers.standbys))):
                         failed.append(seed)
                         print(f"seed {seed}, PostgreSQL {version}, {configuration}", flush=True)
                         print(trial.report(seed, found), flush=True)

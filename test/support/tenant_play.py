@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import wire
+from application_forms import READ_CLAIMS, converse
 from tenant_roads import Definition
 from tenant_schema import RESTORE_CATALOG, RESTORE_ROWS
 from tenant_scripts import ADMINISTRATOR, LOGINS, PAUSE, Purpose, Step, definitions_of
@@ -75,7 +76,9 @@ class Player:
             SET LOCAL ROLE app;
             {"".join(f"{each.create};" for each in definitions)}""")
 
-    def _connect(self, client: str) -> wire.Wire:
+    def _connect(self, client: str, reads_unset_names: bool) -> wire.Wire:
+        if reads_unset_names and client in self._idle:  # DISCARD ALL leaves the names of custom settings defined
+            self._idle.pop(client).close()
         return self._idle.pop(client, None) or wire.Wire(self._port).log_in(**LOGINS[client])
 
     def _disconnect(self, client: str, connection: wire.Wire, takes_locks: bool) -> None:
@@ -94,13 +97,14 @@ class Player:
         self._set_up(definitions, any(step.purpose is Purpose.DDL for step in script))
         takes_locks = any("advisory" in text for text in (*(step.shown for step in script),
                                                           *(each.create for each in definitions)))
+        reads_unset_names = any(READ_CLAIMS.encode() in step.request for step in script)
         connections: dict[str, wire.Wire] = {}
         try:
             for step in script:
                 if step.request:
                     if step.client not in connections:
-                        connections[step.client] = self._connect(step.client)
-                    yield Outcome.of(connections[step.client].ask(step.request))
+                        connections[step.client] = self._connect(step.client, reads_unset_names)
+                    yield Outcome.of(converse(connections[step.client], step.request))
                     continue
                 if step is PAUSE:
                     self._pause()

@@ -133,9 +133,9 @@ VALUES = {  # of each setting, one for each tenant
 }
 
 
-def setting(name: str, tenant: int, is_local: bool, chance: random.Random) -> Action:
+def setting(name: str, tenant: int, is_local: bool, set_config_share: float, chance: random.Random) -> Action:
     value = chance.choice(VALUES[name])[tenant]
-    if chance.random() < 0.65:
+    if chance.random() < set_config_share:
         return Action(Form.EXPRESSION, f"set_config('{name}', {HOLE}, {str(is_local).lower()})", value)
     target = "ROLE" if name == "role" else f"{name} ="
     constant = value if name in ("search_path", "role") else f"'{value}'"
@@ -206,6 +206,9 @@ def unparsable(action: Action, version: int, chance: random.Random, may_be_sever
 class Writer:
     """Writes one script."""
 
+    SET_CONFIG_SHARE = 0.65  # of the habits that change a setting; the others use SET
+    LOCAL_SHARE = 0.3
+
     def __init__(self, seed: int, version: int, has_standbys: bool):
         self._chance = chance = random.Random(seed)
         self._version = version
@@ -214,7 +217,7 @@ class Writer:
         self._statement_names: dict[tuple, str] = {}
         self._prepared: dict[str, set[str]] = {client: set() for client in LOGINS}
         self._clients = CLIENTS[:chance.choice((2, 2, 2, 3))]  # who is left over only reads, and so gets cached rows
-        self._subjects = chance.sample(subjects(version), chance.choice((1, 1, 1, 2)))
+        self._subjects = chance.sample(self._possible_subjects(), chance.choice((1, 1, 1, 2)))
         self._hides_names = any(subject.hides_names for subject in self._subjects)
         self._habits: dict[Purpose, list[Habit]] = {purpose: [] for purpose in Purpose}
         self._states: list[str] = []
@@ -225,6 +228,9 @@ class Writer:
         for subject in self._subjects:
             self._take_up(subject)
 
+    def _possible_subjects(self) -> list[Subject]:
+        return subjects(self._version)
+
     def _take_up(self, subject: Subject) -> None:
         chance = self._chance
 
@@ -233,7 +239,7 @@ class Writer:
 
         for state in some(subject.states * 2):
             self._states.append(state)
-            is_local = state in VALUES and chance.random() < 0.3
+            is_local = state in VALUES and chance.random() < self.LOCAL_SHARE
             self._add(Purpose.STATE, lambda client, own, state=state, is_local=is_local:
                       self._state(state, client, is_local, subject.hides_names, own), is_local)
         for what in chance.sample(subject.read, min(len(subject.read), 2)):
@@ -254,7 +260,7 @@ class Writer:
             return Action(Form.UTILITY, f"CREATE TEMP TABLE IF NOT EXISTS {'price' if hides_names else 'scratch'}"
                           f"{ending} AS SELECT 1 AS id, text 'of {client}' AS v", needs_primary=True)
         tenant = (CLIENTS.index(client) + (self._chance.random() < 0.2)) % 2  # mostly its own
-        return setting(state, tenant, is_local, own)
+        return setting(state, tenant, is_local, self.SET_CONFIG_SHARE, own)
 
     def _realize(self, habit: Habit, client: str) -> tuple[Action, Sending, bool]:
         """The habit's action within its roads, how it is sent, and whether in a text that can't be parsed."""

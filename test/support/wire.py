@@ -43,10 +43,14 @@ def parse(sql: str, name: str = "", types: tuple = ()) -> bytes:
                    + struct.pack(f"!{len(types)}I", *types))
 
 
-def bind(*values: str | None, statement: str = "", portal: str = "") -> bytes:
-    body = cstr(portal) + cstr(statement) + struct.pack("!HH", 0, len(values))
+def bind(*values: str | bytes | None, statement: str = "", portal: str = "") -> bytes:
+    """A value of type bytes is sent in binary format."""
+    formats = [isinstance(value, bytes) for value in values]
+    formats = [] if not any(formats) else [True] if all(formats) else formats
+    body = cstr(portal) + cstr(statement) + struct.pack(f"!{len(formats) + 2}H", len(formats), *formats, len(values))
     for value in values:
-        body += struct.pack("!i", -1) if value is None else struct.pack("!i", len(value.encode())) + value.encode()
+        data = value.encode() if isinstance(value, str) else value
+        body += struct.pack("!i", -1) if data is None else struct.pack("!i", len(data)) + data
     return message(b"B", body + struct.pack("!H", 0))
 
 
