@@ -88,6 +88,23 @@ result<bind_message> read_bind(std::span<const std::byte> body)
     return found;
 }
 
+std::vector<bind_parameter> read_bind_parameters(std::span<const std::byte> body)
+{
+    const auto bind = read_bind(body);
+    if (!bind) return {};
+    byte_reader reader(bind->rest);
+    byte_reader formats(reader.take(std::size_t{reader.uint16()} * 2));
+    std::vector<bind_parameter> found(reader.uint16());
+    bool is_binary = false;
+    for (auto& each : found) {
+        if (!formats.is_at_end()) is_binary = formats.uint16() != 0;
+        each.is_binary = is_binary;
+        if (const auto length = reader.uint32(); length != null_length)
+            each.bytes = as_text(reader.take(length));
+    }
+    return found;
+}
+
 result<bind_names> read_bind_names(std::span<const std::byte> body_begin)
 {
     byte_reader reader(body_begin);

@@ -8,6 +8,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 /// Readers for the bodies of client messages (without type byte and length word). Each looks at
 /// its whole body, never outside it, demands that nothing is missing and nothing is left over, and
@@ -67,6 +68,12 @@ struct bind_names {
     std::string_view statement;
 };
 [[nodiscard]] result<bind_names> read_bind_names(std::span<const std::byte> body_begin);
+struct bind_parameter {
+    std::optional<std::string_view> bytes;  ///< Nullopt: NULL.
+    bool is_binary = false;
+};
+/// Returns none if the message is malformed.
+[[nodiscard]] std::vector<bind_parameter> read_bind_parameters(std::span<const std::byte> body);
 [[nodiscard]] result<named_object> read_describe(std::span<const std::byte> body);
 [[nodiscard]] result<named_object> read_close(std::span<const std::byte> body);
 [[nodiscard]] result<execute_message> read_execute(std::span<const std::byte> body);

@@ -6,6 +6,7 @@
 #include "routing/pgpool_command.hpp"
 #include "routing/repetition.hpp"
 #include "routing/route_command.hpp"
+#include "routing/set_config.hpp"
 #include "routing/tree_facts.hpp"
 
 #include <pg_query.h>
@@ -76,6 +77,7 @@ public:
         facts.text_offset = original_offset(facts.text_offset);
         if (facts.text_length != 0) facts.text_length = stop - facts.text_offset;
         narrow(facts.name);
+        for (auto& call : facts.set_config_calls) narrow(call.value.text);
         for (auto* const names :
              {&facts.relations, &facts.functions, &facts.operators, &facts.cast_types,
               &facts.fields, &facts.targets, &facts.executed}) {
@@ -205,15 +207,20 @@ bool is_plain_read(const query_facts& facts)
            facts.starts_like_read && !facts.starts_with_blank;
 }
 
+void summarize(query_facts& facts)
+{
+    facts.names_statements = std::ranges::any_of(facts.statements, may_name_statements);
+    facts.runs_hidden_code = std::ranges::any_of(facts.statements, runs_hidden_code);
+    facts.is_stateless = facts.is_parsed && std::ranges::all_of(facts.statements, is_stateless);
+    facts.is_plain_read = is_plain_read(facts);
+}
+
 }  // namespace
 
 query_facts analyzer::analyze(std::string_view sql)
 {
     auto facts = analyze_text(sql);
-    facts.names_statements = std::ranges::any_of(facts.statements, may_name_statements);
-    facts.runs_hidden_code = std::ranges::any_of(facts.statements, runs_hidden_code);
-    facts.is_stateless = facts.is_parsed && std::ranges::all_of(facts.statements, is_stateless);
-    facts.is_plain_read = is_plain_read(facts);
+    summarize(facts);
     return facts;
 }
 
@@ -289,6 +296,10 @@ query_facts analyzer::analyze_statements(std::string_view sql)
     if (!facts.is_multi()) {
         facts.statements.front().text_offset = 0;
         facts.statements.front().text_length = 0;
+    }
+    if (std::ranges::any_of(facts.statements, &statement_facts::calls_set_config)) {
+        summarize(facts);  // the variants are copies
+        resolve_set_config(sql, facts);
     }
     return facts;
 }

@@ -78,6 +78,26 @@ enum class setting_change : std::uint8_t {
 
 enum class isolation : std::uint8_t { unspecified, read_committed, repeatable_read, serializable };
 
+/// A call of set_config(name, value, is_local).
+struct set_config_call {
+    struct argument {
+        enum class kind : std::uint8_t { computed, constant, null, parameter };
+        kind what = kind::computed;
+        std::uint32_t number = 0;  ///< Of a parameter.
+        std::string text{};        ///< Of a constant.
+    };
+    argument name;
+    argument value;
+    argument is_local;
+};
+
+/// What such a call does, once its arguments are known.
+struct assignment {
+    setting_change change = setting_change::set_local;
+    std::string name{};  ///< In lower case.
+    std::string sql{};   ///< Does the same on another server connection.
+};
+
 struct query_facts;
 
 /// What the text of one statement tells. Depends on the text alone, so it is cached.
@@ -94,8 +114,7 @@ struct statement_facts {
     setting_change change = setting_change::none;
     std::string name;  ///< Of the setting (folded to lower case; "role", "session_authorization"),
                        ///< of the cursor (none: all of them), or see the kinds.
-    /// Of pgpool_set; of explain_route the text that is explained; of SELECT set_config(...) the
-    /// SET that does the same.
+    /// Of pgpool_set; of explain_route the text that is explained.
     std::string value;
     /// DROP DATABASE and others that PostgreSQL refuses while anybody is connected to the database
     /// that `name` tells.
@@ -104,6 +123,8 @@ struct statement_facts {
     bool creates_temp = false;      ///< Creates a temporary table, view or sequence.
     bool drops_at_commit = false;   ///< That ends with its transaction.
     bool calls_set_config = false;  ///< set_config(): a setting may change inside a SELECT.
+    /// A SELECT that makes each of `set_config_calls` once, in order, and does nothing else.
+    bool only_calls_set_config = false;
     /// By set_config(), or in a DO: a setting of users' own ("app.user") may stay with the session.
     /// No list of the server shows those.
     bool keeps_custom_setting = false;
@@ -175,6 +196,9 @@ struct statement_facts {
     std::vector<std::string> executed;  ///< Prepared statements that an EXECUTE inside it names.
     /// That it gives to set_config(), in lower case; empty: by a name that isn't written there.
     std::vector<std::string> told_settings;
+    std::vector<set_config_call> set_config_calls;
+    /// Of a statement for which is_set_by_select() holds, unless they depend on parameters.
+    std::vector<assignment> assignments;
 
     /// Of PREPARE the facts of the statement that it prepares, of EXPLAIN (ROUTE) of the one that
     /// it explains; else null.
@@ -209,13 +233,17 @@ struct query_facts {
     bool matches_query_pattern =
         false;  ///< Of primary_routing_query_pattern_list; set by fact_cache only.
 
+    // The facts of a portal, if its parameters show more of the calls of set_config(); or null.
+    std::shared_ptr<const query_facts> if_assigned;  ///< All assignments are known.
+    std::shared_ptr<const query_facts> if_local;     ///< All calls last only for the transaction.
+
     bool is_multi() const { return statements.size() > 1; }
     const statement_facts& first() const { return statements.front(); }
 };
 
 using query_facts_ptr = std::shared_ptr<const query_facts>;
 
-/// SELECT set_config(...) that is known as a SET; see statement_facts::value.
+/// SELECT set_config(...) that is known as a SET; see statement_facts::assignments.
 inline bool is_set_by_select(const statement_facts& facts)
 {
     return facts.kind == statement_kind::select && facts.change != setting_change::none;

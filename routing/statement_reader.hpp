@@ -35,12 +35,15 @@ private:
     void add_symbol(std::string_view symbol);
     void add_type(const tree_object& type);
 
+    // tree_set_config.cpp
+    void add_set_config(const tree_object& node);
+    void classify_select(const tree_object& node);
+
     // tree_classify.cpp
     void classify(std::string_view type, const tree_object& node);
     void classify_transaction(const tree_object& node);
     void classify_options(const tree_object& node, std::string_view key);
     void classify_set(const tree_object& node);
-    void classify_select(const tree_object& node);
     void classify_isolation(const tree_object& node, std::string_view how);
     void classify_copy(const tree_object& node);
     void classify_explain(const tree_object& node);

@@ -61,46 +61,6 @@ std::string_view database_wanted_alone(std::string_view type, const tree_object&
     return {};
 }
 
-bool is_set_config(const qualified_name& function)
-{
-    return function.last() == "set_config" &&
-           (function.schema().empty() || function.schema() == "pg_catalog");
-}
-
-/// The SET that set_config() with these constants is. Empty: there is none that certainly is.
-std::string set_statement(std::string_view name, std::string_view value, bool is_local)
-{
-    // Of these the value is a list of names, which SET takes apart otherwise.
-    constexpr std::array<std::string_view, 7> lists{"search_path",
-                                                    "temp_tablespaces",
-                                                    "local_preload_libraries",
-                                                    "session_preload_libraries",
-                                                    "createrole_self_grant",
-                                                    "role",
-                                                    "session_authorization"};
-    const bool is_plain =
-        !name.empty() &&
-        name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_.") == std::string_view::npos;
-    if (!is_plain || std::ranges::find(lists, name) != lists.end() ||
-        value.find('\\') != std::string_view::npos) {
-        return {};
-    }
-    // In quotes, since a part may be a keyword: "app"."user".
-    std::string sql{is_local ? "SET LOCAL \"" : "SET \""};
-    for (const char each : name) {
-        if (each == '.')
-            sql += "\".\"";
-        else
-            sql.push_back(each);
-    }
-    sql += "\" TO '";
-    for (const char each : value) {
-        if (each == '\'') sql.push_back(each);
-        sql.push_back(each);
-    }
-    return sql + '\'';
-}
-
 }  // namespace
 
 void statement_reader::classify_transaction(const tree_object& node)
@@ -168,36 +128,6 @@ void statement_reader::classify_set(const tree_object& node)
     // READ ONLY and DEFERRABLE alone write nothing and forbid nothing.
     facts_.counts_as_write =
         facts_.begin_isolation != isolation::unspecified || facts_.begin_read_write;
-}
-
-/// SELECT set_config('name', 'value', is_local) is a SET, as Django and others write it.
-void statement_reader::classify_select(const tree_object& node)
-{
-    tree_array targets;
-    tree_object call;
-    tree_array arguments;
-    // Besides the target there is no more than the two fields that every SELECT has.
-    constexpr std::size_t field_count = 3;
-    if (node.size() > field_count || node["targetList"].get(targets) != simdjson::SUCCESS ||
-        targets.size() != 1 ||
-        targets.at(0)["ResTarget"]["val"]["FuncCall"].get(call) != simdjson::SUCCESS ||
-        !is_set_config(name_in(call, "funcname")) ||
-        call["args"].get(arguments) != simdjson::SUCCESS || arguments.size() != 3) {
-        return;
-    }
-    std::string_view name;
-    std::string_view value;
-    tree_object is_local;
-    if (arguments.at(0)["A_Const"]["sval"]["sval"].get(name) != simdjson::SUCCESS ||
-        arguments.at(1)["A_Const"]["sval"]["sval"].get(value) != simdjson::SUCCESS ||
-        arguments.at(2)["A_Const"]["boolval"].get(is_local) != simdjson::SUCCESS) {
-        return;
-    }
-    const bool is_local_set = flag_in(is_local, "boolval");
-    facts_.value = set_statement(lower_case(name), value, is_local_set);
-    if (facts_.value.empty()) return;
-    facts_.name = lower_case(name);
-    facts_.change = is_local_set ? setting_change::set_local : setting_change::set;
 }
 
 /// What SET and RESET do to the level of this transaction, or of those to come.
@@ -336,9 +266,6 @@ void statement_reader::finish()
     switch (facts_.kind) {
     case sk::select:
     case sk::copy_to:
-        // The record of settings knows all that it does.
-        if (facts_.change != setting_change::none)
-            facts_.calls_set_config = facts_.keeps_custom_setting = false;
         if (facts_.has_row_lock || facts_.has_into || facts_.has_modifying_with) {
             facts_.destination = destination::primary;
         }

@@ -30,21 +30,6 @@ bool is_query_node(std::string_view type)
     return type == "SelectStmt" || type == "larg" || type == "rarg" || is_data_change(type);
 }
 
-/// set_config(name, value, is_local), unless the name is one of PostgreSQL's own or the setting
-/// ends with the transaction.
-bool keeps_custom_setting(const tree_object& call)
-{
-    tree_array arguments;
-    tree_element name;
-    tree_object is_local;
-    if (call["args"].get(arguments) != simdjson::SUCCESS || arguments.size() != 3) return true;
-    if (arguments.at(0).get(name) != simdjson::SUCCESS) return true;
-    const auto text = constant_text(name);
-    if (!text.empty() && text.find('.') == std::string_view::npos) return false;
-    return arguments.at(2)["A_Const"]["boolval"].get(is_local) != simdjson::SUCCESS ||
-           !flag_in(is_local, "boolval");
-}
-
 /// current_setting(name): false for a name that is written there and tells nothing of the server.
 bool may_read_server_setting(const tree_object& call)
 {
@@ -79,18 +64,6 @@ bool reads_whole_relation(const tree_object& select)
         return target["ResTarget"]["val"]["ColumnRef"]["fields"].get(fields) == simdjson::SUCCESS &&
                fields.at(fields.size() - 1)["A_Star"].error() == simdjson::SUCCESS;
     });
-}
-
-/// The name that is given to set_config(); empty: it isn't written there.
-std::string told_setting(const tree_object& call)
-{
-    tree_array arguments;
-    tree_element name;
-    if (call["args"].get(arguments) != simdjson::SUCCESS ||
-        arguments.at(0).get(name) != simdjson::SUCCESS) {
-        return {};
-    }
-    return lower_case(constant_text(name));
 }
 
 /// The function that a node of PostgreSQL 16 or 17 is to an older server. Empty: it is no such
@@ -269,11 +242,7 @@ void statement_reader::add_function(const tree_object& call)
     case function_effect::writing: break;
     case function_effect::unknown: facts_.calls_unknown_function = true; break;
     case function_effect::runs_query: facts_.writes_unknown = facts_.runs_texts = true; break;
-    case function_effect::changes_setting:
-        facts_.calls_set_config = true;
-        facts_.keeps_custom_setting |= keeps_custom_setting(call);
-        facts_.told_settings.push_back(told_setting(call));
-        break;
+    case function_effect::changes_setting: add_set_config(call); break;
     case function_effect::takes_advisory_lock: facts_.takes_advisory_lock = true; break;
     case function_effect::takes_number: facts_.takes_numbers = true; break;
     case function_effect::tells_number: facts_.tells_numbers = true; break;

@@ -56,6 +56,7 @@ unsigned state_of_functions(const statement_facts& facts)
         state |= verdict::settings;
         for (const auto& name : facts.told_settings) {
             if (name.empty() || is_namespace_setting(name)) state |= verdict::namespace_;
+            if (name == "seed") state |= verdict::random_seed;
         }
     }
     if (has_any(facts.functions, {"setseed"})) state |= verdict::random_seed;
@@ -95,7 +96,8 @@ verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
     if (catalog.sets_state) found.state |= verdict::set_by_code;
     // The study has resolved the names in the code as they were before this statement.
     const bool moves_names = (state_of_text(facts) & verdict::namespace_) != 0;
-    if (!catalog.code_is_clean || moves_names) return found;
+    // A user's own set_config() may have been called instead of the one that is recorded.
+    if (!catalog.code_is_clean || moves_names || is_set_by_select(facts)) return found;
     found.doubt = doubt::none;
     found.catalog = catalog_effect::none;
     found.state = catalog.code_takes_numbers ? verdict::sequence_values : 0;
@@ -173,7 +175,8 @@ bool moves_names(const statement_facts& facts, const verdict& found)
     const bool sets =
         facts.change != setting_change::none &&
         (facts.change == setting_change::reset_all || facts.change == setting_change::discard_all ||
-         is_namespace_setting(facts.name));
+         is_namespace_setting(facts.name) ||
+         std::ranges::any_of(facts.assignments, is_namespace_setting, &assignment::name));
     // These end or undo a SET LOCAL.
     const bool ends = facts.kind == statement_kind::commit ||
                       facts.kind == statement_kind::rollback ||

@@ -346,6 +346,19 @@ constexpr parameter pgtorii_rows[] = {
         "kept only briefly, and only for users and databases that have needed this before.")
         .at_reload()
         .ours(),
+    row<&settings::allow_empty_custom_settings>(
+        "allow_empty_custom_settings", "off",
+        "Lets a session use a server connection on which another session has defined a custom "
+        "setting. The setting then reads as an empty string instead of NULL, as with PgBouncer. If "
+        "off, such a connection is replaced.")
+        .at_reload()
+        .ours(),
+    row<&settings::defer_begin>(
+        "defer_begin", "on",
+        "In a session whose recent transactions have read only from a standby, sends BEGIN to the "
+        "primary only when a statement of the transaction needs the primary.")
+        .at_reload()
+        .ours(),
     row<&settings::query_wait_queue_max>(
         "query_wait_queue_max", "0",
         "Maximum number of clients that wait for a server connection; further clients are refused "

@@ -68,6 +68,8 @@ struct pool {
     std::shared_ptr<const core::welcome> welcome;
     /// Its sessions ask for numbers from sequences in a later transaction than they take them.
     std::atomic<bool> keeps_numbers{false};
+    /// When the log may report again that custom setting names cost this pool connections.
+    std::atomic<clock::time_point> next_names_report{};
     /// Of the links that a session without one would get; see server_link. Unknown: it would get a
     /// new one. Any thread.
     std::atomic<std::uint64_t> defaults{0};

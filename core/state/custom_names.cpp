@@ -76,7 +76,7 @@ const custom_names::list& custom_names::names() const
 
 bool custom_names::add(const routing::statement_facts& told, session_key teller)
 {
-    bool tells_any = false;
+    bool tells_any = add(told.assignments, teller);
     const auto add_one = [&](std::string_view name) {
         if (!name.empty() && !is_custom(name)) return;
         tells_any = true;
@@ -85,6 +85,17 @@ bool custom_names::add(const routing::statement_facts& told, session_key teller)
     if (told.change != routing::setting_change::none && is_custom(told.name)) add_one(told.name);
     for (const auto& name : told.told_settings) add_one(name);
     if (told.keeps_custom_setting && told.told_settings.empty()) add_one({});
+    return tells_any;
+}
+
+bool custom_names::add(std::span<const routing::assignment> assignments, session_key teller)
+{
+    bool tells_any = false;
+    for (const auto& each : assignments) {
+        if (!is_custom(each.name)) continue;
+        tells_any = true;
+        add(each.name, teller);
+    }
     return tells_any;
 }
 

@@ -4,6 +4,7 @@
 #include "routing/statement_facts.hpp"
 
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,6 +19,7 @@ public:
     /// What a statement tells to its server, even if it fails. A name that its text doesn't show is
     /// `teller`'s alone. Whether it tells any.
     bool add(const routing::statement_facts& told, session_key teller);
+    bool add(std::span<const routing::assignment> assignments, session_key teller);
     /// One that `teller`'s code has told; empty: not known which.
     void add(std::string_view name, session_key teller);
     void add_all(const custom_names& others);

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -34,6 +35,13 @@ struct prepared_statement {
     bool is_cut = false;
     std::vector<std::uint32_t> parameter_types;
     routing::query_facts_ptr facts;
+    /// In the copy that a portal holds: what set_config() assigns with the bound parameters.
+    std::vector<routing::assignment> bound_assignments;
+    /// Requires `facts`.
+    std::span<const routing::assignment> assignments() const
+    {
+        return bound_assignments.empty() ? facts->first().assignments : bound_assignments;
+    }
     /// By which its text was read: its constants keep what they meant then.
     session_settings::text_settings_ptr text_settings;
     std::string search_path;  ///< Of then: the statement that had set it.

@@ -98,22 +98,32 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
     case statement_kind::rollback_to_savepoint: leave_savepoint(facts.name, false); return;
     default: break;
     }
+    if (facts.change != setting_change::none && !routing::is_set_by_select(facts))
+        note_change(facts.change, facts.name, text, in_transaction);
+}
+
+void session_settings::note_change(setting_change kind, const std::string& name,
+                                   std::string_view text, bool in_transaction)
+{
     // Servers report it, and it is brought by what they report.
-    if (facts.name == "application_name") return;
+    if (name == "application_name") return;
     // transaction_read_only and its like are over with the transaction, too.
-    const bool is_local =
-        facts.change == setting_change::set_local ||
-        (facts.change == setting_change::set && routing::is_transaction_setting(facts.name));
-    if (facts.change == setting_change::none || (is_local && !in_transaction)) return;
+    const bool is_local = kind == setting_change::set_local ||
+                          (kind == setting_change::set && routing::is_transaction_setting(name));
+    if (is_local && !in_transaction) return;
     if (text.size() > text_bytes_max || keeps_present_value(text)) {
-        is_certain_ = false;
+        if (is_local && name.find('.') != std::string::npos)
+            is_overfull_ = true;
+        else
+            is_certain_ = false;
         return;
     }
-    change made{is_local ? setting_change::set_local : facts.change, facts.name, std::string{text},
-                origin_of(facts.name)};
-    if (facts.name == "datestyle" && facts.change != setting_change::reset)
+    // A local setting is replayed only within its transaction, in order.
+    change made{is_local ? setting_change::set_local : kind, name, std::string{text},
+                is_local ? nullptr : origin_of(name)};
+    if (name == "datestyle" && kind != setting_change::reset)
         made.sql = date_style_with_rest(text, is_local);
-    if (in_transaction && facts.change != setting_change::discard_all) {
+    if (in_transaction && kind != setting_change::discard_all) {
         text_settings_are_known_ = false;
         note_uncommitted(std::move(made));
         return;
@@ -125,6 +135,7 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
 std::string session_settings::date_style_with_rest(std::string_view text, bool is_local) const
 {
     auto style = date_style_of(text);
+    if (style.output.empty() && style.order.empty()) return std::string{text};  // DEFAULT
     const auto rest = date_style_of(statement_now("datestyle"));
     if (style.output.empty()) style.output = rest.output;
     if (style.order.empty()) style.order = rest.order;

@@ -29,6 +29,11 @@ public:
     /// inside an explicit one.
     void completed(const routing::statement_facts& facts, std::string_view text,
                    bool in_transaction);
+    /// A server has completed this call of set_config().
+    void assigned(const routing::assignment& made)
+    {
+        note_change(made.change, made.name, made.sql, true);
+    }
     void committed()
     {
         if (record_ || is_overfull_ || has_savepoint_ || change_count_ != 0) apply_uncommitted();
@@ -151,6 +156,8 @@ private:
     record& changeable();
     static bool moves_names(const change& what);
     void follow_observed(const change& what);
+    void note_change(routing::setting_change kind, const std::string& name, std::string_view text,
+                     bool in_transaction);
     void note_savepoint(const std::string& name);
     void note_uncommitted(change&& made);
     void forget_earlier(const change& made);

@@ -6,6 +6,7 @@
 #include "core/state/setting_kinds.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
+#include "routing/set_config.hpp"
 #include "routing/text_outline.hpp"
 
 #include <algorithm>
@@ -15,6 +16,7 @@
 
 namespace pgtorii::core {
 
+using routing::as_lasting;
 using routing::setting_change;
 
 namespace {
@@ -49,17 +51,6 @@ constexpr auto everybodys = std::to_array<std::string_view>({"bytea_output",
                                                              "transaction_timeout",
                                                              "work_mem"});
 static_assert(std::ranges::is_sorted(everybodys));
-
-/// SET LOCAL ... as SET ..., which lasts.
-std::string as_lasting(std::string_view set)
-{
-    if (set.empty()) return {};
-    routing::lexer tokens{set};
-    tokens.next();
-    const auto second = tokens.next();
-    if (!equals_ignoring_case(second.text, "local")) return std::string{set};
-    return "SET" + std::string{second.text.end(), set.end()};
-}
 
 /// SET [SESSION | LOCAL] ... as SET LOCAL ...
 std::string as_local(std::string_view set)

@@ -40,6 +40,7 @@ struct unit_item {
     /// What few messages have.
     struct special {
         std::string unknown_name;  ///< That a Bind or Describe names, when there is no statement.
+        prepared_ptr bound;        ///< Of a Bind: see bind_settings().
         prepared_ptr conflict;     ///< Of a Parse: the statement that has its name already.
         /// Prepared statements that its text means by name at this place of the unit. Of a Bind of
         /// what lists them: all that the session has, in the order in which the client has made
@@ -50,6 +51,11 @@ struct unit_item {
     {
         static const special nothing;
         return special_ ? *special_ : nothing;
+    }
+    /// Returns the statement as this item runs it.
+    const prepared_ptr& as_run() const
+    {
+        return special_ && special_->bound ? special_->bound : statement;
     }
     special& make_more()
     {

@@ -1,6 +1,7 @@
 #include "core/session/analyze/extended_messages.hpp"
 
 #include "core/runtime/log_text.hpp"
+#include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
@@ -83,7 +84,11 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
             item.statement =
                 as_read_now(session.client(), session.record(),
                             statement_named(session.record(), session.work(), bind->statement));
-            if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
+            if (!item.statement)
+                item.make_more().unknown_name = significant_part(bind->statement);
+            else if (item.statement->facts && item.statement->facts->first().calls_set_config)
+                item.make_more().bound = bind_settings(
+                    *item.statement, body, session.client().text_rules.ascii_safe_encoding);
         }
         break;
     case 'D':
@@ -169,7 +174,7 @@ void apply_item(unit_at_work& work, const unit_item& item)
     case 'B':
         if (!item.names_portal) break;
         work.portals.keep('B', item.name);
-        work.portals.open(item.name, item.statement);
+        work.portals.open(item.name, item.as_run());
         break;
     case 'C':
         if (item.names_portal) {

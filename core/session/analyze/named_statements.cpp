@@ -16,7 +16,7 @@ namespace {
 std::uint64_t content_of(const client& client, const session_record& record,
                          const prepared_statement& statement)
 {
-    if (!record.settings.is_certain() || record.settings.has_uncommitted()) return 0;
+    if (!record.settings.is_certain()) return 0;
     std::string key = statement.text;
     const auto add = [&key](std::string_view part) {
         key.push_back('\0');

@@ -99,8 +99,7 @@ void note_unknown_state(pin_parts session, server_link& link, doubt why)
 /// A statement is about to be sent that may tell a name. The session has told it when the server
 /// has run it (apply_effects); until then the name counts as another's, which costs no more than a
 /// link.
-void note_custom_names(analysis_parts session, server_link& link,
-                       const routing::statement_facts& facts)
+void note_custom_names(analysis_parts session, server_link& link, const auto& facts)
 {
     const bool is_refused =
         session.transaction().status() == 'E' && !session.work().now.may_end_refusal;
@@ -116,7 +115,8 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
     if (facts.change == setting_change::reset_all)
         return record.settings.text_settings_now() != nullptr;
     return (facts.change != setting_change::none && is_of_texts(facts.name)) ||
-           std::ranges::any_of(facts.told_settings, is_of_texts);
+           std::ranges::any_of(facts.told_settings, is_of_texts) ||
+           std::ranges::any_of(facts.assignments, is_of_texts, &routing::assignment::name);
 }
 
 }  // namespace
@@ -184,6 +184,14 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
                       if (session.pinning().is_pinned() && may_end_pin(each))
                           session.pinning().note_doubt();
                   });
+}
+
+void note_assignments(pin_parts session, server_link& link,
+                      std::span<const routing::assignment> assignments)
+{
+    note_custom_names(session, link, assignments);
+    session.doubts().of_literals |=
+        std::ranges::any_of(assignments, is_of_texts, &routing::assignment::name);
 }
 
 bool close_verdicts(pin_parts session, server_link& link, char status)

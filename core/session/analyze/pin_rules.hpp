@@ -3,6 +3,8 @@
 #include "core/session/parts/stage_parts.hpp"
 #include "routing/verdict.hpp"
 
+#include <span>
+
 namespace pgtorii::core {
 
 // Decides what happens when a statement may leave state that cannot be replayed: the session is
@@ -21,6 +23,10 @@ void note_hidden_pin(pin_parts session);
 void note_verdict(pin_parts session, server_link& link, const routing::verdict& found);
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts);
+/// The same for the assignments of set_config() whose arguments are parameters.
+void note_assignments(pin_parts session, server_link& link,
+                      std::span<const routing::assignment> assignments);
+
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait for check_catalog().
 bool close_verdicts(pin_parts session, server_link& link, char status);

@@ -75,7 +75,11 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
             }
             if (!named) return {.doubt = routing::doubt::unresolved_name};
             const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
-            return verdict_at(session, content, is_on_primary, depth + 1);
+            auto run = verdict_at(session, content, is_on_primary, depth + 1);
+            // What EXECUTE or FETCH assigns is not recorded.
+            if (content && routing::is_set_by_select(content->first()))
+                run.state |= verdict::settings | verdict::custom_settings | verdict::namespace_;
+            return run;
         };
     }
     auto found = routing::verdict_of(*text, known, by_name);

@@ -67,7 +67,10 @@ bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
     return std::ranges::all_of(work.items, [&](const unit_item& item) {
         const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
         if (item.statement && item.statement->facts && only_prepares) return true;
-        if (item.statement) return is_blind(item.statement->facts);
+        if (item.statement && item.statement->facts && item.statement->facts->if_assigned &&
+            (item.type == 'P' || item.type == 'D'))
+            return true;
+        if (item.statement) return is_blind(item.as_run()->facts);
         return item.type != 'F' && (item.type != 'E' || !has_begun);  // it may be of a cursor
     });
 }
@@ -93,6 +96,7 @@ bool is_bare_transaction(inspect_parts session, const server_link& link)
 bool shows_foreign_names(inspect_parts session, const server_link& link)
 {
     if (session.lease().is_exclusive || link.ledger.awaits_sync() ||
+        session.client().settings->allow_empty_custom_settings ||
         link.custom_names.are_within(session.record().custom_names)) {
         return false;
     }

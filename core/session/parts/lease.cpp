@@ -77,7 +77,8 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     std::unique_ptr<server_link> parked;
     if (!must_be_unused) {
         parked = cluster_->links.take(*client_.pool, node, &record_.custom_names);
-        if (!parked && is_blind) parked = cluster_->links.take(*client_.pool, node);
+        if (!parked && (is_blind || client_.settings->allow_empty_custom_settings))
+            parked = cluster_->links.take(*client_.pool, node);
     }
     // The pool mode has changed since the last session that had it.
     if (parked && !shares_links() && !parked->is_fresh()) parked.reset();

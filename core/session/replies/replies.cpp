@@ -188,9 +188,13 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
-    const auto apply = [&](const routing::statement_facts& facts, std::string_view text) {
+    const auto apply = [&](const routing::statement_facts& facts, std::string_view text,
+                           std::span<const routing::assignment> assignments) {
         const auto tag = protocol::read_command_complete(body);  // none: an empty statement
-        apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
+        if (assignments.empty())
+            apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
+        else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
+            apply_assignments(session.client(), session.record(), work, assignments);
     };
     if (what.kind == protocol::expected_kind::query) {
         const auto index = work.now.statement_index++;
@@ -200,10 +204,11 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         // No length: up to the end of the text.
         text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
         if (facts.text_length > 0) text = text.substr(0, facts.text_length);
-        apply(facts, text);
+        apply(facts, text, facts.assignments);
     } else {
         work.executes.answered(what.tag, [&](const prepared_ptr& statement) {
-            if (statement && statement->facts) apply(statement->facts->first(), statement->text);
+            if (statement && statement->facts)
+                apply(statement->facts->first(), statement->text, statement->assignments());
         });
     }
 }
@@ -343,7 +348,13 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
             if (!is_ours && closed) note_closed(session.record(), session.lease(), *closed);
         });
         return !is_ours;
-    case 's': work.executes.answered(reply.tag); return !is_ours;
+    case 's':
+        // With a limit of one row, set_config() has run although its statement never completes.
+        work.executes.answered(reply.tag, [&](const prepared_ptr& run) {
+            if (!is_ours && run && run->facts)
+                apply_assignments(session.client(), session.record(), work, run->assignments());
+        });
+        return !is_ours;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
     case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(body);

@@ -30,16 +30,16 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
 }
 
 /// SET or RESET. What RESET leads application_name to, each server tells by itself.
-void note_setting(unit_at_work& work, const routing::statement_facts& facts)
+void note_setting(unit_at_work& work, routing::setting_change change, std::string_view name)
 {
     using routing::setting_change;
     auto& now = work.now;
     now.settings_changed = true;
-    const bool is_name = facts.name == "application_name";
-    if (facts.change == setting_change::set || facts.change == setting_change::set_local) {
+    const bool is_name = name == "application_name";
+    if (change == setting_change::set || change == setting_change::set_local) {
         now.name_is_reset = now.name_is_reset && !is_name;
     } else {
-        now.name_is_reset = now.name_is_reset || is_name || facts.change != setting_change::reset;
+        now.name_is_reset = now.name_is_reset || is_name || change != setting_change::reset;
     }
 }
 
@@ -52,6 +52,16 @@ void note_published(const client& client, const session_record& record)
     if (is_wanted)
         client.cluster().tables.note(client.database(), record.tracker.published(),
                                      client.home.loop.now());
+}
+
+void apply_assignments(const client& client, session_record& record, unit_at_work& work,
+                       std::span<const routing::assignment> assignments)
+{
+    record.custom_names.add(assignments, client.identity());
+    for (const auto& each : assignments) {
+        note_setting(work, each.change, each.name);
+        record.settings.assigned(each);
+    }
 }
 
 void apply_effects(reply_parts session, server_link& link, const routing::statement_facts& facts,
@@ -130,9 +140,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
     }
     record.tracker.completed(facts, tag);
     pin_for_completed(session, link, facts, makes_state);
-    if (facts.change != routing::setting_change::none) note_setting(work, facts);
-    const bool is_select = facts.kind == statement_kind::select;
-    record.settings.completed(facts, is_select ? std::string_view{facts.value} : text, true);
+    if (facts.change != routing::setting_change::none) note_setting(work, facts.change, facts.name);
+    record.settings.completed(facts, text, true);
 }
 
 }  // namespace pgtorii::core

@@ -2,6 +2,8 @@
 
 #include "core/session/parts/stage_parts.hpp"
 
+#include <span>
+
 namespace pgtorii::core {
 
 // Applies the effects of completed statements to the session.
@@ -11,5 +13,9 @@ void note_published(const client& client, const session_record& record);
 /// Applies the effects of one completed statement.
 void apply_effects(reply_parts session, server_link& link, const routing::statement_facts& facts,
                    std::string_view text, std::string_view tag);
+
+/// Records what a statement has assigned by set_config().
+void apply_assignments(const client& client, session_record& record, unit_at_work& work,
+                       std::span<const routing::assignment> assignments);
 
 }  // namespace pgtorii::core

@@ -143,9 +143,9 @@ void note_bind(send_parts session, server_link& link, const unit_item& item)
     if (is_listed) {
         auto next = items.begin() + (&item - items.data()) + 1;
         if (next != items.end() && next->type == 'D') ++next;
-        if (next != items.end() && next->type == 'E' && next->statement == item.statement) return;
+        if (next != items.end() && next->type == 'E' && next->statement == item.as_run()) return;
     }
-    const auto& content = routing::content_of(item.statement->facts);
+    const auto& content = routing::content_of(item.as_run()->facts);
     if (routing::needs_catalog(*content))
         act_on(session, link,
                verdict_now(session, content, link.node() == session.lease().main_node()));
@@ -175,6 +175,8 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
         count_statements(session.cluster(), link, *item.statement->facts);
         note_sent(session, link, item.statement->facts, item.statement->is_sql);
+        if (!item.statement->bound_assignments.empty())
+            note_assignments(session, link, item.statement->bound_assignments);
         log_node_statement(session.client(), work, link, prefix_of('E'), item.statement->text);
     } else {
         session.record().tracker.sent_unknown();
