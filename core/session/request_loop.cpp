@@ -12,6 +12,7 @@
 #include "core/session/finish/finish.hpp"
 #include "core/session/idle_events.hpp"
 #include "core/session/local/cached_reads.hpp"
+#include "core/session/local/deferred_begin.hpp"
 #include "core/session/local/local.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/relay.hpp"
@@ -54,6 +55,7 @@ task<bool> serve_request(session_state& session, unit what)
 
     // Answer locally.
     if (result.is_pending()) {
+        result.was_in_transaction = session.transaction.status() != 'I';
         client.log_received(client.input.bytes().first(what.bytes));
         const auto* const cache = session.cluster().cache;
         if (route.choice.target == routing::target::local)
@@ -62,6 +64,13 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(co_await answer_with_memcached(session, what, route));
         else if (cache && answer_from_cache(session, what, route))
             result.take(request_outcome::cache_hit);
+    }
+
+    if (result.is_pending() && session.transaction.is_deferred) {
+        if (end_deferred(session, what))
+            result.take(request_outcome::answered_locally);
+        else
+            route_deferred_setting(session, what, route);
     }
 
     // Or check out a connection.
@@ -78,12 +87,14 @@ task<bool> serve_request(session_state& session, unit what)
             if (has_slot) link = check_out_after_queue(session, what, route);
         }
         if (has_slot && !link) link = co_await check_out(session, what, route);
-        if (!link || client.is_over()) result.take(refuse_request(session, what));
+        if (!link || client.is_over())
+            result.take(refuse_request(session, what));
+        else if (session.transaction.expects_standby_only() && defer_begin(session, *link, what))
+            result.take(request_outcome::answered_locally);
     }
 
     // Send and relay. The watch counts the route, and measures the time on the server.
     if (result.is_pending()) {
-        result.was_in_transaction = session.transaction.status() != 'I';
         result.watch.emplace(client.home.figures, link->node(), route.choice,
                              client.home.loop.now());
         send_request(session, *link, what);

@@ -4,6 +4,7 @@
 #include "core/state/setting_kinds.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
+#include "routing/set_config.hpp"
 #include "routing/text_outline.hpp"
 
 #include <algorithm>
@@ -221,6 +222,19 @@ std::vector<std::string> session_settings::transaction_statements(std::size_t fr
         if (each.kind != setting_change::none && each.number > from) statements.push_back(each.sql);
     }
     return statements;
+}
+
+bool session_settings::transaction_changes_parsing() const
+{
+    return std::ranges::any_of(kept().uncommitted, [](const change& each) {
+        return each.kind == setting_change::reset_all || is_of_texts(each.name);
+    });
+}
+
+bool session_settings::can_record(std::string_view sql) const
+{
+    return is_certain() && sql.size() <= text_bytes_max && !keeps_present_value(sql) &&
+           kept().uncommitted.size() + routing::assignment_count_max <= entry_count_max;
 }
 
 void session_settings::apply_uncommitted()

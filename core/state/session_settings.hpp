@@ -48,6 +48,10 @@ public:
     /// reader that joins it must be brought to, in order. `from`: so many were made before.
     std::size_t transaction_change_count() const { return change_count_; }
     std::vector<std::string> transaction_statements(std::size_t from) const;
+    /// Returns true if one of them may affect how the server parses the next.
+    bool transaction_changes_parsing() const;
+    /// Returns true if the record will hold this SET, and the others of its statement.
+    bool can_record(std::string_view sql) const;
     bool has_savepoint() const { return has_savepoint_; }
     bool is_certain() const { return is_certain_ && !is_overfull_; }
     /// What a link that stands at `version` lacks, in order; to be run as simple queries. Only for
@@ -110,6 +114,7 @@ public:
     const text_settings_ptr& text_settings_now();
     /// The statement that has set it; empty: as at start-up.
     std::string search_path_now() const { return statement_now("search_path"); }
+    std::string role_now() const { return statement_now("role"); }
     /// What brings a link from one state of them to another: for good, or until the end of the
     /// transaction, when they show again what was set for longer.
     enum class reach : std::uint8_t { session, transaction };

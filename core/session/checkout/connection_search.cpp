@@ -10,6 +10,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/transaction_replay.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/loss.hpp"
 
@@ -142,19 +143,14 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
     if (goes_on && lacks_name(session.client(), link))
         goes_on = co_await run_internal(session, link, name_statement(session.client()));
     if (goes_on) co_await replay_names(session, link);
-    goes_on = goes_on &&
-              co_await run_internal(session, link, record.tracker.modes().begin_statement(false));
-    if (goes_on && session.transaction().status() == 'E') {
-        (void)co_await run_internal(
-            session, link,
-            "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on "
-            "another connection\"");
-        co_return !link.is_spoiled && link.status == 'E';
-    }
-    const auto settings = record.settings.transaction_statements(0);
-    for (const auto& each : settings)
-        goes_on = goes_on && co_await run_internal(session, link, each);
-    co_return goes_on;
+    if (!goes_on) co_return false;
+    if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);
+    if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
+        co_return false;
+    (void)co_await run_internal(
+        session, link,
+        "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on another connection\"");
+    co_return !link.is_spoiled && link.status == 'E';
 }
 
 void log_replacement(client& client)

@@ -7,6 +7,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/replies.hpp"
+#include "core/session/replies/transaction_replay.hpp"
 #include "routing/builtin_names.hpp"
 
 #include <charconv>
@@ -53,19 +54,6 @@ bool must_fix_transaction(const transaction& transaction, const unit_at_work& wo
     return changes_it && transaction.reader_has_queried;
 }
 
-/// Brings a reader the SETs of the transaction that it has joined. One that fails there keeps the
-/// rest of the transaction on the primary.
-task<> replay_transaction_settings(replay_parts session, server_link& link)
-{
-    auto& record = session.record();
-    const auto wanted = record.settings.transaction_change_count();
-    for (const auto& each : record.settings.transaction_statements(link.transaction_settings)) {
-        if (!co_await run_internal(session, link, each)) co_return;
-    }
-    link.transaction_settings = wanted;
-    link.custom_names.add_known(record.custom_names);
-}
-
 /// The isolation of transactions on a standby, asked once for each link and set of settings. False:
 /// it couldn't be asked.
 task<bool> learn_isolation(query_parts session, server_link& link)
@@ -97,18 +85,6 @@ task<bool> close_foreign(replay_parts session, server_link& link)
     for (const auto& name : names) close_on_link(session.home(), link, name);
     send_internal_sync(session.home(), link);
     co_return co_await finish_internal(session, link);
-}
-
-/// A reader joins the session's transaction: a BEGIN with the same characteristics. Its isolation
-/// is one under which two servers may share a transaction.
-task<bool> join_transaction(replay_parts session, server_link& link)
-{
-    link.transaction_settings = 0;
-    if (!co_await run_internal(session, link,
-                               session.record().tracker.modes().begin_statement(true)))
-        co_return false;
-    link.in_shared_transaction = link.status == 'T';
-    co_return link.in_shared_transaction;
 }
 
 }  // namespace
@@ -161,7 +137,8 @@ server_link* ready_link(connection_parts session, int node)
         return nullptr;
     const bool is_away = link->node() != lease.main_node();
     if (is_away ? !is_standby_ready(session.record(), session.transaction(), work, *link)
-                : must_fix_transaction(session.transaction(), work))
+                : session.transaction().is_deferred ||
+                      must_fix_transaction(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
         // Telling the name ends the unnamed statement, which may be the one.
@@ -239,6 +216,10 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     if (!lease.is_exclusive) co_await replay_names(session, link);
     if (!co_await close_foreign(session, link)) co_return readiness_of_link::lost;
     if (link.node() == lease.main_node()) {
+        // No transaction may begin on a server that has ceased to be the primary.
+        if (session.transaction().is_deferred && (link.node() != session.cluster().view->primary ||
+                                                  !co_await replay_transaction(session, link)))
+            co_return readiness_of_link::lost;
         if (must_fix_transaction(session.transaction(), session.work())) {
             session.transaction().is_fixed = co_await run_internal(session, link, "SELECT 1");
             if (link.is_spoiled) co_return readiness_of_link::lost;
@@ -250,9 +231,11 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     if (!is_known || !is_sound)
         co_return is_sound ? readiness_of_link::not_shareable : readiness_of_link::lost;
     const bool may_join = link.isolation == link_isolation::read_committed;
-    if (session.transaction().status() != 'I' && !link.in_shared_transaction && may_join)
-        (void)co_await join_transaction(session, link);
-    if (link.in_shared_transaction) co_await replay_transaction_settings(session, link);
+    // A setting that fails there keeps the rest of the transaction on the primary.
+    if ((link.in_shared_transaction || (session.transaction().status() != 'I' && may_join)) &&
+        !co_await replay_transaction(session, link))
+        co_return link.is_spoiled || !link.ledger.is_idle() ? readiness_of_link::lost
+                                                            : readiness_of_link::not_shareable;
     if (is_standby_ready(session.record(), session.transaction(), session.work(), link))
         co_return readiness_of_link::ready;
     co_return link.is_spoiled || !link.ledger.is_idle() ? readiness_of_link::lost

@@ -5,6 +5,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/transaction_replay.hpp"
 #include "core/state/loss.hpp"
 
 #include <utility>
@@ -41,6 +42,10 @@ task<bool> fail_transaction(replay_parts session)
         // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
         (void)co_await finish_internal(session, *primary);
         co_return !primary->is_spoiled;
+    }
+    if (session.transaction().is_deferred && !co_await replay_transaction(session, *primary)) {
+        primary->is_spoiled = true;
+        co_return false;
     }
     // An ordinary mistake with an ordinary error: no side effect, and it tells the reader of the
     // server's log why.

@@ -160,7 +160,7 @@ bool finish_request(const client& client, const transaction& transaction, unit_a
         result.watch->finish(now);
         count_query(client, transaction, work, result.watch->began(), result.was_in_transaction);
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
-        count_query(client, transaction, work, now, transaction.status() != 'I');
+        count_query(client, transaction, work, now, result.was_in_transaction);
     }
     if (client.settings->log_min_messages <= result_level) [[unlikely]]
         log_result(client, result, now);

@@ -3,6 +3,8 @@
 #include "core/base/always_assert.hpp"
 #include "routing/session_tracker.hpp"
 
+#include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <utility>
 
@@ -75,7 +77,8 @@ public:
     void forget()
     {
         node_ = -1;
-        touches_data = false;
+        touches_data = is_deferred = false;
+        standby_score_ = 0;
     }
     /// Returns the node whose loss is unreported, or nullopt. The loss then counts as reported.
     std::optional<int> take_untold_loss() { return std::exchange(untold_loss_, std::nullopt); }
@@ -119,6 +122,21 @@ public:
         untold_loss_ = untold_loss;
     }
 
+    /// Records, at its end, whether the transaction could have done without the primary.
+    void note_participants()
+    {
+        constexpr int score_max = 16;
+        const int change = reader_has_queried && !needs_primary ? 2 : -1;
+        standby_score_ =
+            static_cast<std::uint8_t>(std::clamp(standby_score_ + change, 0, score_max));
+    }
+    /// Returns true after three such transactions, and for as long as a third of all are.
+    bool expects_standby_only() const { return standby_score_ >= 6; }
+
+    /// The primary's connection is checked out, but has not received BEGIN: see deferred_begin.hpp.
+    bool is_deferred = false;
+    /// The primary has more to do in this transaction than its start, local settings and its end.
+    bool needs_primary = false;
     /// The transaction or the current request has done something that is not proven read-only.
     bool touches_data = false;
     /// A standby has run a query of the transaction.
@@ -129,6 +147,7 @@ public:
 private:
     bool is_in_unit_ = false;
     bool is_gone_ = false;
+    std::uint8_t standby_score_ = 0;
     int node_ = -1;
     int unit_node_ = -1;
     std::optional<int> untold_loss_;

@@ -175,6 +175,7 @@ bool on_parameter(reply_parts session, server_link& link, std::span<const std::b
     const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     if (session.work().own.is_at_work || is_ours) return false;
     session.client().note_parameter(told->name, told->value);
+    session.transaction().needs_primary = true;  // to report the value after the transaction
     if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
         note_text_setting_changed(session.record(), session.lease());
     const bool is_main = &link == session.lease().main_link();
@@ -244,12 +245,17 @@ bool on_ready(reply_parts session, server_link& link, char status)
             work.now.hold_ready_for_abort();
             return false;
         }
+        if (transaction.is_deferred)
+            link.transaction_settings = record.settings.transaction_change_count();
         record.tracker.ready(status);
         return true;
     }
     const char before = record.tracker.status();
     record.tracker.ready(status);
-    if (before == 'I') transaction.is_at(link.node());
+    if (before == 'I') {
+        transaction.is_at(link.node());
+        transaction.needs_primary = false;
+    }
     // PostgreSQL 18 answers a Query inside a pipeline so, and a Sync behind that leaves its process
     // in a state in which the next statement fails.
     if (work.now.has_query_within && before == 'I' && status == 'T') link.is_for_one = true;
@@ -289,6 +295,7 @@ bool on_ready(reply_parts session, server_link& link, char status)
     }
     work.now.settings_changed = false;
     if (before != 'I' && (status == 'I' || work.now.has_ended_transaction)) {
+        transaction.note_participants();
         transaction.is_fixed = false;
         transaction.reader_has_queried = false;
         for (const auto& each : session.lease().links) {
@@ -465,6 +472,15 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
 }
 
 }  // namespace
+
+void complete_without_server(reply_parts session, server_link& primary,
+                             const routing::statement_facts& facts, std::string_view tag,
+                             char status)
+{
+    apply_effects(session, primary, facts, {}, tag);
+    const bool is_ready = on_ready(session, primary, status);
+    always_assert(is_ready);
+}
 
 bool reply_reader::read(server_link& link) const
 {

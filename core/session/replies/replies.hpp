@@ -39,4 +39,10 @@ bool pump_replies(query_parts session, server_link& link);
 /// Works like pump_replies() for replies to internal queries.
 bool pump_internal(query_parts session, server_link& link);
 
+/// Applies a transaction control statement as if `primary` had completed it and reported `status`.
+/// The session must have no open doubts.
+void complete_without_server(reply_parts session, server_link& primary,
+                             const routing::statement_facts& facts, std::string_view tag,
+                             char status);
+
 }  // namespace pgtorii::core

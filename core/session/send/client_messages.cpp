@@ -203,6 +203,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         session.record().tracker.sent_plain_read();
         if (session.record().tracker.unit_writes()) work.repair.forbid_repetition();
         session.transaction().reader_has_queried |= !is_main;
+        session.transaction().needs_primary |= is_main;
         return;
     }
     const auto prepared = prepared_facts(session.record(), *facts);
@@ -222,6 +223,9 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         // Our own idle links must not keep it from being done (of DROP Pgpool-II: the same).
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
         if (may_end_refusal(each)) work.now.may_end_refusal = true;
+        if (is_main && each.kind != statement_kind::commit &&
+            each.kind != statement_kind::rollback && each.change == routing::setting_change::none)
+            session.transaction().needs_primary = true;
         if (!facts->is_stateless) note_names_told(session, link, each);
         if (!is_main && takes_snapshot(each)) session.transaction().reader_has_queried = true;
     }

@@ -60,6 +60,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
     const auto bytes = session.client().input.bytes().first(what.bytes);
     const bool is_new = !transaction.is_in_unit();
     const int main = lease.main_node();
+    always_assert(!transaction.is_deferred || link.node() != main);
     if (is_new) {
         transaction.reader_has_queried =
             transaction.reader_has_queried && transaction.status() != 'I';

@@ -1,0 +1,186 @@
+#include "core/session/local/deferred_begin.hpp"
+
+#include "core/base/ascii.hpp"
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/replies/replies.hpp"
+#include "core/session/route/router.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+#include "routing/lexer.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <span>
+#include <string_view>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+/// The only statement of a request.
+struct sole_statement {
+    const routing::query_facts_ptr& facts;
+    std::string_view sql;
+    std::span<const routing::assignment> assignments;
+    bool has_parameters = false;
+};
+
+/// Accepts a Query, or [Parse] Bind [Describe] Execute Sync with the unnamed portal.
+std::optional<sole_statement> sole_statement_of(const client& client, const unit_at_work& work,
+                                                const unit& what)
+{
+    constexpr auto header_bytes = protocol::frame_header::size;
+    if (!what.is_whole || !what.has_end || !work.facts || work.facts->is_multi())
+        return std::nullopt;
+    const auto bytes = client.input.bytes().first(what.bytes);
+    if (what.type == unit::kind::query) {
+        const auto text = protocol::as_text(bytes.subspan(header_bytes));
+        if (text.empty() || text.find('\0') != text.size() - 1) return std::nullopt;
+        return sole_statement{work.facts, text.substr(0, text.size() - 1),
+                              work.facts->first().assignments};
+    }
+    auto next = work.items.begin();
+    const auto take = [&](char type) -> const unit_item* {
+        const bool fits =
+            next != work.items.end() && next->type == type && !next->is_broken &&
+            !next->more().conflict &&
+            (type == 'P' || type == 'S' || (next->names_portal && next->name.empty()));
+        return fits ? &*next++ : nullptr;
+    };
+    const auto* const parse = take('P');
+    const auto* const bind = take('B');
+    take('D');
+    if (!bind || !take('E') || !take('S') || (parse && parse->statement != bind->statement))
+        return std::nullopt;
+    const auto& run = bind->as_run();
+    if (!run || !run->facts || run->is_sql) return std::nullopt;
+    const auto values =
+        protocol::read_bind(bytes.subspan(bind->offset + header_bytes, bind->total - header_bytes));
+    if (!values) return std::nullopt;
+    return sole_statement{run->facts, run->text, run->assignments(),
+                          values->parameter_count > 0 || !run->parameter_types.empty()};
+}
+
+/// Returns false if a server might refuse the statement, for its parameters or its encoding.
+bool is_certain_to_succeed(const sole_statement& statement)
+{
+    return !statement.has_parameters && std::ranges::none_of(statement.sql, routing::is_high);
+}
+
+/// Sends what the server would have sent for a transaction control statement.
+void answer_control(reply_parts session, server_link& primary, const unit& what,
+                    const sole_statement& statement, std::string_view tag)
+{
+    auto& client = session.client();
+    auto& work = session.work();
+    const char status = statement.facts->first().kind == statement_kind::begin ? 'T' : 'I';
+    if (!work.items.empty() && client.settings->log_statement) client.log_statement(statement.sql);
+    work.now = {};
+    session.record().tracker.sent(*statement.facts, *client.rules());
+    complete_without_server(session, primary, statement.facts->first(), tag, status);
+
+    auto& out = session.home().replies;
+    if (work.items.empty()) end_unnamed(session.record(), work);
+    for (const auto& item : work.items) {
+        if (item.type == 'P') {
+            session.record().prepared.add(item.statement);
+            out.parse_complete();
+        } else if (item.type == 'B') {
+            out.bind_complete();
+        } else if (item.type == 'D') {
+            out.head('n', sizeof(std::uint32_t));  // NoData
+        }
+    }
+    work.portals.clear();
+    out.command_complete(tag);
+    out.ready_for_query(status);
+    client.send_replies();
+    client.input.consume(what.bytes);
+}
+
+/// Returns true if the standby accepts the setting whenever the primary would, despite any lag.
+bool may_set_on_standby(const session_settings& settings, const server_link& standby,
+                        routing::setting_change change, std::string_view name, std::string_view sql)
+{
+    if (change != routing::setting_change::set_local || !settings.can_record(sql)) return false;
+    if (name == "role") return standby.has_accepted_role(sql);
+    return name.find('.') != std::string_view::npos || name == "search_path" ||
+           name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
+}
+
+}  // namespace
+
+bool defer_begin(reply_parts session, server_link& link, const unit& what)
+{
+    auto& client = session.client();
+    const auto& facts = session.work().facts;
+    if (!facts || facts->first().kind != statement_kind::begin) return false;
+    const auto& begin = facts->first();
+    const bool is_unbound = !session.pinning().is_pinned() && !session.pinning().has_state() &&
+                            !session.record().tracker.is_pinned() && !session.doubts().of_links &&
+                            !session.doubts().are_open() && session.record().settings.is_certain();
+    if (!client.settings->defer_begin || !is_unbound || session.transaction().status() != 'I' ||
+        link.node() != session.cluster().view->primary ||
+        link.node() == session.lease().balanced_node || begin.begin_read_write ||
+        begin.begin_isolation > routing::isolation::read_committed) {
+        return false;
+    }
+    const auto statement = sole_statement_of(client, session.work(), what);
+    if (!statement || !is_certain_to_succeed(*statement)) return false;
+    const bool is_start = equals_ignoring_case(routing::lexer{statement->sql}.next().text, "start");
+    session.transaction().reader_has_queried = false;
+    answer_control(session, link, what, *statement, is_start ? "START TRANSACTION" : "BEGIN");
+    session.transaction().is_deferred = true;
+    return true;
+}
+
+bool end_deferred(reply_parts session, const unit& what)
+{
+    const auto& facts = session.work().facts;
+    const auto kind = facts ? facts->first().kind : statement_kind::unparsed;
+    if (kind != statement_kind::commit && kind != statement_kind::rollback) return false;
+    auto* const primary = session.lease().main_link();
+    if (!primary || facts->first().chain || session.transaction().status() != 'T' ||
+        session.transaction().needs_primary || session.doubts().are_open()) {
+        return false;
+    }
+    const auto statement = sole_statement_of(session.client(), session.work(), what);
+    if (!statement || !is_certain_to_succeed(*statement)) return false;
+    session.transaction().is_deferred = false;
+    answer_control(session, *primary, what, *statement,
+                   kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
+    return true;
+}
+
+void route_deferred_setting(route_parts session, const unit& what, unit_route& route)
+{
+    auto& lease = session.lease();
+    const int node = lease.balanced_node;
+    if (route.choice.target != routing::target::primary || node == lease.main_node() ||
+        !is_fit(session.cluster(), lease, node) ||
+        !session.record().tracker.traits().transaction_shareable) {
+        return;
+    }
+    const auto* const standby = lease.link_to(node);
+    const auto statement = sole_statement_of(session.client(), session.work(), what);
+    if (!standby || !statement || statement->facts->matches_query_pattern) return;
+
+    const auto& settings = session.record().settings;
+    const auto& first = statement->facts->first();
+    const auto may_assign = [&](const routing::assignment& each) {
+        return may_set_on_standby(settings, *standby, each.change, each.name, each.sql);
+    };
+    const bool may_set =
+        statement->assignments.empty()
+            ? may_set_on_standby(settings, *standby, first.change, first.name, statement->sql)
+            : std::ranges::all_of(statement->assignments, may_assign);
+    if (may_set &&
+        verdict_now(session, statement->facts, false).state == routing::verdict::recorded_settings)
+        route = {.node = node,
+                 .choice = {routing::target::balanced, routing::reason::read_balanced}};
+}
+
+}  // namespace pgtorii::core

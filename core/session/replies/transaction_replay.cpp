@@ -1,0 +1,43 @@
+#include "core/session/replies/transaction_replay.hpp"
+
+#include "core/session/replies/internal_query.hpp"
+
+#include <string>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+task<bool> replay_transaction(replay_parts session, server_link& link)
+{
+    auto& record = session.record();
+    const bool is_standby = link.node() != session.lease().main_node();
+    if (!is_standby) session.transaction().is_deferred = false;
+    const bool begins = link.status == 'I';
+    if (begins) link.transaction_settings = 0;
+
+    auto statements = record.settings.transaction_statements(link.transaction_settings);
+    if (begins)
+        statements.insert(statements.begin(), record.tracker.modes().begin_statement(is_standby));
+    // The server parses a whole Query first, so a change of syntax or encoding needs one each.
+    const bool is_one_query = !record.settings.transaction_changes_parsing();
+    bool goes_on = true;
+    std::string sql;
+    for (const auto& each : statements) {
+        sql.append(sql.empty() ? "" : "\n;").append(each);  // the last may end with a comment
+        if (is_one_query && &each != &statements.back()) continue;
+        goes_on = goes_on && co_await run_internal(session, link, sql);
+        sql.clear();
+    }
+    link.in_shared_transaction = is_standby && link.status != 'I';
+    if (record.settings.has_uncommitted()) link.custom_names.add_known(record.custom_names);
+    if (!goes_on || link.status == 'I') co_return false;
+
+    link.transaction_settings = record.settings.transaction_change_count();
+    if (is_standby && link.transaction_settings > 0)
+        link.note_role_accepted(record.settings.role_now());
+    co_return true;
+}
+
+}  // namespace pgtorii::core

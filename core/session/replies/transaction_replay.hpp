@@ -1,0 +1,13 @@
+#pragma once
+
+#include "core/links/server_link.hpp"
+#include "core/runtime/task.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+namespace pgtorii::core {
+
+/// Begins the session's transaction on `link` unless it is open there, and replays the settings
+/// of the transaction that the link lacks. Returns false if the server refuses any of that.
+runtime::task<bool> replay_transaction(replay_parts session, server_link& link);
+
+}  // namespace pgtorii::core
