@@ -199,7 +199,7 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
         default_isolation_ = pending_isolation_ =
             std::max(pending_isolation_, committed_isolation_);
     } else if (facts.kind == sk::execute && unit_.pins) {
-        is_pinned_ = true;
+        pin(pin_cause::set_config);
     }
     set_isolation(facts);
     if (facts.change == setting_change::discard_all) unpin();
@@ -207,11 +207,26 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
     if (facts.creates_temp && facts.drops_at_commit) {
         has_passing_table_ = true;
     } else if (facts.creates_temp) {
-        is_pinned_ = true;
+        pin(pin_cause::temporary_tables);
     }
-    if (facts.calls_set_config || facts.kind == sk::load) is_pinned_ = true;
+    if (facts.calls_set_config) pin(pin_cause::set_config);
+    if (facts.kind == sk::load) pin(pin_cause::library);
     // A SET with unknown effects lets later statements make temporary tables.
-    if (facts.effects_unknown) (facts.kind == sk::set ? is_pinned_ : is_in_doubt_) = true;
+    if (facts.effects_unknown)
+        pin(facts.kind == sk::set ? pin_cause::unanalyzed : pin_cause::unknown_effects);
+}
+
+const char* session_tracker::pinned_by() const
+{
+    switch (pin_) {
+    case pin_cause::none: return nullptr;
+    case pin_cause::code: return "session state that a function has left";
+    case pin_cause::set_config: return "set_config()";
+    case pin_cause::temporary_tables: return "temporary tables";
+    case pin_cause::custom_setting: return "set_config() of a custom setting";
+    case pin_cause::library: return "LOAD";
+    default: return "a statement that may have any effect";
+    }
 }
 
 void session_tracker::begin_transaction(const statement_facts& begin)

@@ -4,6 +4,7 @@
 #include "routing/statement_facts.hpp"
 #include "routing/written_tables.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -80,14 +81,42 @@ public:
     char status() const { return status_; }
     /// Those of the transaction that is open.
     const transaction_modes& modes() const { return modes_; }
-    bool is_pinned() const { return is_pinned_ || is_in_doubt_; }
-    /// By more than a statement whose effects are unknown.
-    bool is_pinned_for_certain() const { return is_pinned_; }
-    /// State that only one server has (temporary tables ...) keeps reads where it is, until the
-    /// next DISCARD ALL.
-    void pin() { is_pinned_ = true; }
+    /// What keeps reads on the primary. A state check can end those before `custom_setting`.
+    enum class pin_cause : std::uint8_t {
+        none,
+        unknown_effects,
+        code,
+        set_config,
+        temporary_tables,
+        custom_setting,
+        library,
+        unanalyzed
+    };
+    bool is_pinned() const { return pin_ != pin_cause::none; }
+    /// Returns the cause in the words of SHOW POOL_PINS, or null.
+    const char* pinned_by() const;
+    /// Returns true if a state check would not end the pin.
+    bool is_pinned_for_certain() const
+    {
+        return pin_ >= pin_cause::custom_setting ||
+               (pin_ > pin_cause::unknown_effects && !is_pin_in_doubt_);
+    }
+    void pin(pin_cause why = pin_cause::unanalyzed) { pin_ = std::max(pin_, why); }
+    /// A statement may have removed the state, or may not have left it.
+    void doubt_pin() { is_pin_in_doubt_ = true; }
+    /// A state check has found state that only the primary has.
+    void confirm_pin(pin_cause why)
+    {
+        if (pin_ == pin_cause::temporary_tables) pin_ = why;
+        pin(why);
+        is_pin_in_doubt_ = false;
+    }
     /// The server says that there is none (any more).
-    void unpin() { is_pinned_ = is_in_doubt_ = false; }
+    void unpin()
+    {
+        pin_ = pin_cause::none;
+        is_pin_in_doubt_ = false;
+    }
     /// No standby may join the transaction that is open.
     void keep_transaction() { is_shareable_ = false; }
 
@@ -139,8 +168,8 @@ private:
     unit unit_;
     char status_ = 'I';
     bool is_in_block_ = false;  // as of the last statement completed
-    bool is_pinned_ = false;
-    bool is_in_doubt_ = false;
+    pin_cause pin_ = pin_cause::none;
+    bool is_pin_in_doubt_ = false;
 
     // The transaction.
     bool has_passing_table_ = false;  // a temporary one, which ends with it

@@ -108,6 +108,18 @@ void note_custom_names(analysis_parts session, server_link& link, const auto& fa
         link.custom_names = session.record().custom_names;
 }
 
+/// In session pooling, makes the next read check whether it must still go to the primary.
+void doubt_reads_pin(pin_parts session, server_link& link, const routing::statement_facts& facts)
+{
+    auto& tracker = session.record().tracker;
+    const bool may_change = facts.calls_set_config ||
+                            (facts.creates_temp && !facts.drops_at_commit) ||
+                            (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
+    if (!may_change || link.node() != session.lease().main_node()) return;
+    tracker.doubt_pin();
+    put_in_doubt(session.lease(), session.doubts(), link, doubt::no_facts);
+}
+
 /// The statement names a setting by which servers read literals.
 bool may_change_literals(session_record& record, const routing::statement_facts& facts)
 {
@@ -141,6 +153,16 @@ void note_hidden_pin(pin_parts session)
         pin(session, "a statement that may have any effect", end_of_unknown(session.client()));
 }
 
+void list_reads_pin(const client& client, const session_record& record, pinning& pinning)
+{
+    const char* why = record.tracker.pinned_by();
+    if (!why && !record.settings.is_certain()) why = "settings that cannot be replayed";
+    const bool is_of_use =
+        client.mode != config::pool_mode::session ||
+        (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
+    pinning.list_unless_pinned(is_of_use ? why : nullptr);
+}
+
 void note_verdict(pin_parts session, server_link& link, const verdict& found)
 {
     auto& doubts = session.doubts();
@@ -148,6 +170,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     const bool is_main = link.node() == session.lease().main_node();
     const bool is_main_free = !pinning.is_pinned() || pinning.is_pinned_by_standbys_only();
     if (found.state != 0) {
+        link.may_hold_state |= found.state != verdict::recorded_settings;
         link.is_for_one |= found.leaves(verdict::connections);
         doubts.has_temporary |= found.leaves(verdict::temporary_tables);
         pin_for_state(session, found);
@@ -157,7 +180,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
             put_in_doubt(session.lease(), doubts, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
-            session.record().tracker.pin();  // no audit sees them
+            session.record().tracker.pin(routing::session_tracker::pin_cause::custom_setting);
         if (found.leaves(verdict::anything)) note_unknown_state(session, link, found.doubt);
     }
     const bool pins_code =
@@ -183,6 +206,7 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
                       link.has_written_rows |= routing::writes_rows(each);
                       if (session.pinning().is_pinned() && may_end_pin(each))
                           session.pinning().note_doubt();
+                      if (!session.lease().shares_links()) doubt_reads_pin(session, link, each);
                   });
 }
 

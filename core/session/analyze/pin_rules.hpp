@@ -19,6 +19,9 @@ void pin(pin_parts session, const char* why, pin_end until = pin_end::discard,
 pin_end end_of_unknown(const client& client);
 /// Pins the session if the tracker has found that an unknown statement may have run.
 void note_hidden_pin(pin_parts session);
+/// Shows in SHOW POOL_PINS why the session's reads stay on the primary, for as long as they do.
+void list_reads_pin(const client& client, const session_record& record, pinning& pinning);
+
 /// Records what a statement with this verdict may leave on `link`, and pins the session for it.
 void note_verdict(pin_parts session, server_link& link, const routing::verdict& found);
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.

@@ -243,7 +243,11 @@ task<> check_primary(check_parts session, server_link& link)
     auto found = finding::no_answer;
     if (co_await replay_state(session, link) == readiness_of_link::ready)
         found = co_await check_all_state(session, link);
-    if (found >= finding::state) co_return session.record().tracker.pin();
+    if (found >= finding::state) {
+        using cause = routing::session_tracker::pin_cause;
+        co_return session.record().tracker.confirm_pin(
+            session.doubts().has_temporary ? cause::temporary_tables : cause::code);
+    }
     co_await learn_names(session, link);
     if (session.lease().shares_links()) co_return;
     session.record().tracker.unpin();
@@ -280,6 +284,10 @@ task<> check_session_state(check_parts session)
             co_await replay_names(session, link);
             if (!co_await replay_settings(session, link)) co_return;
         }
+        const bool is_untouched = !link.may_hold_state && link.doubt == routing::doubt::none &&
+                                  link.node() != lease.main_node() &&
+                                  link.node() != session.pinning().state_node();
+        if (is_untouched) continue;
         worst = std::max(worst, asks_all ? co_await check_all_state(session, link)
                                          : co_await check_pin_causes(session, link));
         if (worst == finding::channels && !with_channels) with_channels = &link;
@@ -292,6 +300,7 @@ task<> check_session_state(check_parts session)
         session.pinning().note_state("LISTEN", with_channels->node());
         if (!co_await share_channels(session, *with_channels)) co_return;
     }
+    for (const auto& each : lease.links) each->may_hold_state = false;
     session.pinning().unpin();
     session.pinning().forget_state();
     session.doubts().has_temporary = false;
@@ -316,6 +325,7 @@ task<> check_state_for_request(check_parts session, const unit_route& route)
     co_await check_standby_state(session);
     if (session.client().is_over()) co_return;
     if (wants_primary_checked(session, route)) co_await check_primary(session, *lease.main_link());
+    list_reads_pin(session.client(), session.record(), session.pinning());
     end_doubts(session);
 }
 

@@ -26,10 +26,19 @@ void pinning::note_unpooled()
     is_unpooled_ = true;
 }
 
+void pinning::list_unless_pinned(const char* why)
+{
+    if (pin_ || why == listed_) return;
+    if (why)
+        list(why);
+    else
+        unlist();
+}
+
 void pinning::list(const char* why)
 {
     if (is_unpooled_) return;
-    is_listed_ = true;
+    listed_ = why;
     client_.cluster().pins.add(
         client_.identity(), {.user = std::string{client_.user()},
                              .database = std::string{client_.database()},
@@ -49,7 +58,7 @@ void pinning::unpin()
 
 void pinning::unlist()
 {
-    if (!is_unpooled_ && std::exchange(is_listed_, false))
+    if (!is_unpooled_ && std::exchange(listed_, nullptr))
         client_.cluster().pins.remove(client_.identity());
 }
 

@@ -11,7 +11,8 @@ namespace pgtorii::core {
 /// and cannot be replayed.
 ///
 /// Invariants:
-/// - The pin board lists a session exactly while it is pinned or unpooled.
+/// - The pin board lists a session while it is pinned or unpooled, or its state keeps its reads on
+/// the primary.
 /// - No state check ends a pin that lasts until DISCARD ALL.
 class pinning {
 public:
@@ -40,6 +41,9 @@ public:
     void unpin();
     /// Records that the client has authenticated to one server, and keeps that connection.
     void note_unpooled();
+    /// Lists a session whose reads stay on the primary. Null ends that.
+    void list_unless_pinned(const char* why);
+    bool is_listed() const { return listed_ != nullptr; }
     /// Returns why the session keeps its connections in any pool mode, or null.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
@@ -79,12 +83,12 @@ private:
     client& client_;
     const char* pin_ = nullptr;
     const char* state_ = nullptr;
+    const char* listed_ = nullptr;
     int state_node_ = -1;
     std::uint8_t traces_ = 0;
     bool is_lasting_ = false;
     bool is_doubtful_ = false;
     bool is_by_standbys_ = false;
-    bool is_listed_ = false;
     bool is_unpooled_ = false;
 };
 

@@ -303,6 +303,9 @@ bool on_ready(reply_parts session, server_link& link, char status)
                 leave_shared_transaction(session.home(), *each);
         }
     }
+    if (record.tracker.is_pinned() || !record.settings.is_certain() ||
+        session.pinning().is_listed()) [[unlikely]]
+        list_reads_pin(client, record, session.pinning());
     return !is_held;
 }
 
