@@ -135,6 +135,7 @@ struct statement_facts {
     bool lists_statements = false;  ///< Reads which prepared statements the session has.
     bool runs_texts = false;        ///< Calls a builtin function that runs a query given as text.
     bool takes_numbers = false;     ///< nextval, setval: what currval tells is session state.
+    bool uses_defaults = false;     ///< May evaluate the default value of a column.
     bool tells_numbers = false;     ///< currval, lastval.
 
     // What keeps a read from being balanced; also the reason that decide() names.

@@ -100,6 +100,7 @@ void statement_reader::walk_statement(std::string_view type, const tree_object& 
     tree_object with;
     const bool has_with = node["withClause"].get(with) == simdjson::SUCCESS;
     facts_.may_read_sequence = facts_.may_read_sequence || reads_whole_relation(node);
+    facts_.uses_defaults |= type == "InsertStmt" || type == "MergeStmt" || type == "CopyStmt";
     if (has_with) walk_with(with, flag_in(with, "recursive"));
     for (const auto field : node) {
         if (has_with && field.key == "withClause") continue;
@@ -157,6 +158,8 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
         add_relation(parent, false);  // only RangeVar has this field
     } else if (key == "SQLValueFunction" || key == "RangeTableSample") {
         facts_.tells_moment = true;
+    } else if (key == "SetToDefault") {
+        facts_.uses_defaults = true;
     } else if (key == "LockingClause") {
         facts_.has_row_lock = true;
         return;  // FOR UPDATE OF names items of FROM, which may be aliases

@@ -124,7 +124,9 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
     if (writes) {
         const bool leads_on = catalog->passes_writes_on || catalog->reads_foreign_table;
         found.writes = leads_on ? extent::database : named;
-        if (catalog->numbers_rows) found.state |= verdict::sequence_values;
+        const bool may_use_defaults =
+            facts.uses_defaults || catalog->passes_writes_on || catalog->writing_runs_code;
+        if (catalog->numbers_rows && may_use_defaults) found.state |= verdict::sequence_values;
     }
     if (catalog->leaves_state || catalog->reading_runs_code ||
         (writes && catalog->writing_runs_code)) {
