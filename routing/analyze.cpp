@@ -8,6 +8,7 @@
 #include "routing/route_command.hpp"
 #include "routing/set_config.hpp"
 #include "routing/tree_facts.hpp"
+#include "routing/wrapped_insert.hpp"
 
 #include <pg_query.h>
 #include <simdjson.h>
@@ -207,6 +208,22 @@ bool is_plain_read(const query_facts& facts)
            facts.starts_like_read && !facts.starts_with_blank;
 }
 
+/// Gives each statement of the text the effects of the INSERT that they wrap together.
+void unwrap(const query_facts& wrapped, query_facts& facts)
+{
+    if (wrapped.is_multi() || wrapped.first().kind != statement_kind::insert) return;
+    for (auto& each : facts.statements) {
+        auto insert = wrapped.first();
+        insert.stats_class = each.stats_class;
+        insert.text_offset = each.text_offset;
+        insert.text_length = each.text_length;
+        insert.fields.clear();
+        std::ranges::set_union(wrapped.first().fields, each.fields,
+                               std::back_inserter(insert.fields));
+        each = std::move(insert);
+    }
+}
+
 void summarize(query_facts& facts)
 {
     facts.names_statements = std::ranges::any_of(facts.statements, may_name_statements);
@@ -238,7 +255,12 @@ query_facts analyzer::analyze_text(std::string_view sql)
         make_local(std::move(command), facts);
         return facts;
     }
-    return analyze_statements(sql);
+    auto facts = analyze_statements(sql);
+    if (facts.is_multi() && facts.first().creates_temp) {
+        if (const auto insert = wrapped_insert(sql); !insert.empty())
+            unwrap(analyze_statements(insert), facts);
+    }
+    return facts;
 }
 
 /// A text as the parser may have it, each token at its place: without comments, and without
