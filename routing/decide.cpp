@@ -495,7 +495,7 @@ bool counts_as_write(const query_facts& facts, const rules& rules, const catalog
             if (statement == nullptr) return true;
         }
         if ((statement->kind != sk::select && statement->kind != sk::copy_to) ||
-            is_set_by_select(*statement)) {
+            is_set_by_select(each)) {
             return statement->counts_as_write;
         }
         if (statement->has_row_lock || statement->has_into || statement->has_modifying_with) {

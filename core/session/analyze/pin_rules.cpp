@@ -58,6 +58,8 @@ void pin_for_state(pin_parts session, const verdict& found)
         pin(session, "advisory locks", pin_end::audit, pinning::advisory_locks);
     if (found.leaves(verdict::custom_settings)) pin(session, "set_config() of a custom setting");
     if (found.leaves(verdict::settings)) pin(session, "set_config()", pin_end::audit);
+    if (found.leaves(verdict::temporary_tables) && found.leaves(verdict::anything))
+        pin(session, "temporary tables", pin_end::audit);  // says more than the doubt
     if (found.leaves(verdict::random_seed)) pin(session, "the seed of random()");
     if (found.leaves(verdict::library)) pin(session, "LOAD");
     if (found.leaves(verdict::process_state))

@@ -174,7 +174,7 @@ task<bool> replay_settings(replay_parts session, server_link& link)
     }
     link.settings_version = wanted;
     link.settings = settings;
-    link.isolation = link_isolation::unknown;
+    if (statements.front() != "DISCARD PLANS") link.isolation = link_isolation::unknown;
     co_await replay_names(session, link);
     co_return true;
 }

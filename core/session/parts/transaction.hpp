@@ -125,13 +125,13 @@ public:
     /// Records, at its end, whether the transaction could have done without the primary.
     void note_participants()
     {
-        constexpr int score_max = 16;
-        const int change = reader_has_queried && !needs_primary ? 2 : -1;
+        constexpr int score_max = 24;
+        const int change = reader_has_queried && !needs_primary ? 3 : -1;
         standby_score_ =
             static_cast<std::uint8_t>(std::clamp(standby_score_ + change, 0, score_max));
     }
-    /// Returns true after three such transactions, and for as long as a third of all are.
-    bool expects_standby_only() const { return standby_score_ >= 6; }
+    /// Returns true after three such transactions, and for as long as a quarter of all are.
+    bool expects_standby_only() const { return standby_score_ >= 9; }
 
     /// The primary's connection is checked out, but has not received BEGIN: see deferred_begin.hpp.
     bool is_deferred = false;
