@@ -245,16 +245,16 @@ TEST_CASE("set_config() with constants is a SET")
     const auto as_set = [](std::string_view sql) {
         const auto facts = first_of(sql);
         CHECK((facts.change != setting_change::none) != facts.calls_set_config);
-        return facts.value;
+        return facts.assignments.empty() ? std::string{} : facts.assignments.front().sql;
     };
     CHECK(as_set("SELECT set_config('TimeZone', 'UTC', false)") == "SET \"timezone\" TO 'UTC'");
     CHECK(as_set("SELECT pg_catalog.set_config('app.user', 'it''s', true) AS x") ==
           "SET LOCAL \"app\".\"user\" TO 'it''s'");
     for (const auto* other :
-         {"SELECT set_config('search_path', 'a, b', false)", "SELECT set_config('a', $1, false)",
-          "SELECT set_config('a', 'b', false), 1", "SELECT set_config('a', 'b', false) FROM t",
-          "SELECT set_config('a', 'b', false) WHERE false", "SELECT set_config('a', NULL, false)",
-          "SELECT set_config('role', 'weak', false)", "SELECT set_config('a', 'b', false) LIMIT 0",
+         {"SELECT set_config('a', $1, false)", "SELECT set_config('a', 'b', false), 1",
+          "SELECT set_config('a', 'b', false) FROM t",
+          "SELECT set_config('a', 'b', false) WHERE false",
+          "SELECT set_config('a', 'b', false) LIMIT 0",
           "WITH x AS (SELECT 1) SELECT set_config('a', 'b', false)"}) {
         INFO(other);
         CHECK(as_set(other).empty());

@@ -23,6 +23,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.creates_temp);
     add(facts.drops_at_commit);
     add(facts.calls_set_config);
+    add(facts.uses_defaults);
     add(facts.keeps_custom_setting);
     add(facts.takes_advisory_lock);
     add(facts.holds_cursor);
@@ -66,6 +67,11 @@ inline std::string dump(const statement_facts& facts)
     for (const auto& name : facts.targets) all += "|t " + name;
     for (const auto& name : facts.executed) all += "|e " + name;
     for (const auto& name : facts.told_settings) all += "|s " + name;
+    for (const auto& each : facts.assignments) all += "|a " + each.sql;
+    for (const auto& call : facts.set_config_calls) {
+        for (const auto& each : {call.name, call.value, call.is_local})
+            all += "|$" + std::to_string(each.number) + each.text;
+    }
     if (facts.inner) all += "|inner " + dump(*facts.inner);
     return all;
 }

@@ -1,0 +1,114 @@
+"""A transaction whose BEGIN has not reached the primary behaves like any other."""
+
+import random
+
+import harness
+import stage as stages
+import wire
+from gate import Gate
+from stage import ON_PRIMARY, UNCACHED, Stage, ask, expect, play, run
+
+STANDBYS = 1
+prepare = stages.prepare
+
+TABLE = "CREATE TABLE t (v text);"
+SET_TENANT = "SELECT set_config('role', $1, true), set_config('app.uid', $2, true)"
+READ = "SELECT count(*), max(v), current_user, current_setting('app.uid', true) FROM t"
+WRITE = "INSERT INTO t VALUES (current_user || current_setting('app.uid')) RETURNING v"
+
+
+def read_only(client: wire.Wire, count: int = 4, role: str = "seller") -> None:
+    for _ in range(count):
+        run(client, "BEGIN", (SET_TENANT, role, "1"), READ, "COMMIT")
+
+
+def open_deferred(cluster: harness.Cluster, client: wire.Wire, role: str = "seller") -> None:
+    read_only(client, role=role)
+    run(client, "BEGIN", (SET_TENANT, role, "7"), READ)
+    assert cluster.primary.count_backends("state = 'idle in transaction'") == 0
+
+
+def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
+    def story(stage: Stage, count: int) -> None:
+        stage.define(TABLE)
+        client = stage.client(user="member")
+        read_only(client)
+        mark = cluster.primary.log.mark()
+        read_only(client, 5)
+        log = cluster.primary.log.since(mark)
+        assert [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
+
+    play(cluster, story, UNCACHED, {"on": (0,)})
+    play(cluster, story, UNCACHED, {"off": (5,)}, defer_begin="off")
+
+
+def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
+    def unsynced(sql: str) -> bytes:
+        return wire.parse(sql) + wire.bind() + wire.execute()
+
+    starts = ["BEGIN", ("BEGIN",), "start transaction", ("START TRANSACTION READ ONLY",), ("BEGIN", "extra"),
+              "BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL REPEATABLE READ"]
+    steps = [READ, (READ,), READ, ON_PRIMARY + READ, WRITE, (WRITE,), (SET_TENANT, "seller", "2"),
+             (SET_TENANT, "visitor", "3"), (SET_TENANT, "nobody", "4"), "SET LOCAL app.uid = 5 -- five",
+             "SET app.uid = 6", "SET LOCAL work_mem = 'much'", "SET LOCAL TimeZone = 'Asia/Tokyo'", "SELECT 1 / 0",
+             "SAVEPOINT s", "ROLLBACK TO s", "BEGIN", "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+             "COMMIT AND CHAIN", "VACUUM t", "SHOW transaction_read_only",
+             unsynced(READ) + unsynced(WRITE) + wire.SYNC, unsynced("SELECT 1 / 0") + unsynced(WRITE) + wire.SYNC]
+    ends = ["COMMIT", ("COMMIT",), "END", "ROLLBACK", ("abort",), "COMMIT; SELECT 1"]
+
+    def replies(stage: Stage, client: wire.Wire) -> list:
+        stage.define("DELETE FROM t")
+        choices = random.Random(32)
+        seen = []
+        for _ in range(150):
+            read_only(client, 2)
+            for request in [choices.choice(starts), *choices.choices(steps, k=choices.randrange(5)),
+                            choices.choice(ends), READ]:
+                answer = ask(client, request)
+                seen.append((request, answer.kinds, answer.rows, answer.tags, answer.status,
+                             answer.error and answer.error["C"]))
+        return seen
+
+    def story(stage: Stage, user: str) -> None:
+        stage.define(TABLE)
+        wanted, found = replies(stage, stage.direct(user=user)), replies(stage, stage.client(user=user))
+        for at, each in enumerate(found):
+            assert each == wanted[at], f"{each}, not {wanted[at]}, after {[step[0] for step in found[at - 6:at]]}"
+
+    play(cluster, story, UNCACHED, {"a user": ("member",), "a superuser, whose role is reported": ("postgres",)})
+
+
+def test_no_write_runs_without_its_role(cluster):
+    with Stage(cluster, {}) as stage:
+        stage.define(TABLE + "CREATE ROLE former ROLE member")
+        client = stage.client(user="member")
+        open_deferred(cluster, client, "former")
+        stage.define("REVOKE former FROM member")
+        refused = ask(client, WRITE)
+        assert (refused.error["C"], refused.status) == ("40001", "E")
+        assert ask(client, "COMMIT").tags == ["ROLLBACK"]
+        expect(client, "SELECT count(*) FROM t", "0")
+
+
+def test_lag_and_the_loss_of_either_connection():
+    with harness.Cluster(standbys=1) as cluster:
+        cluster.run(TABLE + "GRANT ALL ON t TO PUBLIC; CREATE ROLE seller; CREATE ROLE member LOGIN IN ROLE seller")
+        primary, standby = cluster.servers
+        with Gate(cluster, catalog_wait_timeout="60s") as gate, gate.wire(user="member") as client:
+            open_deferred(cluster, client)
+            standby.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
+            expect(client, WRITE, "seller7")
+            run(client, "ROLLBACK")
+            assert primary.one("SELECT count(*) FROM t") == 0
+
+            read_only(client)
+            standby.pause_replay()
+            primary.run("CREATE ROLE recent ROLE member")
+            run(client, "BEGIN", (SET_TENANT, "recent", "8"))
+            expect(client, WRITE, "recent8")
+            run(client, "COMMIT")
+
+            open_deferred(cluster, client)
+            primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
+            refused = ask(client, WRITE)
+            assert (refused.error["C"], refused.status) == ("40001", "E")

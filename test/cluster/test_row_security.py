@@ -1,0 +1,171 @@
+"""Transactions that choose their tenant by set_config() are pooled, and their reads are balanced."""
+
+import harness
+import stage as stages
+import wire
+from stage import (CACHED_TRANSACTIONS, DIRECT, ON_PRIMARY, SESSIONS, TENANTS, TRANSACTIONS, UNCACHED, Stage, ask,
+                   expect, play, run)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+ORDERS = """
+CREATE TABLE orders AS SELECT n::text AS tenant FROM generate_series(0, 99) n;
+ALTER TABLE orders ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own ON orders USING (tenant = current_setting('app.uid', true));
+"""
+SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "query_wait_timeout": 10}
+BOUND = "SELECT set_config($1, $2, $3)"
+UID = "SELECT coalesce(current_setting('app.uid', true), 'null')"
+PORT = "current_setting('port')"
+
+
+def is_balanced(stage: Stage, client: wire.Wire) -> bool:
+    return ask(client, f"SELECT {PORT}").one == str(stage.cluster.standbys[0].port)
+
+
+def pins(client: wire.Wire) -> str:
+    return " ".join(" ".join(row) for row in client.query("SHOW POOL_PINS").rows)
+
+
+def test_tenants_share_connections_and_read_from_the_standby(cluster):
+    def story(stage: Stage, entering) -> None:
+        stage.define(ORDERS)
+        clients = [stage.client(user="member") for _ in range(12)]
+        processes = set()
+        for turn in range(60):
+            client = clients[turn % len(clients)]
+            run(client, "BEGIN", *entering(str(turn)))
+            rows = ask(client, f"SELECT tenant, current_user, {PORT} FROM orders").rows
+            assert rows == [(str(turn), "seller", str(cluster.standbys[0].port))]
+            [(tenant, process)] = ask(client, ON_PRIMARY + "SELECT tenant, pg_backend_pid() FROM orders").rows
+            assert tenant == str(turn)
+            processes.add(process)
+            run(client, "COMMIT")
+            assert ask(client, "SELECT tenant FROM orders").rows == []
+        assert len(processes) <= 3, "the pool, and one for the catalog"
+        assert not pins(clients[0])
+
+    role = "SET LOCAL ROLE seller"
+    play(cluster, story, {"small pool": SMALL_POOL}, {
+        "all bound": (lambda uid: [role, (BOUND, "app.uid", uid, "t")],),
+        "a constant name": (lambda uid: [role, ("SELECT set_config('app.uid', $1, $2)", uid, "true")],),
+        "true in quotes": (lambda uid: [role, f"SELECT set_config('app.uid', '{uid}', 'true')"],),
+        "with the role": (lambda uid: [("select set_config($1, $2, true), set_config($3, $4, true)",
+                                        "role", "seller", "app.uid", uid)],),
+    })
+
+
+def test_short_sessions_with_the_same_names_reuse_connections(cluster):
+    with Stage(cluster, {"num_init_children": 1}) as stage:
+        processes = set()
+        for uid in range(10):
+            with stage.client() as client:
+                run(client, "BEGIN", ("SELECT set_config('app.uid', $1, true)", str(uid)))
+                processes.add(ask(client, ON_PRIMARY + "SELECT pg_backend_pid()").one)
+                run(client, "COMMIT")
+        assert len(processes) <= 2, "the pool, and one for the catalog"
+
+
+def test_a_setting_follows_its_session_and_no_other(cluster):
+    def story(stage: Stage, value: str, *requests) -> None:
+        client, other = stage.client(), stage.client()
+        run(client, *requests)
+        for prefix in ("", ON_PRIMARY):
+            assert ask(other, prefix + UID).one == "null"
+            assert ask(client, prefix + UID).one == value
+
+    awkward = "{\"a\": \"it's \\\" é\"}"
+    first = wire.parse(BOUND) + wire.bind("app.uid", "1", "f", portal="p")
+    play(cluster, story, DIRECT | SESSIONS | CACHED_TRANSACTIONS, {
+        "quotes": (awkward, (BOUND, "App.UID", awkward, "off")),
+        "NULL resets": ("", "SET app.uid = 1", (BOUND, "app.uid", None, None)),
+        "a row limit": ("1", first + wire.execute("p", 1) + wire.SYNC),
+        "constants with a row limit": ("1", wire.parse("SELECT set_config('app.uid', '1', false)") + wire.bind()
+                                       + wire.execute("", 1) + wire.SYNC),
+        "no Execute": ("null", first + wire.SYNC),
+        "a portal that has run": ("2", "BEGIN", first + wire.execute("p") + wire.SYNC, "SET app.uid = 2",
+                                  wire.execute("p") + wire.SYNC, "COMMIT"),
+        "two portals": ("1", first + wire.bind("app.uid", "2", "f") + wire.execute() + wire.execute("p") + wire.SYNC),
+        "FETCH": ("1", "BEGIN", first + wire.SYNC, "FETCH p", "COMMIT"),
+        "EXECUTE": ("1", "PREPARE s AS SELECT set_config('app.uid', '1', false)", "EXECUTE s"),
+    })
+
+
+def test_the_path_keeps_its_text(cluster):
+    def story(stage: Stage) -> None:
+        stage.define(TENANTS)
+        client = stage.client()
+        for path, schema in (("s1,s2", "s1"), ('"s2",  S1', "s2")):
+            run(client, "BEGIN", (BOUND, "search_path", path, "t"))
+            assert ask(client, f"SELECT v, current_setting('search_path'), {PORT} FROM t").rows == [
+                (schema, path, str(cluster.standbys[0].port))]
+            run(client, "COMMIT")
+            expect(client, "SELECT v FROM t", "public")
+
+    play(cluster, story, UNCACHED)
+
+
+def test_what_cannot_be_replayed_ends_with_its_transaction(cluster):
+    def story(stage: Stage, request: tuple, value: str) -> None:
+        client = stage.client()
+        run(client, "BEGIN", request)
+        assert ask(client, UID).one == value
+        run(client, "COMMIT")
+        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced", seconds=10)
+
+    play(cluster, story, UNCACHED, {
+        "computed": (("SELECT set_config('app.uid', upper($1), $2)", "a", "t"), "A"),
+        "long": ((BOUND, "app.uid", "x" * 9000, "t"), "x" * 9000),
+    })
+
+
+def test_an_unset_name_is_null_unless_an_empty_string_is_allowed(cluster):
+    for allowed, value in (("off", "null"), ("on", "")):
+        with Stage(cluster, SMALL_POOL | {"num_init_children": 1, "allow_empty_custom_settings": allowed}) as stage:
+            client, other = stage.client(), stage.client()
+            run(other, ON_PRIMARY + UID)
+            for _ in range(3):
+                run(client, (BOUND, "app.uid", "1", "t"))
+                assert ask(other, ON_PRIMARY + UID).one == value
+            ask(other, "no statement")  # is logged after all of that
+            stage.gate.log.wait_for("Unable to parse the query")
+            assert stage.gate.log.since().count("enable allow_empty_custom_settings") == (allowed == "off")
+
+
+def test_reads_return_to_the_standby_when_the_reason_has_ended(cluster):
+    def story(stage: Stage, making: str, reason: str, ending: str) -> None:
+        client = stage.client()
+        run(client, making)
+        assert not any(is_balanced(stage, client) for _ in range(3))
+        assert reason in pins(stage.client())
+        run(client, ending)
+        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced", seconds=10)
+
+    table = "CREATE TEMP TABLE x ()"
+    play(cluster, story, UNCACHED, {
+        "a function": ("CREATE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql AS 'SELECT 1'", "temporary",
+                       "DROP FUNCTION pg_temp.f()"),
+        "DROP": (table, "temporary tables", "DROP TABLE x"),
+        "DISCARD": (table, "temporary tables", "DISCARD TEMP"),
+        "ROLLBACK": ("BEGIN;" + table, "temporary tables", "ROLLBACK"),
+        "RESET": ("SELECT set_config('work_mem', 9 || 'MB', false)", "set_config()", "RESET work_mem"),
+    })
+
+
+def test_only_statements_that_can_leave_state_cost_others(cluster):
+    with Stage(cluster, TRANSACTIONS["transaction pooling"] | {"num_init_children": 1}) as stage:
+        stage.define("CREATE TABLE jobs (id serial, n int); SELECT pg_advisory_lock(1)")
+        client, other = stage.client(), stage.client()
+        run(client, "INSERT INTO jobs DEFAULT VALUES")
+        assert is_balanced(stage, client)
+        marks = [server.log.mark() for server in cluster.servers]
+        for each in (other, client, other):
+            run(each, "UPDATE jobs SET n = 1", "DELETE FROM jobs WHERE n = 2", "SELECT pg_try_advisory_lock(1)")
+        assert "DISCARD SEQUENCES" not in cluster.primary.log.since(marks[0])
+        assert "pg_locks" in cluster.primary.log.since(marks[0])
+        assert "pg_locks" not in cluster.standbys[0].log.since(marks[1])
+        run(client, "BEGIN", "UPDATE jobs SET id = DEFAULT")
+        expect(client, "SELECT lastval()", "2")
+        run(client, "COMMIT")
+        assert ask(other, "SELECT lastval()").error["C"] == "55000"
