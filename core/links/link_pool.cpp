@@ -101,7 +101,8 @@ std::size_t link_pool::link_limit_of(int node) const
                                          : std::min(own->second, limits_.count_max);
 }
 
-std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_names* known)
+std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_names* known,
+                                             bool* has_passed_over)
 {
     for (;;) {
         std::unique_ptr<server_link> link;
@@ -114,6 +115,7 @@ std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_
             const auto newest = std::find_if(parked.rbegin(), parked.rend(), [known](auto& each) {
                 return !known || each->custom_names.are_within(*known);
             });
+            if (has_passed_over) *has_passed_over = newest != parked.rbegin();
             if (newest == parked.rend()) return nullptr;
             link = std::move(*newest);
             parked.erase(std::next(newest).base());

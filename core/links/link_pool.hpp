@@ -216,7 +216,8 @@ public:
 
     /// A parked link of this pool and node that is alive, or null: the caller makes one. `known`:
     /// only one whose server knows no other custom settings.
-    std::unique_ptr<server_link> take(pool& from, int node, const custom_names* known = nullptr);
+    std::unique_ptr<server_link> take(pool& from, int node, const custom_names* known = nullptr,
+                                      bool* has_passed_over = nullptr);
     bool has_parked(const pool& of, int node) const;
     /// A new, unconnected link, counted from now on. Needs a turn. A parked link of another pool
     /// may be closed for it. Null: the node has a limit of its own, and all its links are in use.

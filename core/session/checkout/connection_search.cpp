@@ -153,24 +153,6 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
     co_return !link.is_spoiled && link.status == 'E';
 }
 
-void log_replacement(client& client)
-{
-    constexpr auto interval = std::chrono::minutes{1};
-    auto& due = client.pool->next_names_report;
-    const auto now = client.home.loop.now();
-    auto before = due.load();
-    if (now < before || !due.compare_exchange_strong(before, now + interval)) return;
-    client.write_log(
-        config::message_level::log,
-        {.message = fmt::format("replacing a server connection of user \"{}\" in database \"{}\" "
-                                "because another session has defined a custom setting on it",
-                                client.user(), client.database()),
-         .detail = "The setting would read as an empty string instead of NULL. This message "
-                   "appears at most once a minute for each pool.",
-         .hint =
-             "If the application accepts an empty string, enable allow_empty_custom_settings."});
-}
-
 /// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
 /// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
 task<server_link*> leave_names(connection_parts session, server_link& link)
@@ -185,7 +167,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
             : link.status == 'I' && session.transaction().status() == 'I' &&
                   !may_have_state(session.record(), lease, session.pinning(), link);
     if (is_spare) {
-        log_replacement(client);
+        lease.log_foreign_names();
         drop_link(client, lease, session.work(), link);
         co_return nullptr;
     }
@@ -193,7 +175,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
         session.record().custom_names.add_all(link.custom_names);
         co_return &link;
     }
-    log_replacement(client);
+    lease.log_foreign_names();
     drop_link(client, lease, session.work(), link);
     session.transaction().is_fixed = false;
     const auto outcome = co_await lease.obtain(node, false, false);

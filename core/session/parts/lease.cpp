@@ -70,15 +70,35 @@ void lease::note_role(int node, std::string_view parameter, std::string_view val
     if (known && known->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
 }
 
+void lease::log_foreign_names() const
+{
+    constexpr auto interval = std::chrono::minutes{1};
+    auto& due = client_.pool->next_names_report;
+    const auto now = client_.home.loop.now();
+    auto before = due.load();
+    if (now < before || !due.compare_exchange_strong(before, now + interval)) return;
+    client_.write_log(
+        config::message_level::log,
+        {.message = fmt::format("replacing a server connection of user \"{}\" in database \"{}\" "
+                                "because another session has defined a custom setting on it",
+                                client_.user(), client_.database()),
+         .detail = "The setting would read as an empty string instead of NULL. This message "
+                   "appears at most once a minute for each pool.",
+         .hint =
+             "If the application accepts an empty string, enable allow_empty_custom_settings."});
+}
+
 task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
 {
     always_assert(!link_to(node));
     opening outcome;
     std::unique_ptr<server_link> parked;
     if (!must_be_unused) {
-        parked = cluster_->links.take(*client_.pool, node, &record_.custom_names);
+        bool is_passed_over = false;
+        parked = cluster_->links.take(*client_.pool, node, &record_.custom_names, &is_passed_over);
         if (!parked && (is_blind || client_.settings->allow_empty_custom_settings))
             parked = cluster_->links.take(*client_.pool, node);
+        if (is_passed_over && !parked) log_foreign_names();
     }
     // The pool mode has changed since the last session that had it.
     if (parked && !shares_links() && !parked->is_fresh()) parked.reset();

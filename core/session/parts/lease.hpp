@@ -183,6 +183,8 @@ public:
     bool keeps_numbers() const { return number_keeping_ > 0 && client_.pool->keeps_numbers; }
     bool has_left_numbers() const { return has_left_numbers_; }
     void note_numbers_missed();
+    /// Logs, at a bounded rate, that custom setting names of other sessions cost a connection.
+    void log_foreign_names() const;
     void forget_numbers();
 
     // LISTEN: checkout/shared_channels.cpp
