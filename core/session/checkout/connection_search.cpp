@@ -315,7 +315,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             }
         }
         if (shows_foreign_names(session, *link) ||
-            (is_final && !link->custom_names.are_within(session.record().custom_names))) {
+            (is_final && !client.settings->allow_empty_custom_settings &&
+             !link->custom_names.are_within(session.record().custom_names))) {
             link = co_await leave_names(session, *link);
             if (!link) continue;
         }
