@@ -122,7 +122,8 @@ def test_what_cannot_be_replayed_ends_with_its_transaction(cluster):
 
 def test_an_unset_name_is_null_unless_an_empty_string_is_allowed(cluster):
     for allowed, value in (("off", "null"), ("on", "")):
-        with Stage(cluster, SMALL_POOL | {"num_init_children": 1, "allow_empty_custom_settings": allowed}) as stage:
+        one_connection = SMALL_POOL | {"num_init_children": 1, "worker_threads": 1}
+        with Stage(cluster, one_connection | {"allow_empty_custom_settings": allowed}) as stage:
             client, other = stage.client(), stage.client()
             run(other, ON_PRIMARY + UID)
             for _ in range(3):
