@@ -24,7 +24,6 @@ constexpr std::uint32_t event_late = 4;
 /// What the ledger's tags mean.
 constexpr std::uint32_t tag_preparation = 0;
 constexpr std::uint32_t tag_question = 1;
-constexpr std::uint32_t tag_reset = 2;
 
 /// The longest answer that is read.
 constexpr std::size_t answer_bytes_max = 4 * 1024 * 1024;
@@ -42,10 +41,12 @@ bool compiles_queries(const server_link& link)
 /// relations a wrong guess reads all of it.
 std::string limits_of(const server_link& link, std::chrono::milliseconds time_limit, bool reads_all)
 {
-    constexpr std::string_view by_index =
-        "; SET enable_seqscan TO off; SET enable_hashjoin TO off; SET enable_mergejoin TO off";
-    return fmt::format("SET statement_timeout TO {}{}{}", time_limit.count(),
-                       reads_all ? "" : by_index, compiles_queries(link) ? "; SET jit TO off" : "");
+    constexpr std::string_view by_index = "SET LOCAL enable_seqscan TO off; "
+                                          "SET LOCAL enable_hashjoin TO off; "
+                                          "SET LOCAL enable_mergejoin TO off; ";
+    return fmt::format("SET LOCAL statement_timeout TO {}; {}{}", time_limit.count(),
+                       reads_all ? "" : by_index,
+                       compiles_queries(link) ? "SET LOCAL jit TO off; " : "");
 }
 
 }  // namespace
@@ -124,7 +125,7 @@ task<catalog_lookup::failure> catalog_lookup::ask()
     const auto not_opened = co_await obtain_link();
     if (not_opened || !order_.space) co_return not_opened;
     send_all();
-    while (!is_reset_) {
+    while (!link_->ledger.is_idle()) {
         if (!link_->flush()) co_return look_up_failure::no_server;
         const auto scratch = home_.loop.scratch();
         const auto got = link_->transport.read(scratch);
@@ -186,9 +187,10 @@ void catalog_lookup::send_all()
     // A link that sessions share is as the last of them has left it.
     if (!link_->is_fresh()) add("DISCARD ALL", tag_preparation);
     for (const auto& statement : order_.space->statements) add(statement, tag_preparation);
-    add(limits_of(*link_, time_limit(), order_.reads_whole_catalogs), tag_preparation);
-    add(asked_.sql, tag_question);
-    add("DISCARD ALL", tag_reset);
+    // The statements of one Query are one transaction, and the limits end with it.
+    add(limits_of(*link_, time_limit(), order_.reads_whole_catalogs) + asked_.sql, tag_question);
+    if (!order_.space->statements.empty()) add("DISCARD ALL", tag_preparation);
+    is_reset_ = !link_->is_fresh() || !order_.space->statements.empty();
     link_->send(out.bytes());
 }
 
@@ -244,7 +246,6 @@ catalog_lookup::failure catalog_lookup::on_message(const protocol::message_view&
     case 'Z':
         link_->status = static_cast<char>(message.body[0]);
         if (link_->status != 'I') return look_up_failure::no_server;
-        if (step.tag == tag_reset) is_reset_ = true;
         return {};
     default: return {};
     }
@@ -259,7 +260,7 @@ void catalog_lookup::give_back()
                          link_->output.is_empty() && received_.empty() &&
                          link_->transport.is_open();
     if (is_kept) {
-        link_->note_discard_all();
+        if (is_reset_) link_->note_discard_all();
         home_.links.put(std::move(link_), home_.loop.now(), true);
     } else {
         link_.reset();

@@ -20,9 +20,10 @@ namespace pgtorii::core {
 /// One question to the catalog on its way: a coroutine of its own, on a link of its own, never on a
 /// session's. Home worker only; its owner may destroy it at any time, and everything goes back.
 ///
-/// What goes to the server, in one piece: the statements that bring the namespace, limits, the
-/// question, DISCARD ALL. Then the link is parked like a session's. An error of any of them makes
-/// the whole a failure: the question itself does no harm in the wrong namespace, its answer would.
+/// What goes to the server, in one piece: the statements that bring the namespace, the question
+/// with its limits, and DISCARD ALL if there were such statements. Then the link is parked like a
+/// session's. An error of any of them makes the whole a failure: the question itself does no harm
+/// in the wrong namespace, its answer would.
 class catalog_lookup {
 public:
     struct order {

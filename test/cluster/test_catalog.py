@@ -326,13 +326,25 @@ def test_a_question_costs_no_more_with_many_tables_and_functions(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
         mark = cluster.primary.log.mark()
         client.query("SELECT many.f400() FROM many.t300")
-    settings, = cluster.primary.statements(mark, "SET enable_seqscan")
-    question, = cluster.primary.statements(mark, "'t300'")
+    lookup, = cluster.primary.statements(mark, "'t300'")
+    start = lookup.index("WITH RECURSIVE")
+    settings, question = lookup[:start].replace("SET LOCAL", "SET"), lookup[start:]
     with cluster.primary.session() as own:
         own.run("ANALYZE")
         own.run(settings)
         plan = own.one(f"EXPLAIN (ANALYZE, FORMAT JSON) {question}")
     assert rows_read(plan[0]["Plan"]) < 200
+
+
+def test_a_lookup_needs_no_reset_and_leaves_no_settings(cluster):
+    changed = "SELECT name FROM pg_settings WHERE source = 'session' AND name <> 'application_name'"
+    with Gate(cluster, pool_mode="transaction") as gate, gate.wire() as client:
+        client.query("SELECT * FROM t")
+        mark = cluster.primary.log.mark()
+        client.query("SELECT abs(1) FROM t")
+        assert len(cluster.primary.statements(mark, "enable_seqscan")) == 1
+        assert not cluster.primary.statements(mark, "DISCARD ALL")
+        assert client.query(changed).rows == []
 
 
 def test_the_first_read_after_ddl_is_balanced(cluster):
