@@ -65,6 +65,27 @@ bool starts_alike(std::string_view text, std::string_view with)
            std::equal(with.begin(), with.end(), text.begin(), are_alike);
 }
 
+bool is_letter_at(std::string_view text, std::size_t at)
+{
+    return at < text.size() && lower_case(text[at]) >= 'a' && lower_case(text[at]) <= 'z';
+}
+
+/// Returns true if the byte before `at` is a letter of the same word for certain. A letter may
+/// instead end an escape sequence (E'\tnow') or the length of a parameter.
+bool continues_word(std::string_view text, std::size_t at)
+{
+    if (at == 0 || !is_letter_at(text, at - 1)) return false;
+    const auto escape_bytes = std::min(at, std::string_view{"\\U0000000a"}.size());
+    if (text.substr(at - escape_bytes, escape_bytes).find('\\') != std::string_view::npos)
+        return false;
+    constexpr std::size_t length_bytes = 4;
+    if (at < length_bytes) return true;
+    std::size_t length = 0;
+    for (const char each : text.substr(at - length_bytes, length_bytes))
+        length = length << 8U | static_cast<unsigned char>(each);
+    return length > text.size() - at;
+}
+
 /// By its name as written or as it resolves, with its schema or without.
 bool lists_any(const config::pattern_list* list, const statement_facts& read,
                const catalog_facts* catalog)
@@ -101,12 +122,13 @@ cache_wish wish_of(std::string_view sql)
 bool may_name_moment(std::string_view text)
 {
     constexpr std::array<std::string_view, 4> words{"now", "today", "tomorrow", "yesterday"};
-    for (; !text.empty(); text.remove_prefix(1)) {
-        const char first = lower_case(text.front());
+    for (std::size_t at = 0; at < text.size(); ++at) {
+        const char first = lower_case(text[at]);
         if (first != 'n' && first != 't' && first != 'y') continue;
-        const bool is_one = std::ranges::any_of(
-            words, [text](std::string_view word) { return starts_alike(text, word); });
-        if (is_one) return true;
+        const bool is_one = std::ranges::any_of(words, [text, at](std::string_view word) {
+            return starts_alike(text.substr(at), word) && !is_letter_at(text, at + word.size());
+        });
+        if (is_one && !continues_word(text, at)) return true;
     }
     return false;
 }

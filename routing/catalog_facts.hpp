@@ -56,6 +56,10 @@ struct catalog_facts {
     bool reads_foreign_table = false;
     /// A foreign key passes what is written on to another table.
     bool passes_writes_on = false;
+    /// The foreign key does so for an UPDATE, and not only for a DELETE.
+    bool passes_updates_on = false;
+    /// Such a cascade goes on to tables or default values that have not been looked up.
+    bool has_deep_cascade = false;
     /// All tables that are read, those below views and partitioned tables too: "schema.name".
     std::vector<std::string> tables;
     /// False: there are more tables than are kept, so any table may be among them.

@@ -39,6 +39,8 @@ constexpr flag_row flag_rows[] = {
     {"hidden", &catalog_facts::hides_rows},
     {"foreign", &catalog_facts::reads_foreign_table},
     {"cascade", &catalog_facts::passes_writes_on},
+    {"cascade of updates", &catalog_facts::passes_updates_on},
+    {"deep cascade", &catalog_facts::has_deep_cascade},
 };
 
 template <class Facts, class Use>
@@ -173,6 +175,8 @@ void merge(catalog_facts& into, const catalog_facts& more)
     into.hides_rows |= more.hides_rows;
     into.reads_foreign_table |= more.reads_foreign_table;
     into.passes_writes_on |= more.passes_writes_on;
+    into.passes_updates_on |= more.passes_updates_on;
+    into.has_deep_cascade |= more.has_deep_cascade;
     into.tables_are_all &= more.tables_are_all;
     for (const auto& table : more.tables) {
         const auto place = std::ranges::lower_bound(into.tables, table);

@@ -201,14 +201,15 @@ constexpr std::string_view uses_cursor =
 
 /// Whether the trigger's function in pg_proc's row `p` only computes, with nothing but builtin
 /// functions: "NEW.updated_at := now()". What stands in strings and comments is no code there;
-/// names in quotes, backslashes and dollar quotes could hide where these end.
+/// names in quotes other than plain fields (NEW."updatedAt"), backslashes and dollar quotes could
+/// hide where these end.
 constexpr std::string_view only_computes =
     "(EXISTS (SELECT 1 FROM pg_catalog.pg_language l WHERE l.oid OPERATOR(pg_catalog.=) p.prolang"
     " AND l.lanname OPERATOR(pg_catalog.=) 'plpgsql')"
     " AND pg_catalog.strpos(p.prosrc, pg_catalog.chr(92)) OPERATOR(pg_catalog.=) 0"
     " AND pg_catalog.regexp_replace(p.prosrc, '--[^' OPERATOR(pg_catalog.||) pg_catalog.chr(10)"
     " OPERATOR(pg_catalog.||) pg_catalog.chr(13) OPERATOR(pg_catalog.||)"
-    " ']*|/[*]([^*]|[*]+[^*/])*[*]+/|''[^'']*''', '''''', 'g')"
+    " ']*|/[*]([^*]|[*]+[^*/])*[*]+/|''[^'']*''|[.]\"[[:alnum:]_]+\"', '''''', 'g')"
     " OPERATOR(pg_catalog.!~*) "
     "'[\"]|[$][[:alnum:]_]*[$]|[[:<:]](select|from|into|insert|update|delete|merge|truncate|copy"
     "|call|perform|execute|set|reset|discard|listen|unlisten|notify|load|prepare|deallocate|lock"
@@ -265,8 +266,9 @@ constexpr std::string_view functions_behind_names =
     " CROSS JOIN LATERAL pg_catalog.regexp_matches(u.tree, 'funcid ([0-9]+) ', 'g') AS m(part){2}";
 
 /// What is computed when a row of the table `b` is written, as parse trees: default values and
-/// conditions, those of domains too, of triggers and of row security, the keys of indexes and
-/// partitions. {0} are the parts of the type of the column `a`.
+/// conditions, those of domains too, of triggers and of row security, the keys of indexes,
+/// statistics (PostgreSQL 14 and later) and partitions. {0} are the parts of the type of the column
+/// `a`.
 constexpr std::string_view trees_of_writes =
     "SELECT d.adbin::pg_catalog.text FROM pg_catalog.pg_attrdef d"
     " WHERE d.adrelid OPERATOR(pg_catalog.=) b.relation "
@@ -285,6 +287,8 @@ constexpr std::string_view trees_of_writes =
     " WHERE y.polrelid OPERATOR(pg_catalog.=) b.relation "
     "UNION ALL SELECT pg_catalog.concat(x.indexprs, x.indpred) FROM pg_catalog.pg_index x"
     " WHERE x.indrelid OPERATOR(pg_catalog.=) b.relation "
+    "UNION ALL SELECT pg_catalog.to_jsonb(x) OPERATOR(pg_catalog.->>) 'stxexprs'"
+    " FROM pg_catalog.pg_statistic_ext x WHERE x.stxrelid OPERATOR(pg_catalog.=) b.relation "
     "UNION ALL SELECT x.partexprs::pg_catalog.text FROM pg_catalog.pg_partitioned_table x"
     " WHERE x.partrelid OPERATOR(pg_catalog.=) b.relation";
 
@@ -334,9 +338,14 @@ constexpr std::string_view relation_tables =
     " (ARRAY(SELECT b.relation UNION ALL SELECT k.tgconstrrelid FROM {2}))"
     " AND g.tgenabled OPERATOR(pg_catalog.<>) 'D' OFFSET 0) AS t) ";
 
+/// Completes a test of pg_proc.probin: these libraries write nothing and leave no session state.
+constexpr std::string_view is_stateless_library =
+    "OPERATOR(pg_catalog.=) ANY (ARRAY['$libdir/uuid-ossp', '$libdir/pgcrypto'])";
+
 /// What is so of the functions called. {0} is their row in pg_proc, {1} whether it leaves something
 /// with its session, {2} what asks of the server, {3} what only computes, {8} and {9} what keeps
-/// state in a value and what is seen to change the session, {10} what takes a lock.
+/// state in a value and what is seen to change the session, {10} what takes a lock, {11} tests for
+/// a stateless library.
 constexpr std::string_view rows_of_called =
     "SELECT c.item, x.what, NULL::pg_catalog.text FROM called c {0}"
     " CROSS JOIN LATERAL (SELECT c.how OPERATOR(pg_catalog.<>) 'trigger' AND {4} AND {1} AS leaves,"
@@ -345,7 +354,8 @@ constexpr std::string_view rows_of_called =
     " AND (j.leaves OR j.is_volatile AND {6}) OR c.how OPERATOR(pg_catalog.=) 'cast' AND j.leaves),"
     " ('sets', c.how OPERATOR(pg_catalog.=) 'read' AND (j.leaves OR j.is_volatile) AND {9}),"
     " ('code of writes', CASE WHEN c.how OPERATOR(pg_catalog.=) 'trigger' THEN {4} AND NOT {3}"
-    " ELSE c.how OPERATOR(pg_catalog.=) 'value' AND (j.leaves OR {8}) END),"
+    " ELSE c.how OPERATOR(pg_catalog.=) 'value' AND (j.leaves OR {8})"
+    " AND (p.probin {11}) IS NOT TRUE END),"
     " ('volatile', c.how OPERATOR(pg_catalog.=) 'read' AND j.is_volatile),"
     " ('locks', c.how OPERATOR(pg_catalog.=) 'read' AND {10}),"
     " ('server', c.how OPERATOR(pg_catalog.=) 'read' AND {2}),"
@@ -385,10 +395,14 @@ constexpr std::string_view rows_of_relations =
     " WHERE d.adrelid OPERATOR(pg_catalog.=) b.relation"
     " AND pg_catalog.strpos(d.adbin::pg_catalog.text, ':funcid 1574 ')"
     " OPERATOR(pg_catalog.>) 0 OFFSET 0)),"
-    " ('cascade', EXISTS (SELECT 1 FROM {0} OFFSET 0)),"
+    " ('cascade', EXISTS (SELECT 1 FROM {0} OFFSET 0)), ('deep cascade', {2}),"
+    // Bit 16 of tgtype is UPDATE. Before PostgreSQL 15, a row that leaves a partition is deleted.
+    " ('cascade of updates', EXISTS (SELECT 1 FROM {0} AND ((k.tgtype::pg_catalog.int4"
+    " OPERATOR(pg_catalog.&) 16) OPERATOR(pg_catalog.<>) 0 OR (SELECT c.relispartition"
+    " FROM pg_catalog.pg_class c WHERE c.oid OPERATOR(pg_catalog.=) b.relation)) OFFSET 0)),"
     " ('code of writes', EXISTS (SELECT 1 FROM pg_catalog.pg_rewrite r"
     " WHERE r.ev_class OPERATOR(pg_catalog.=) b.relation"
-    " AND r.ev_type OPERATOR(pg_catalog.<>) '1' OFFSET 0) OR {2}))"
+    " AND r.ev_type OPERATOR(pg_catalog.<>) '1' OFFSET 0)))"
     " AS x(what, holds) WHERE x.holds GROUP BY b.item, x.what "
     "UNION ALL (SELECT s.item, 'table', s.schema::pg_catalog.text OPERATOR(pg_catalog.||) '.'"
     " OPERATOR(pg_catalog.||) s.name::pg_catalog.text FROM seen s LIMIT {1})";
@@ -591,11 +605,11 @@ std::string make_relation_sql()
 {
     const auto computes =
         fmt::format(fmt::runtime(only_computes), functions_called_by("p.prosrc", "q"));
-    return fmt::format(fmt::runtime(rows_of_called), function_with("p", "c.function"),
-                       leaves_state(), asks_of_server(), computes, is_of_users, is_volatile,
-                       keeps_state(), may_answer_otherwise(),
-                       fmt::format(fmt::runtime(value_keeps_state), keeps_state()),
-                       is_seen_in_code(sets_state), is_seen_in_code(takes_lock)) +
+    return fmt::format(
+               fmt::runtime(rows_of_called), function_with("p", "c.function"), leaves_state(),
+               asks_of_server(), computes, is_of_users, is_volatile, keeps_state(),
+               may_answer_otherwise(), fmt::format(fmt::runtime(value_keeps_state), keeps_state()),
+               is_seen_in_code(sets_state), is_seen_in_code(takes_lock), is_stateless_library) +
            fmt::format(fmt::runtime(rows_of_relations), cascades,
                        catalog_question::table_count_max + 1, cascades_on);
 }
@@ -608,11 +622,10 @@ std::string make_function_sql(const std::string& source)
                        is_seen_in_code(sets_state), is_seen_in_code(takes_lock));
 }
 
-/// Two fields: the language and the source of the function of users in pg_proc's row `f`. Two
-/// libraries are known to leave nothing: the name of their function stands for its source.
+/// Two fields: the language and the source of the function of users in pg_proc's row `f`. In a
+/// stateless library, which {} tests for, the name of a function stands for its source.
 constexpr std::string_view source_fields =
-    "CASE WHEN f.probin OPERATOR(pg_catalog.=) ANY"
-    " (ARRAY['$libdir/uuid-ossp', '$libdir/pgcrypto']) THEN 'sql'"
+    "CASE WHEN f.probin {} THEN 'sql'"
     " WHEN f.oid OPERATOR(pg_catalog.<) 16384::pg_catalog.oid OR f.prosecdef"
     " OR f.proconfig IS NOT NULL OR f.prosrc OPERATOR(pg_catalog.=) ''"
     " OR pg_catalog.length(f.prosrc) OPERATOR(pg_catalog.>) 100000 THEN ''"
@@ -622,13 +635,13 @@ constexpr std::string_view source_fields =
     " pg_catalog.pg_get_function_arguments(f.oid), pg_catalog.pg_get_function_result(f.oid))";
 
 /// Behind relations: {0} are the fields, {1} whether the builtin function in pg_proc's row `p`
-/// keeps something. A rule is no function; {2} tells of cascades that lead on.
+/// keeps something, {2} the same in a value. A rule is no function.
 constexpr std::string_view sources_behind =
     "SELECT c.item, {0} FROM called c CROSS JOIN LATERAL (SELECT p.* FROM pg_catalog.pg_proc p"
     " WHERE p.oid OPERATOR(pg_catalog.=) c.function AND"
     " (p.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid"
-    " OR c.how OPERATOR(pg_catalog.=) 'read' AND {1} OR {3}) OFFSET 0) AS f "
-    "UNION ALL SELECT b.item, '', '' FROM below b WHERE {2} OR EXISTS (SELECT 1 FROM "
+    " OR c.how OPERATOR(pg_catalog.=) 'read' AND {1} OR {2}) OFFSET 0) AS f "
+    "UNION ALL SELECT b.item, '', '' FROM below b WHERE EXISTS (SELECT 1 FROM "
     "pg_catalog.pg_rewrite r"
     " WHERE r.ev_class OPERATOR(pg_catalog.=) b.relation"
     " AND r.ev_type OPERATOR(pg_catalog.<>) '1' OFFSET 0)";
@@ -685,15 +698,16 @@ std::string behind_relations(const std::string& asked)
 
 std::string sources_sql(std::span<const catalog_name> names)
 {
+    const auto fields = fmt::format(fmt::runtime(source_fields), is_stateless_library);
     std::string sql;
     if (const auto asked = relations_asked(names); !asked.empty()) {
         sql = behind_relations(asked) +
-              fmt::format(fmt::runtime(sources_behind), source_fields, keeps_state(), cascades_on,
+              fmt::format(fmt::runtime(sources_behind), fields, keeps_state(),
                           fmt::format(fmt::runtime(value_keeps_state), keeps_state()));
     }
     if (const auto asked = wanted(names, name_kind::function); !asked.empty()) {
         if (!sql.empty()) sql += " UNION ALL ";
-        sql += fmt::format(fmt::runtime(sources_of), source_fields, asked);
+        sql += fmt::format(fmt::runtime(sources_of), fields, asked);
     }
     return sql;
 }

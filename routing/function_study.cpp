@@ -58,6 +58,7 @@ void function_study::take_facts()
     for (std::size_t i = 0; i < names.size(); ++i) {
         const auto& facts = asked_->answer(i);
         takes_numbers_ = takes_numbers_ || facts.numbers_rows;
+        if (facts.has_deep_cascade) is_clean_ = false;
         if (runs_code(facts) && can_study(names[i].kind)) {
             unread_.push_back(names[i]);
         } else if (runs_code(facts) || facts.reads_temporary_table) {

@@ -165,6 +165,10 @@ struct statement_facts {
     bool creates_from_query = false;
     /// May write tables that `targets` does not name (CALL, a function of a user's, unparsed ...).
     bool writes_unknown = false;
+    bool updates_on_conflict = false;  ///< INSERT ... ON CONFLICT DO UPDATE.
+    /// CHECKPOINT, or VACUUM, ANALYZE or REINDEX of named tables: only code that those tables run
+    /// could change a row.
+    bool keeps_rows = false;
 
     // Transaction control.
     /// Of BEGIN, SET TRANSACTION, SET SESSION CHARACTERISTICS, and of SET and RESET of

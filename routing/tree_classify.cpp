@@ -232,6 +232,14 @@ void statement_reader::classify(std::string_view type, const tree_object& node)
     case sk::execute: facts_.name = text_in(node, "name"); break;
     case sk::cursor: facts_.name = text_in(node, "portalname"); break;
     case sk::ddl: classify_ddl(type, node); break;
+    case sk::insert:
+        if (tree_object clause; node["onConflictClause"].get(clause) == simdjson::SUCCESS)
+            facts_.updates_on_conflict = text_in(clause, "action") != "ONCONFLICT_NOTHING";
+        break;
+    case sk::maintenance:
+        facts_.keeps_rows = type == "CheckPointStmt" || has(node, "rels") ||
+                            text_in(node, "kind") == "REINDEX_OBJECT_TABLE";
+        break;
     case sk::deallocate:
         facts_.name = text_in(node, "name");
         if (facts_.name.empty()) facts_.destination = destination::all;

@@ -101,8 +101,23 @@ verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
     found.doubt = doubt::none;
     found.catalog = catalog_effect::none;
     found.state = catalog.code_takes_numbers ? verdict::sequence_values : 0;
-    if (catalog.code_is_read_only) found.writes = extent::nothing;
+    // The code of a cursor runs at FETCH, when its names may resolve to something else.
+    const bool runs_later = facts.kind == statement_kind::declare_cursor || catalog.uses_cursor;
+    if (catalog.code_is_read_only && !runs_later) found.writes = extent::nothing;
     return found;
+}
+
+/// Returns true if a writing statement may fire the action of a foreign key.
+bool may_cascade(const statement_facts& facts, const catalog_facts& catalog)
+{
+    if (facts.has_modifying_with) return catalog.passes_writes_on;
+    switch (facts.kind) {
+    case statement_kind::copy_from:
+    case statement_kind::copy_file: return false;
+    case statement_kind::insert: return facts.updates_on_conflict && catalog.passes_updates_on;
+    case statement_kind::update: return catalog.passes_updates_on;
+    default: return catalog.passes_writes_on;
+    }
 }
 
 verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
@@ -122,10 +137,11 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
     if (!facts.relations.empty()) found.reads = named;
     if (facts.calls_unknown_function) found.reads = extent::database;
     if (writes) {
-        const bool leads_on = catalog->passes_writes_on || catalog->reads_foreign_table;
-        found.writes = leads_on ? extent::database : named;
-        const bool may_use_defaults =
-            facts.uses_defaults || catalog->passes_writes_on || catalog->writing_runs_code;
+        const bool cascades = may_cascade(facts, *catalog);
+        found.writes = cascades || catalog->reads_foreign_table ? extent::database : named;
+        if (cascades && catalog->has_deep_cascade)
+            found.add({.doubt = doubt::code_of_table, .runs_code = true});
+        const bool may_use_defaults = facts.uses_defaults || cascades || catalog->writing_runs_code;
         if (catalog->numbers_rows && may_use_defaults) found.state |= verdict::sequence_values;
     }
     if (catalog->leaves_state || catalog->reading_runs_code ||
@@ -139,7 +155,9 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
 verdict of_definition(const statement_facts& facts)
 {
     if (!facts.creates_temp) {
-        return {.writes = extent::cluster,
+        // TRUNCATE names relations and keeps the schema. Its triggers count as any unknown code.
+        const bool is_local = !facts.changes_schema && !facts.relations.empty();
+        return {.writes = is_local ? extent::database : extent::cluster,
                 .catalog = facts.changes_schema ? catalog_effect::changes : catalog_effect::unknown,
                 .doubt = facts.calls_unknown_function ? doubt::function : doubt::event_trigger};
     }
@@ -147,6 +165,18 @@ verdict of_definition(const statement_facts& facts)
     if (facts.relations.empty() || facts.creates_from_query || facts.calls_unknown_function)
         return {.doubt = doubt::event_trigger};
     return {.state = 0, .catalog = catalog_effect::none, .doubt = doubt::none};
+}
+
+/// PostgreSQL restores the settings after the expressions of indexes and statistics have run.
+verdict of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
+{
+    verdict found{.state = 0, .doubt = doubt::none};
+    const bool has_no_writing_code =
+        catalog && !catalog->has_unresolved_name && !catalog->reads_foreign_table &&
+        (!runs_code(*catalog) || (catalog->code_is_clean && catalog->code_is_read_only));
+    if (facts.keeps_rows && (facts.relations.empty() || has_no_writing_code))
+        found.writes = extent::nothing;
+    return found;
 }
 
 verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
@@ -158,12 +188,15 @@ verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
     case statement_kind::unparsed: return {.doubt = doubt::unparsed};
     case statement_kind::ddl:
     case statement_kind::other: return of_definition(facts);
-    // PostgreSQL restores the settings after the code that these run, or it has run elsewhere.
-    case statement_kind::maintenance:
+    case statement_kind::maintenance: return of_maintenance(facts, catalog);
+    // The code of the transaction has run elsewhere.
     case statement_kind::commit_prepared: return {.state = 0, .doubt = doubt::none};
     // The statement that opened the cursor has accounted for the code in its query.
     case statement_kind::cursor:
-        return {.state = 0, .catalog = catalog_effect::none, .doubt = doubt::none};
+        return {.writes = extent::nothing,
+                .state = 0,
+                .catalog = catalog_effect::none,
+                .doubt = doubt::none};
     case statement_kind::prepare_transaction:
     case statement_kind::notify:
     case statement_kind::load: found.touches_data = true; return found;
@@ -210,7 +243,8 @@ verdict of_named(const statement_facts& facts, const verdict_by_name& by_name)
     };
     if (facts.kind == statement_kind::execute) execute(facts.name);
     for (const auto& name : facts.executed) execute(name);
-    if (facts.kind == statement_kind::cursor && by_name) found.add(by_name(facts.kind, facts.name));
+    if (facts.kind == statement_kind::cursor && !facts.name.empty() && by_name)
+        found.add(by_name(facts.kind, facts.name));
     return found;
 }
 
@@ -322,7 +356,8 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
 bool needs_catalog(const query_facts& text)
 {
     return std::ranges::any_of(text.statements, [](const statement_facts& each) {
-        return evaluates(each.kind) && !each.effects_unknown && has_open_names(each);
+        return (evaluates(each.kind) || each.keeps_rows) && !each.effects_unknown &&
+               has_open_names(each);
     });
 }
 

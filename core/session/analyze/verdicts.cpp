@@ -48,12 +48,19 @@ bool is_study_due(cluster_context& cluster, const lease& lease, const routing::q
     return ++count % audits_of_study == 0;
 }
 
+/// Only the query cache gains from facts about the tables of VACUUM and ANALYZE.
+bool gains_from_facts(const cluster_context& cluster, const routing::query_facts& text)
+{
+    return routing::needs_catalog(text) &&
+           (cluster.cache || text.is_multi() || !text.first().keeps_rows);
+}
+
 verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text, bool is_on_primary,
                    int depth)
 {
     constexpr int depth_max = 10;  // of statements that execute others
     if (!text || depth > depth_max) return {};
-    const bool has_names = routing::needs_catalog(*text);
+    const bool has_names = gains_from_facts(session.cluster(), *text);
     const bool asks = has_names && needs_verdicts(session.client(), session.lease());
     const routing::catalog_facts* known = nullptr;
     if (has_names) known = asks ? find_or_request_facts(session, text) : facts_of(session, text);
@@ -120,9 +127,9 @@ bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
 {
     // The question may take, and reset, the link that has the number which the text asks for.
     const bool tells_numbers = text->first().tells_numbers && session.lease().shares_links();
-    return needs_verdicts(session.client(), session.lease()) && routing::needs_catalog(*text) &&
-           !tells_numbers && session.transaction().status() != 'E' &&
-           !session.lease().is_exclusive &&
+    return needs_verdicts(session.client(), session.lease()) &&
+           gains_from_facts(session.cluster(), *text) && !tells_numbers &&
+           session.transaction().status() != 'E' && !session.lease().is_exclusive &&
            do_facts_hold(session.record(), session.doubts(), *text, true) &&
            !facts_of(session, text);
 }

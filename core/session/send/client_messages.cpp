@@ -149,6 +149,8 @@ void note_bind(send_parts session, server_link& link, const unit_item& item)
     if (routing::needs_catalog(*content))
         act_on(session, link,
                verdict_now(session, content, link.node() == session.lease().main_node()));
+    else if (session.cluster().cache && link.node() == session.lease().main_node())
+        note_written(session, verdict_now(session, content));  // FETCH may run the portal
 }
 
 /// Of an Execute whose portal no known Bind has opened: a cursor that SQL has opened, a statement

@@ -110,3 +110,13 @@ TEST_CASE("Administrators name tables that are cached, and that are not")
     }
     CHECK(judged("SELECT * FROM t", one_table, {.unsafe = &other}) == cache_refusal::none);
 }
+
+TEST_CASE("A moment is named only by a whole word")
+{
+    for (const char* text : {"'unknown'", "snow", "nowhere", "'todays'", ""})
+        CHECK_FALSE(may_name_moment(text));
+    for (const char* text :
+         {"now", "'unknown', ' NOW'", "10:00today", "E'\\nnow'", "E'\\U0000000anow'"})
+        CHECK(may_name_moment(text));
+    CHECK(may_name_moment(std::string(3, '\0') + "anow" + std::string('a' - 3, ' ')));
+}

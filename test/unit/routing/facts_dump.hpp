@@ -42,6 +42,8 @@ inline std::string dump(const statement_facts& facts)
     add(facts.asks_functions);
     add(facts.changes_schema);
     add(facts.writes_unknown);
+    add(facts.updates_on_conflict);
+    add(facts.keeps_rows);
     add(facts.changes_default_isolation);
     add(facts.begin_isolation);
     add(facts.begin_read_only);

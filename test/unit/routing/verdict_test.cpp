@@ -123,12 +123,13 @@ TEST_CASE("More statements, or fewer facts, never narrow a verdict")
         {"TABLE t", "DELETE FROM t", "SET ROLE r", "SET work_mem = 1", "SELECT f()", "CALL p()",
          "BEGIN", "COMMIT", "LISTEN a", "DO ''", "TRUNCATE t", "CREATE TEMP TABLE u ()", "VACUUM",
          "FETCH c", "SELECT set_config('role', $1, false)", "SELECT pg_advisory_lock(1)",
-         "COPY t FROM STDIN"});
+         "COPY t FROM STDIN", "ANALYZE t", "UPDATE t SET v = 1"});
     constexpr std::array flags{
         &catalog_facts::leaves_state,      &catalog_facts::reading_runs_code,
         &catalog_facts::writing_runs_code, &catalog_facts::code_is_clean,
         &catalog_facts::code_is_read_only, &catalog_facts::passes_writes_on,
-        &catalog_facts::numbers_rows,      &catalog_facts::has_unresolved_name};
+        &catalog_facts::numbers_rows,      &catalog_facts::has_unresolved_name,
+        &catalog_facts::passes_updates_on, &catalog_facts::has_deep_cascade};
     std::minstd_rand random{Catch::rngSeed() + 29};
     for (int round = 0; round < 3000; ++round) {
         catalog_facts catalog = plain_table;
@@ -141,4 +142,34 @@ TEST_CASE("More statements, or fewer facts, never narrow a verdict")
         CHECK(covers(verdict_for(both, &catalog), verdict_for(other, &catalog)));
         CHECK(covers(verdict_for(both, nullptr), verdict_for(both, &catalog)));
     }
+}
+
+TEST_CASE("A foreign key widens only the writes that can fire its action")
+{
+    catalog_facts parent{.passes_writes_on = true, .has_deep_cascade = true, .tables = {}};
+    for (const bool on_update : {false, true}) {
+        parent.passes_updates_on = on_update;
+        for (const char* sql :
+             {"INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING", "COPY t FROM STDIN"})
+            CHECK(verdict_for(sql, &parent).writes == extent::tables);
+        for (const char* sql :
+             {"UPDATE t SET v = 1", "INSERT INTO t VALUES (1) ON CONFLICT (v) DO UPDATE SET v = 2"})
+            CHECK(is_wholly_unknown(verdict_for(sql, &parent)) == on_update);
+        for (const char* sql : {"DELETE FROM t", "COPY (DELETE FROM t RETURNING v) TO 'file'",
+                                "MERGE INTO t USING u ON true WHEN MATCHED THEN DELETE"})
+            CHECK(is_wholly_unknown(verdict_for(sql, &parent)));
+    }
+}
+
+TEST_CASE("Maintenance writes nothing if its tables are known to run no code")
+{
+    const catalog_facts with_code{.writing_runs_code = true, .tables = {}};
+    for (const char* sql : {"ANALYZE t", "VACUUM t", "REINDEX TABLE t"}) {
+        CHECK(verdict_for(sql).writes == extent::nothing);
+        CHECK(verdict_for(sql, &with_code).writes == extent::database);
+        CHECK(verdict_for(sql, nullptr).writes == extent::database);
+    }
+    for (const char* sql :
+         {"ANALYZE", "REINDEX INDEX t", "REFRESH MATERIALIZED VIEW t", "TRUNCATE t"})
+        CHECK(verdict_for(sql).writes == extent::database);
 }
