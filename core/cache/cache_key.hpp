@@ -37,6 +37,11 @@ public:
         return *this;
     }
     std::string_view text() const { return std::string_view{room_}.substr(0, size_); }
+    /// Replaces the number that was added last to the finished `key`.
+    static void replace_last(std::string& key, std::uint64_t number)
+    {
+        std::memcpy(key.data() + key.size() - sizeof number, &number, sizeof number);
+    }
 
 private:
     char* make_room(std::size_t more)

@@ -2,6 +2,7 @@
 
 #include "config/parameters/settings.hpp"
 #include "core/base/tally.hpp"
+#include "core/cache/admission.hpp"
 #include "core/cache/result_store.hpp"
 #include "core/cache/table_versions.hpp"
 #include "routing/caching.hpp"
@@ -60,6 +61,8 @@ public:
         return std::exchange(place, mark) == mark;
     }
 
+    cache_admission& admission(int worker) { return of(worker).admission; }
+
     cache_report report() const;
     /// What anybody has been told for this text, with whatever parameters and settings. False: it
     /// is not known.
@@ -74,6 +77,7 @@ private:
     /// One worker writes, all read.
     struct alignas(64) worker_counts {
         std::array<std::uint32_t, met_count> met{};
+        cache_admission admission;
         tally hits;
         std::array<tally, routing::cache_refusal_count> misses;
     };

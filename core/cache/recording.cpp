@@ -26,7 +26,8 @@ std::optional<cached_result> recording::finish()
         if (header->total() > rest.size()) return std::nullopt;
         const std::string_view message{reinterpret_cast<const char*>(rest.data()), header->total()};
         switch (header->type) {
-        case 'T': result_.description = message; break;
+        case 't':
+        case 'T': result_.description += message; break;
         case 'C': is_complete = true; [[fallthrough]];
         case 'D': result_.rows += message; break;
         case '1':

@@ -17,25 +17,22 @@ namespace pgtorii::core {
 /// Invariant: only an answer that came whole, with nothing in it but a result, becomes one.
 class recording {
 public:
-    /// `node`, `defaults`: of the link that is to answer; see server_link.
-    recording(std::string key, int node, std::uint64_t defaults, cached_result begun,
-              std::size_t bytes_max)
+    /// `node` is the one that is to answer.
+    recording(std::string key, int node, cached_result begun, std::size_t bytes_max)
         : key_(std::move(key)),
           node_(node),
-          defaults_(defaults),
           result_(std::move(begun)),
           bytes_max_(bytes_max)
     {
     }
 
     std::vector<std::string> versions{};  ///< As memcached knows the tables; empty: it isn't used.
+    /// The causal ticket that the node must replay before the read is sent; nullopt if it has.
+    std::optional<std::uint64_t> awaited_ticket{};
 
     /// More of the answer.
     void add(std::span<const std::byte> bytes);
-    bool is_by(int node, std::uint64_t defaults) const
-    {
-        return node == node_ && defaults == defaults_;
-    }
+    int node() const { return node_; }
     bool is_too_large() const { return is_too_large_; }
     const std::string& key() const { return key_; }
     /// The result, once; nothing: it can't be kept.
@@ -44,7 +41,6 @@ public:
 private:
     std::string key_;
     int node_;
-    std::uint64_t defaults_;
     cached_result result_;
     std::string answer_;
     std::size_t bytes_max_;

@@ -29,8 +29,9 @@ struct seen_table {
 
 /// The answer to a read, and what it was made from.
 struct cached_result {
-    std::string description;  ///< RowDescription; empty: its client had not asked for it.
-    std::string rows;         ///< DataRows and CommandComplete.
+    /// RowDescription, after ParameterDescription for a statement; empty if not requested.
+    std::string description;
+    std::string rows;  ///< DataRows and CommandComplete.
     std::vector<seen_table> made_from;
     std::uint64_t ticket = 0;  ///< The causal board's of the moment before it was asked for.
     clock::time_point made_at{};

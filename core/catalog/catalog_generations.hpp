@@ -22,10 +22,12 @@ public:
         return found;
     }
 
-    void doubt_all()
+    void doubt_all(const database_catalog* except = nullptr)
     {
         const std::lock_guard guard{mutex_};
-        for (const auto& [database, catalog] : catalogs_) catalog->doubt();
+        for (const auto& [database, catalog] : catalogs_) {
+            if (catalog.get() != except) catalog->doubt();
+        }
     }
 
 private:

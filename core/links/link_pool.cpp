@@ -132,6 +132,14 @@ bool link_pool::has_parked(const pool& of, int node) const
     return found != of.parked.end() && !found->second.empty();
 }
 
+std::uint64_t link_pool::parked_defaults(const pool& of, int node) const
+{
+    const std::lock_guard guard{mutex_};
+    const auto found = of.parked.find(node);
+    if (found == of.parked.end() || found->second.empty()) return server_link::defaults_unknown;
+    return found->second.back()->defaults;
+}
+
 std::unique_ptr<server_link> link_pool::oldest_parked(int node)
 {
     std::deque<std::unique_ptr<server_link>>* oldest = nullptr;

@@ -219,6 +219,8 @@ public:
     std::unique_ptr<server_link> take(pool& from, int node, const custom_names* known = nullptr,
                                       bool* has_passed_over = nullptr);
     bool has_parked(const pool& of, int node) const;
+    /// Returns server_link::defaults of the newest idle connection to `node`.
+    std::uint64_t parked_defaults(const pool& of, int node) const;
     /// A new, unconnected link, counted from now on. Needs a turn. A parked link of another pool
     /// may be closed for it. Null: the node has a limit of its own, and all its links are in use.
     std::unique_ptr<server_link> make(const std::shared_ptr<pool>& home, int node);

@@ -81,6 +81,8 @@ public:
     std::uint64_t defaults = defaults_unknown;
     static constexpr std::uint64_t defaults_unknown = 0;
     static constexpr std::uint64_t defaults_untold = 1;  ///< The server has refused to tell.
+    /// With `defaults`: transactions are READ COMMITTED unless the session chooses another level.
+    bool defaults_to_read_committed = false;
     /// Of the session's record of settings, as brought here; unknown_version: as `settings` says.
     std::uint64_t settings_version = 0;
     static constexpr std::uint64_t unknown_version = ~std::uint64_t{0};

@@ -64,6 +64,8 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(co_await answer_with_memcached(session, what, route));
         else if (cache && answer_from_cache(session, what, route))
             result.take(request_outcome::cache_hit);
+        else if (cache && awaits_replay(session.caching))
+            result.take(co_await wait_to_record(session, what));
     }
 
     if (result.is_pending() && session.transaction.is_deferred) {

@@ -39,6 +39,14 @@ void portals::open(std::string_view name, prepared_ptr statement)
     unplaced_.emplace_back(name);
 }
 
+void portals::open_cached(prepared_ptr statement, std::string_view arguments, int node)
+{
+    unnamed_ = {.statement = std::move(statement),
+                .node = node,
+                .is_open = true,
+                .cached_arguments = std::make_shared<const std::string>(arguments)};
+}
+
 void portals::close(std::string_view name)
 {
     if (name.empty()) {

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -19,6 +20,9 @@ struct portal {
     prepared_ptr statement;
     int node = unplaced;
     bool is_open = false;
+    /// The parameters and formats of its Bind if the query cache has answered: no server has the
+    /// portal then.
+    std::shared_ptr<const std::string> cached_arguments{};
 };
 
 /// What one great unit has needed is not kept for the small ones that follow: the longest list that
@@ -42,6 +46,8 @@ public:
     std::vector<prepared_ptr> statements_away(int main) const;
 
     void open(std::string_view name, prepared_ptr statement);
+    /// Opens the unnamed portal for a cache hit. `node` will get it if the client uses it again.
+    void open_cached(prepared_ptr statement, std::string_view arguments, int node);
     void close(std::string_view name);
     /// The end of a transaction closes all of them.
     void close_all();

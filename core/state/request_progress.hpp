@@ -121,6 +121,7 @@ public:
     bool has_ended_transaction = false;
     bool has_executed = false;      ///< An Execute has been sent.
     bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
+    bool awaits_bind = false;  ///< The query cache gets the next segment: see only_describes().
     bool settings_changed = false;
     bool name_is_reset = false;  ///< application_name has been reset.
 

@@ -46,6 +46,7 @@ struct unit_item {
         /// what lists them: all that the session has, in the order in which the client has made
         /// them.
         std::vector<prepared_ptr> named;
+        std::shared_ptr<const std::string> cached_arguments;  ///< See portal.
     };
     const special& more() const
     {
@@ -66,6 +67,14 @@ struct unit_item {
 private:
     std::unique_ptr<special> special_;
 };
+
+/// Returns true for Parse, Describe and Flush, by which a driver asks for the types of a statement
+/// before it sends the parameters.
+inline bool only_describes(const std::vector<unit_item>& items)
+{
+    return items.size() == 3 && items[0].type == 'P' && items[1].type == 'D' &&
+           !items[1].names_portal && items[2].type == 'H';
+}
 
 /// What this kind of message means is found in the session's record: of settings, of statements.
 constexpr bool depends_on_record(char type)
@@ -159,6 +168,8 @@ struct unit_at_work {
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
 
     clock::time_point transaction_began{};  ///< While there is one.
+    /// For the query cache: the versions of the catalog and of the roles before the transaction.
+    std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
     routing::query_facts_ptr facts;
     /// The first text of the unit that is waiting for the catalog.
     routing::query_facts_ptr question;

@@ -80,6 +80,9 @@ task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_f
 task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
 {
     if (!what.is_whole) co_return routing::verdict{.writes = extent::cluster};
+    // The next segment is announced when it arrives.
+    if (!session.transaction().is_in_unit() && only_describes(session.work().items))
+        co_return routing::verdict::harmless();
     // DDL in what is still to come is announced when it has run: see end_writes().
     if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
     const auto texts = texts_of_request(session.work(), what);
@@ -154,10 +157,17 @@ void note_written(cache_parts session, const routing::verdict& found)
 
 task<> note_catalog_written(cache_parts session)
 {
-    const auto* const cache = session.cluster().cache;
+    auto* const cache = session.cluster().cache;
+    if (cache && !cache->shared) {
+        // Roles are part of every database's stamp, so the other databases keep their results if
+        // their stamps are unchanged. New results must come from a server that has the change.
+        cache->tables.of({}, {})->note_written_elsewhere(session.cluster().causal.request());
+        session.cluster().generations.doubt_all(&session.client().catalog());
+        co_return note_written(session, {.writes = extent::database});
+    }
     const routing::verdict everything{.writes = extent::cluster};
     note_written(session, everything);
-    if (cache && cache->shared) co_await announce(session.client(), session.caching(), everything);
+    if (cache) co_await announce(session.client(), session.caching(), everything);
 }
 
 void end_writes(const client& client, doubts& doubts, cache_state& caching)

@@ -251,7 +251,8 @@ task<> check_primary(check_parts session, server_link& link)
     co_await learn_names(session, link);
     if (session.lease().shares_links()) co_return;
     session.record().tracker.unpin();
-    if (found == finding::nothing && session.transaction().status() == 'I')
+    // The end of a transaction that has written may still add state, or bring some back.
+    if (found == finding::nothing && !session.record().tracker.traits().transaction_written)
         session.pinning().forget_state();
 }
 

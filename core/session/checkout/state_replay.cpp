@@ -94,9 +94,12 @@ task<bool> learn_defaults(query_parts session, server_link& link)
     if (!lacks_defaults(session.cluster(), link)) co_return true;
     // Schema-qualified: the defaults themselves may have names resolve elsewhere.
     constexpr std::string_view question =
-        "SELECT pg_catalog.substr(pg_catalog.md5(pg_catalog.string_agg("
-        "pg_catalog.concat(name, '=', setting), ',')), 1, 15) FROM pg_catalog.pg_settings WHERE "
-        "source OPERATOR(pg_catalog.=) ANY ('{global,database,user,database user}')";
+        "SELECT pg_catalog.concat(pg_catalog.substr(pg_catalog.md5(pg_catalog.string_agg("
+        "pg_catalog.concat(name, '=', setting), ',') FILTER (WHERE "
+        "source OPERATOR(pg_catalog.=) ANY ('{global,database,user,database user}'))), 1, 15), ' "
+        "', "
+        "pg_catalog.min(reset_val) FILTER (WHERE reset_val OPERATOR(pg_catalog.=) setting AND "
+        "name OPERATOR(pg_catalog.=) 'default_transaction_isolation')) FROM pg_catalog.pg_settings";
     const bool is_told = co_await run_internal(session, link, question);
     if (link.is_spoiled) co_return false;
     const auto& value = session.work().own.value;
@@ -104,6 +107,7 @@ task<bool> learn_defaults(query_parts session, server_link& link)
     std::from_chars(value.data(), value.data() + value.size(), number, 16);
     link.defaults =
         is_told ? number + server_link::defaults_untold + 1 : server_link::defaults_untold;
+    link.defaults_to_read_committed = is_told && value.ends_with(" read committed");
     co_return true;
 }
 

@@ -279,6 +279,10 @@ bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
         write_before();
         prepare_place(session, link, item);
     }
+    if (const auto& arguments = item.more().cached_arguments) {
+        write_before();
+        replay_portal(session.home(), link, *item.statement, *arguments);
+    }
     if (asks_more && item.type == 'E' &&
         must_discard_sequences(session, link, item.statement->facts)) {
         write_before();

@@ -6,6 +6,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "protocol/message.hpp"
+#include "protocol/server_messages.hpp"
 
 #include <fmt/format.h>
 
@@ -26,9 +27,11 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
     found.wants_description = false;
     int execute_count = 0;
     const prepared_statement* parsed = nullptr;
+    const prepared_statement* described = nullptr;
     for (const auto& item : work.items) {
         const bool is_plain = !item.is_broken && !item.more().conflict && !item.is_lost_portal;
         if (!is_plain) return std::nullopt;
+        found.has_named_portal |= item.names_portal && item.name_bytes > 0;
         switch (item.type) {
         case 'P':
             // What no server has read may be wrong.
@@ -49,8 +52,10 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
             break;
         }
         case 'D':
-            if (!item.names_portal || !found.statement || item.statement.get() != found.statement)
+            if (described || !item.statement || (item.names_portal && !found.statement))
                 return std::nullopt;
+            described = item.statement.get();
+            found.describes_statement = !item.names_portal;
             found.wants_description = true;
             break;
         case 'E':
@@ -62,6 +67,9 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
         }
     }
     if (!found.statement || execute_count != 1 || !found.statement->facts) return std::nullopt;
+    if ((described && described != found.statement) || work.items.back().type != 'S')
+        return std::nullopt;
+    found.is_parsed_now = parsed != nullptr;
     found.facts = &found.statement->facts;
     found.sql = found.statement->text;
     return found;
@@ -80,7 +88,7 @@ std::optional<cacheable_read> read_of(const client& client, const unit_at_work& 
 }
 
 /// Another statement of a transaction sees what was committed before it.
-bool is_read_committed(const session_record& record, const lease& lease)
+bool is_read_committed(session_record& record, const lease& lease)
 {
     const auto known = record.tracker.traits();
     const auto level = known.transaction_isolation != routing::isolation::unspecified
@@ -88,11 +96,37 @@ bool is_read_committed(const session_record& record, const lease& lease)
                            : known.default_isolation;
     if (level != routing::isolation::unspecified)
         return level == routing::isolation::read_committed;
-    // The default of the role, as a reader has been asked for it.
-    return std::ranges::any_of(lease.links, [&](const auto& link) {
-        return link->isolation == link_isolation::read_committed &&
-               link->settings_version == record.settings.version();
+    const auto& settings = record.settings.link_settings();
+    const bool has_own_default = settings && std::ranges::any_of(*settings, [](const auto& each) {
+                                     return each.name == "default_transaction_isolation";
+                                 });
+    if (has_own_default) return false;
+    return !lease.links.empty() && std::ranges::all_of(lease.links, [&](const auto& link) {
+        const bool is_used = link->status != 'I' || link->ledger.awaits_sync();
+        return !is_used || link->defaults_to_read_committed;
     });
+}
+
+/// Records the result type that the client has been told, as note_described() does for a server's.
+void note_cached_shape(const prepared_statement& statement, std::string_view description)
+{
+    auto rest = std::as_bytes(std::span{description});
+    while (const auto message = protocol::whole_message(rest)) {
+        if (message->type == 'T') statement.shape = protocol::shape_of_row(message->body);
+        rest = rest.subspan(message->whole.size());
+    }
+}
+
+/// Leaves the portals as a server would have them after the read.
+void settle_portals(local_parts session, const cacheable_read& read)
+{
+    auto& work = session.work();
+    work.portals.go_back();  // no server gets the Bind
+    if (session.transaction().status() == 'I') return work.portals.close_all();
+    session.transaction().reader_has_queried = true;  // for its characteristics
+    if (!read.statement) return;
+    const auto bind = std::ranges::find(work.items, 'B', &unit_item::type);
+    work.portals.open_cached(bind->statement, read.arguments, session.lease().main_node());
 }
 
 /// Appends the replies that a server would have sent.
@@ -139,10 +173,11 @@ std::optional<cacheable_read> cacheable_read_of(const client& client, const unit
 cache_refusal judge_session(local_parts session, const cacheable_read& read)
 {
     auto& record = session.record();
-    if (session.transaction().status() != 'I') {
-        const bool is_free = session.transaction().status() == 'T' &&
-                             !session.transaction().touches_data &&
-                             !record.tracker.traits().transaction_written && !read.statement;
+    if (const auto& transaction = session.transaction(); transaction.is_open()) {
+        // A named portal would have to stay open on a server.
+        if (read.has_named_portal && transaction.status() != 'I') return cache_refusal::partial;
+        const bool is_free = transaction.status() != 'E' && !transaction.touches_data &&
+                             !record.tracker.traits().transaction_written;
         if (!is_free || !is_read_committed(record, session.lease()))
             return cache_refusal::in_transaction;
     }
@@ -164,12 +199,14 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
 std::uint64_t defaults_at(const client& client, const lease& lease, int node)
 {
     const auto& links = lease.links;
-    if (links.empty()) return client.pool->defaults.load();
-    auto found = server_link::defaults_unknown;
+    auto found = links.empty() ? client.pool->defaults.load() : server_link::defaults_unknown;
     for (const auto& link : links) {
         if (link->node() == node || found == server_link::defaults_unknown) found = link->defaults;
     }
-    return found;
+    if (found != server_link::defaults_unknown || lease.is_exclusive || lease.link_to(node))
+        return found;
+    // A connection that has only served a login or a catalog lookup has not been asked.
+    return client.cluster().links.parked_defaults(*client.pool, node);
 }
 
 std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
@@ -177,7 +214,7 @@ std::string_view key_of(const client& client, session_record& record, const cach
 {
     const auto& pool = *client.pool;
     cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
-    key.add(pool.key).add(defaults);
+    key.add(pool.key);
     // Any change of the schema may mean another answer, or other types in it. Those who share a
     // memcached count other changes, and one may have made a result before another first looked.
     const auto& catalog = client.catalog();
@@ -189,10 +226,10 @@ std::string_view key_of(const client& client, session_record& record, const cach
         for (const auto& each : *settings) key.add(each.sql);
     }
     if (read.statement) {
-        key.add("extended").add(read.arguments);
+        key.add(read.describes_statement ? "described" : "extended").add(read.arguments);
         for (const auto type : read.statement->parameter_types) key.add(std::uint64_t{type});
     }
-    return key.text();
+    return key.add(defaults).text();
 }
 
 bool build_cached_reply(local_parts session, const cacheable_read& read, const cached_result& known)
@@ -202,20 +239,23 @@ bool build_cached_reply(local_parts session, const cacheable_read& read, const c
     add_answer(home, session.record(), session.work(), read, known);
     session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
     if (!read.statement) end_unnamed(session.record(), session.work());
-    if (session.transaction().status() == 'I')
-        session.work().portals.close_all();
-    else
-        session.transaction().reader_has_queried = true;  // for its characteristics
-    home.replies.ready_for_query(session.transaction().status());
+    if (read.statement && read.wants_description && !read.statement->name.empty() &&
+        session.lease().shares_links())
+        note_cached_shape(*read.statement, known.description);
+    settle_portals(session, read);
+    if (!session.transaction().is_in_unit())
+        home.replies.ready_for_query(session.transaction().status());
     return true;
 }
 
-void send_cached_reply(client& client, const unit& what, const cacheable_read& read)
+void send_cached_reply(local_parts session, const unit& what, const cacheable_read& read)
 {
+    auto& client = session.client();
     client.send_replies();
     if (client.settings->log_per_node_statement)
         client.log_asked(fmt::format("query result fetched from cache. statement: {}", read.sql));
-    client.input.consume(what.bytes);
+    client.input.consume(session.transaction().is_in_unit() ? session.work().items.back().offset
+                                                            : what.bytes);
 }
 
 }  // namespace pgtorii::core

@@ -17,6 +17,9 @@ struct cacheable_read {
     const prepared_statement* statement = nullptr;  ///< Null in the simple protocol.
     std::string_view arguments{};                   ///< The parameters and formats of the Bind.
     bool wants_description = true;
+    bool describes_statement = false;  ///< The description includes the parameter types.
+    bool is_parsed_now = true;         ///< The request has the text, and not only a Bind.
+    bool has_named_portal = false;
 };
 
 /// Returns nullopt unless the current request is a single SELECT that fetches all its rows.
@@ -27,13 +30,15 @@ routing::cache_refusal judge_session(local_parts session, const cacheable_read& 
 /// Returns the defaults (see server_link) of the session's connection to `node`, or of the
 /// connection that the session would get.
 std::uint64_t defaults_at(const client& client, const lease& lease, int node);
-/// Returns the cache key of a read. The view is valid until the next call on this worker.
+/// Returns the cache key of a read. It ends with `defaults`. The view is valid until the next call
+/// on this worker.
 std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
                         std::uint64_t defaults);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(local_parts session, const cacheable_read& read,
                         const cached_result& known);
-/// Sends that reply, and removes the request from the client's input.
-void send_cached_reply(client& client, const unit& what, const cacheable_read& read);
+/// Sends that reply, and removes the answered messages from the client's input. The Sync of a
+/// request that has begun on a server stays there.
+void send_cached_reply(local_parts session, const unit& what, const cacheable_read& read);
 
 }  // namespace pgtorii::core

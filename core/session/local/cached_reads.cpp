@@ -1,9 +1,11 @@
 #include "core/session/local/cached_reads.hpp"
 
+#include "core/cache/cache_key.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/cache/recording.hpp"
 #include "core/cache/shared_results.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -38,15 +40,20 @@ std::optional<std::vector<seen_table>> read_table_versions(const client& client,
     return seen;
 }
 
-/// Whether a node shows everything that was written to these tables until now.
-bool shows_last_writes(cluster_context& cluster, int node, const std::vector<seen_table>& seen)
+std::uint64_t last_write_of(const std::vector<seen_table>& seen)
+{
+    std::uint64_t last = 0;
+    for (const auto& each : seen) last = std::max(last, each.version->ticket());
+    return last;
+}
+
+/// Whether a node shows everything that was written before the ticket `last`.
+bool shows_last_writes(cluster_context& cluster, int node, std::uint64_t last)
 {
     const auto& view = *cluster.view;
     if (node == view.primary) return true;
     if (!view.is_valid(node) || view.nodes[static_cast<std::size_t>(node)].may_be_several)
         return false;
-    std::uint64_t last = 0;
-    for (const auto& each : seen) last = std::max(last, each.version->ticket());
     auto& board = cluster.causal;
     const auto floor = board.floor_for(last);
     const bool is_shown = floor && board.has_replayed(node, *floor);
@@ -54,7 +61,40 @@ bool shows_last_writes(cluster_context& cluster, int node, const std::vector<see
     return is_shown;
 }
 
+bool may_wait_for(const client& client, int node)
+{
+    const auto& view = *client.cluster().view;
+    auto& loop = client.home.loop;
+    return view.is_valid(node) && !view.nodes[static_cast<std::size_t>(node)].may_be_several &&
+           client.settings->causal_reads_timeout.count() > 0 &&
+           client.cluster().cache->admission(loop.index()).may_wait(loop.now());
+}
+
+std::pair<std::uint64_t, std::uint64_t> definition_versions(const client& client)
+{
+    return {client.catalog().generation.load(), client.cluster().cache->tables.of({}, {})->now()};
+}
+
+bool executes_select(const unit_item& item)
+{
+    return item.type == 'E' && item.statement && item.statement->facts &&
+           item.statement->facts->first().kind == routing::statement_kind::select;
+}
+
 }  // namespace
+
+std::optional<cacheable_read> begin_lookup(local_parts session, const unit& what)
+{
+    auto& work = session.work();
+    session.caching().recorded = nullptr;
+    auto read = cacheable_read_of(session.client(), work, what);
+    if (read) return read;
+    if (!session.transaction().is_open())
+        work.versions_at_begin = definition_versions(session.client());
+    if (std::ranges::any_of(work.items, executes_select))
+        session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
+    return std::nullopt;
+}
 
 judged_read judge_read(analysis_parts session, const cacheable_read& read)
 {
@@ -70,39 +110,79 @@ judged_read judge_read(analysis_parts session, const cacheable_read& read)
     return {why, catalog};
 }
 
-cache_refusal begin_recording(const client& client, cache_state& caching, wanted_read what,
+cache_refusal begin_recording(local_parts session, const cacheable_read& read, wanted_read what,
                               const routing::catalog_facts& catalog)
 {
+    const auto& client = session.client();
+    auto& caching = session.caching();
     const auto& settings = *client.settings;
+    // A server that already holds the locks of a prepared statement does not look for REVOKE or a
+    // replaced function until its next transaction.
+    if (session.transaction().is_open() && !read.is_parsed_now &&
+        session.work().versions_at_begin != definition_versions(client))
+        return cache_refusal::in_transaction;
+    std::optional<std::uint64_t> awaited;
     cached_result begun;
     begun.ticket = client.cluster().causal.last_ticket();
     begun.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
         auto seen = read_table_versions(client, catalog);
         if (!seen) return cache_refusal::being_written;
-        if (!shows_last_writes(client.cluster(), what.node, *seen))
-            return cache_refusal::not_replayed;
+        const auto last = last_write_of(*seen);
+        if (!shows_last_writes(client.cluster(), what.node, last)) {
+            if (!may_wait_for(client, what.node)) return cache_refusal::not_replayed;
+            awaited = last;
+        }
         begun.made_from = std::move(*seen);
     }
     caching.recorded = std::make_unique<recording>(
-        std::move(what.key), what.node, what.defaults, std::move(begun),
+        std::move(what.key), what.node, std::move(begun),
         static_cast<std::size_t>(settings.memqcache_maxcache) + other_reply_bytes);
+    caching.recorded->awaited_ticket = awaited;
     return cache_refusal::none;
+}
+
+bool awaits_replay(const cache_state& caching)
+{
+    return caching.recorded && caching.recorded->awaited_ticket;
+}
+
+runtime::task<> wait_for_replay(client& client, cache_state& caching)
+{
+    auto& cluster = client.cluster();
+    auto& loop = client.home.loop;
+    auto& admission = cluster.cache->admission(loop.index());
+    auto recorded = std::exchange(caching.recorded, nullptr);
+    const auto until = loop.now() + client.settings->causal_reads_timeout;
+    admission.begin_wait(loop.now(), until - loop.now());
+    // The first minimum LSN is kept: later ones rise with the writes to other tables.
+    std::optional<ha::causal_board::floor> floor;
+    do {
+        cluster.causal_waiters.push_back(client.id);
+        cluster.causal.want();
+        if (!floor) floor = cluster.causal.floor_for(*recorded->awaited_ticket);
+        if (floor && cluster.causal.has_replayed(recorded->node(), *floor))
+            recorded->awaited_ticket.reset();
+    } while (recorded->awaited_ticket && loop.now() < until &&
+             co_await wait_for_event(client, event_causal, until - loop.now()));
+    admission.end_wait(until - loop.now());
+    if (!recorded->awaited_ticket) caching.recorded = std::move(recorded);
 }
 
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route)
 {
-    session.caching().recorded = nullptr;
-    const auto read = cacheable_read_of(session.client(), session.work(), what);
+    const auto read = begin_lookup(session, what);
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
     const auto defaults = defaults_at(session.client(), session.lease(), route.node);
     const auto key = key_of(session.client(), session.record(), *read, defaults);
     const auto hash = cache.results.hash_of(key);
-    // Most texts come once: to keep them would cost more than it saves.
-    const bool has_met = cache.has_met(home.loop.index(), hash);
-    if (!has_met && !cache.results.may_have(hash)) {
+    // Under load most texts come once: to keep them all would cost more than it saves.
+    const bool is_admitted = cache.has_met(home.loop.index(), hash) ||
+                             routing::wish_of(read->sql) == routing::cache_wish::force ||
+                             cache.admission(home.loop.index()).admit_first_run(home.loop.now());
+    if (!is_admitted && !cache.results.may_have(hash)) {
         cache.count_miss(home.loop.index(), cache_refusal::none);
         return false;
     }
@@ -119,15 +199,15 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
                                           build_cached_reply(session, *read, known);
                                });
         if (is_told) {
-            send_cached_reply(session.client(), what, *read);
+            send_cached_reply(session, what, *read);
             return true;
         }
-        if (has_met) {
+        if (is_admitted) {
             const auto judged = judge_read(session, *read);
             why = judged.why;
             if (why == cache_refusal::none) {
-                why = begin_recording(session.client(), session.caching(),
-                                      {std::string{key}, defaults, route.node}, *judged.catalog);
+                why = begin_recording(session, *read, {std::string{key}, route.node},
+                                      *judged.catalog);
             }
         }
     }
@@ -158,7 +238,8 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
                    const server_link& link)
 {
     const auto recorded = std::exchange(caching.recorded, nullptr);
-    const bool is_judged = recorded && recorded->is_by(link.node(), link.defaults) &&
+    const bool is_judged = recorded && recorded->node() == link.node() &&
+                           !recorded->awaited_ticket &&
                            link.defaults > server_link::defaults_untold;
     if (!is_judged || work.now.has_failed()) return;
     auto& cache = *client.cluster().cache;
@@ -167,10 +248,12 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     // Somebody has written meanwhile: it would never be given out.
     auto result = recorded->finish();
     if (!result || !result->holds()) return;
-    if (!cache.shared) return cache.results.add(recorded->key(), std::move(*result));
-    const auto item = short_name(recorded->key());
-    cache.shared->keep(
-        item, seal(item, recorded->key(), recorded->versions, *result, cache.shared->secret()));
+    // The defaults of a new connection were unknown when the key was made.
+    auto key = recorded->key();
+    cache_key::replace_last(key, link.defaults);
+    if (!cache.shared) return cache.results.add(std::move(key), std::move(*result));
+    const auto item = short_name(key);
+    cache.shared->keep(item, seal(item, key, recorded->versions, *result, cache.shared->secret()));
 }
 
 }  // namespace pgtorii::core

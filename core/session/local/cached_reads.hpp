@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/runtime/task.hpp"
 #include "core/session/local/cacheable_read.hpp"
 
 #include <string>
@@ -12,7 +13,12 @@ namespace pgtorii::core {
 /// Answers the current request from the cache, without a connection or a pool slot. Returns false
 /// on a miss, and then records the answer from the node of `route` if it is cacheable.
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route);
-/// Caches the recorded answer of a completed request, if `link` has the node and defaults expected.
+/// Returns true if the answer can be recorded only after wait_for_replay().
+bool awaits_replay(const cache_state& caching);
+/// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
+/// tables of the read. Otherwise the answer is not recorded.
+runtime::task<> wait_for_replay(client& client, cache_state& caching);
+/// Caches the recorded answer of a completed request, if `link` is to the expected node.
 void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
                    const server_link& link);
 /// Returns why a text's result does or does not come from the cache, for EXPLAIN (ROUTE).
@@ -21,6 +27,8 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
 
 // The memcached path shares these steps.
 
+/// Begins the cache's work on a request or segment. Returns the result of cacheable_read_of().
+std::optional<cacheable_read> begin_lookup(local_parts session, const unit& what);
 /// `catalog` is not null if the read is cacheable.
 struct judged_read {
     routing::cache_refusal why = routing::cache_refusal::none;
@@ -30,11 +38,10 @@ judged_read judge_read(analysis_parts session, const cacheable_read& read);
 /// Identifies the result that is expected from a node.
 struct wanted_read {
     std::string key;
-    std::uint64_t defaults = 0;  ///< See server_link.
     int node = -1;
 };
 /// Starts to record a result, or returns the reason why it could be older than its tables.
-routing::cache_refusal begin_recording(const client& client, cache_state& caching, wanted_read what,
-                                       const routing::catalog_facts& catalog);
+routing::cache_refusal begin_recording(local_parts session, const cacheable_read& read,
+                                       wanted_read what, const routing::catalog_facts& catalog);
 
 }  // namespace pgtorii::core

@@ -1,7 +1,9 @@
 #include "core/session/local/local.hpp"
 
+#include "core/cache/query_cache.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/local/cached_reads.hpp"
 #include "core/session/local/local_answers.hpp"
 #include "core/session/local/memcached_reads.hpp"
 
@@ -27,7 +29,33 @@ task<request_outcome> answer_with_memcached(local_parts session, const unit& wha
     if (co_await answer_from_memcached(session, what, route))
         co_return unless_over(session, request_outcome::cache_hit);
     co_await announce_writes(session, what, route.choice.target == routing::target::primary);
+    if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, what);
     co_return unless_over(session, request_outcome::pending);
+}
+
+task<request_outcome> wait_to_record(local_parts session, const unit& what)
+{
+    co_await wait_for_replay(session.client(), session.caching());
+    if (!session.client().wants_cancel || session.transaction().status() != 'I')
+        co_return unless_over(session, request_outcome::pending);
+    session.client().send_refusal({});
+    co_return refuse_request(session, what);
+}
+
+task<bool> answer_after_describe(local_parts session, const unit& what, const unit_route& route,
+                                 const server_link& link)
+{
+    const bool is_shared = session.cluster().cache->shared != nullptr;
+    // A cached reply must not overtake the description.
+    if (link.ledger.is_settled() && link.skip_bytes == 0) {
+        if (!is_shared && answer_from_cache(session, what, route)) co_return true;
+        if (is_shared && co_await answer_from_memcached(session, what, route)) co_return true;
+    }
+    if (is_shared)
+        co_await announce_writes(session, what, route.node == session.lease().main_node());
+    if (awaits_replay(session.caching()))
+        co_await wait_for_replay(session.client(), session.caching());
+    co_return false;
 }
 
 }  // namespace pgtorii::core

@@ -13,5 +13,11 @@ runtime::task<request_outcome> answer_command(local_parts session, const unit& w
 /// Answers from memcached. Otherwise announces there what the request may write.
 runtime::task<request_outcome> answer_with_memcached(local_parts session, const unit& what,
                                                      const unit_route& route);
+/// Works like wait_for_replay(), and refuses a request that was canceled meanwhile.
+runtime::task<request_outcome> wait_to_record(local_parts session, const unit& what);
+/// Offers the query cache the second segment of a request whose first has only described a
+/// statement on `link`. Returns true if all messages before the Sync have been answered.
+runtime::task<bool> answer_after_describe(local_parts session, const unit& what,
+                                          const unit_route& route, const server_link& link);
 
 }  // namespace pgtorii::core

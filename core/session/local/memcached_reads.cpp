@@ -69,11 +69,10 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
     is_told = known && build_cached_reply(session, read, *known);
     if (is_told) {
-        send_cached_reply(session.client(), what, read);
+        send_cached_reply(session, what, read);
         co_return cache_refusal::none;
     }
-    const auto why = begin_recording(session.client(), session.caching(),
-                                     {std::move(key), defaults, route.node}, catalog);
+    const auto why = begin_recording(session, read, {std::move(key), route.node}, catalog);
     if (session.caching().recorded) session.caching().recorded->versions = std::move(seen.versions);
     co_return why;
 }
@@ -82,8 +81,7 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
 
 task<bool> answer_from_memcached(local_parts session, const unit& what, const unit_route& route)
 {
-    session.caching().recorded = nullptr;
-    const auto read = cacheable_read_of(session.client(), session.work(), what);
+    const auto read = begin_lookup(session, what);
     if (!read) co_return false;
     auto why = judge_session(session, *read);
     bool is_told = false;

@@ -58,6 +58,23 @@ void parse_within(session_home& home, server_link& link, std::string_view sql)
         link.ledger.expect(kind, internal_tag, true);
 }
 
+void replay_portal(session_home& home, server_link& link, const prepared_statement& statement,
+                   std::string_view arguments)
+{
+    using protocol::expected_kind;
+    std::string bind(1, '\0');
+    bind.append(internal_name).append(1, '\0').append(arguments);
+    auto& out = home.replies;
+    out.close_statement(internal_name)
+        .parse(internal_name, statement.text, statement.parameter_types);
+    out.head('B', static_cast<std::uint32_t>(sizeof(std::uint32_t) + bind.size()));
+    out.raw(std::as_bytes(std::span{bind})).execute({}).close_statement(internal_name);
+    for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,
+                            expected_kind::execute, expected_kind::close})
+        link.ledger.expect(kind, replay_tag, true);
+    send_built(home, link);
+}
+
 void close_on_link(session_home& home, server_link& link, const std::string& name)
 {
     home.replies.close_statement(name);

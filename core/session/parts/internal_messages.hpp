@@ -26,6 +26,10 @@ void send_internal_sync(session_home& home, server_link& link);
 void run_within(session_home& home, server_link& link, std::string_view sql, std::uint32_t tag);
 /// Works like run_within(), but only parses the statement.
 void parse_within(session_home& home, server_link& link, std::string_view sql);
+/// Opens the unnamed portal and runs it to its end, as part of an extended request. `arguments` are
+/// the parameters and formats of a Bind.
+void replay_portal(session_home& home, server_link& link, const prepared_statement& statement,
+                   std::string_view arguments);
 /// Closes a prepared statement, as part of an extended request.
 void close_on_link(session_home& home, server_link& link, const std::string& name);
 /// Sends a Flush, so that the server sends the replies that it has buffered.

@@ -5,6 +5,7 @@
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/local/local.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/streaming.hpp"
@@ -91,6 +92,11 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         }
     }
     client.log_received(client.input.bytes().first(more.bytes));
+    if (std::exchange(session.work().now.awaits_bind, false) && !link.ledger.is_skipping()) {
+        // After a hit the Sync is left, which is the next segment.
+        if (co_await answer_after_describe(session, more, route, link)) co_return stopped;
+        if (client.is_over()) co_return nothing;
+    }
     auto* there = &link;
     // After an error only its Sync is left of the unit, and that is this server's. So is whatever
     // comes while it takes COPY data.

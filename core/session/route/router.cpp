@@ -193,9 +193,9 @@ bool wants_primary_checked(analysis_parts session, const unit_route& route)
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
-    return is_read && session.transaction().status() == 'I' &&
-           (session.cluster().cache ||
-            (has_others && route.choice.reason == reason::session_pinned));
+    if (session.cluster().cache) return is_read && !session.transaction().touches_data;
+    return is_read && session.transaction().status() == 'I' && has_others &&
+           route.choice.reason == reason::session_pinned;
 }
 
 bool has_standby_to_check(const transaction& transaction, const lease& lease)

@@ -82,9 +82,10 @@ void send_request(send_parts session, server_link& link, const unit& what)
         send_extended(session, link, bytes);
         // On the primary the rest can flow as it comes, but for what belongs to portals elsewhere.
         if (work.now.is_open_ended()) {
+            work.now.awaits_bind = is_new && session.cluster().cache && only_describes(work.items);
             work.now.continue_in_segments(
                 what.is_whole &&
-                (link.node() != lease.main_node() ||
+                (work.now.awaits_bind || link.node() != lease.main_node() ||
                  (lease.links.size() > 1 && work.portals.has_away(lease.main_node()))));
         }
     }

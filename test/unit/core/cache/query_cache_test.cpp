@@ -48,7 +48,7 @@ TEST_CASE("An answer is kept as it came, in whatever pieces")
 {
     const auto whole = answer(3);
     for (std::size_t cut = 0; cut < whole.size(); ++cut) {
-        recording made{"key", 0, 0, {}, whole.size()};
+        recording made{"key", 0, {}, whole.size()};
         made.add(bytes_of(whole.substr(0, cut)));
         made.add(bytes_of(whole.substr(cut)));
         const auto result = made.finish();
@@ -58,13 +58,13 @@ TEST_CASE("An answer is kept as it came, in whatever pieces")
     SECTION("not if it isn't whole, or too large")
     {
         for (std::size_t size = 0; size < whole.size(); ++size) {
-            recording made{"key", 0, 0, {}, whole.size()};
+            recording made{"key", 0, {}, whole.size()};
             made.add(bytes_of(whole.substr(0, size)));
             const auto result = made.finish();
             // Only ReadyForQuery may be missing.
             CHECK(result.has_value() == (size == whole.size() - 6));
         }
-        recording made{"key", 0, 0, {}, whole.size() - 1};
+        recording made{"key", 0, {}, whole.size() - 1};
         made.add(bytes_of(whole));
         CHECK(made.is_too_large());
         CHECK_FALSE(made.finish());
@@ -73,7 +73,7 @@ TEST_CASE("An answer is kept as it came, in whatever pieces")
     {
         protocol::message_buffer notice;
         notice.notice_response({.severity = "NOTICE", .sqlstate = "00000", .message = "hello"});
-        recording made{"key", 0, 0, {}, 1000};
+        recording made{"key", 0, {}, 1000};
         made.add(notice.bytes());
         made.add(bytes_of(whole));
         CHECK_FALSE(made.finish());
@@ -131,4 +131,31 @@ TEST_CASE("All results of a text are forgotten, whatever its parameters")
     cache.forget_all();
     CHECK(report_of(&cache).store.count == 0);
     CHECK_FALSE(report_of(nullptr).is_on);
+}
+
+TEST_CASE("A worker caches a limited number of first runs each second")
+{
+    cache_admission admission;
+    const auto now = clock::time_point{} + std::chrono::hours{1};
+    for (int i = 0; i < cache_admission::first_runs_max; ++i)
+        REQUIRE(admission.admit_first_run(now));
+    CHECK_FALSE(admission.admit_first_run(now + std::chrono::milliseconds{999}));
+    CHECK(admission.admit_first_run(now + std::chrono::seconds{1}));
+}
+
+TEST_CASE("Reads wait for a lagging standby during a hundredth of the time")
+{
+    using std::chrono::milliseconds;
+    const milliseconds limit{100};
+    const milliseconds length{GENERATE(5, 100)};
+    cache_admission admission;
+    milliseconds waited{0};
+    for (milliseconds at{0}; at < std::chrono::seconds{100}; at += length) {
+        const auto now = clock::time_point{} + at;
+        if (!admission.may_wait(now)) continue;
+        admission.begin_wait(now, limit);
+        admission.end_wait(limit - length);
+        waited += length;
+    }
+    CHECK(waited == std::chrono::seconds{1} + cache_admission::wait_burst);
 }

@@ -1,0 +1,47 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+namespace pgtorii::core {
+
+/// Limits what one worker spends on results that may never be read again. Pure.
+class cache_admission {
+public:
+    /// Results for each second that are cached at the first run of their query.
+    static constexpr int first_runs_max = 200;
+    /// In the long run, reads wait for standbys during one part in so many of the time.
+    static constexpr int wait_ratio = 100;
+    /// Waits of this total length may follow each other at once.
+    static constexpr std::chrono::milliseconds wait_burst{200};
+
+    /// Returns true if the result of a query that has not run recently may be cached.
+    bool admit_first_run(clock::time_point now)
+    {
+        if (now >= second_ends_at_) {
+            second_ends_at_ = now + std::chrono::seconds{1};
+            first_runs_ = 0;
+        }
+        if (first_runs_ == first_runs_max) return false;
+        ++first_runs_;
+        return true;
+    }
+
+    /// Returns true if a read may wait for a standby, so that its result can be cached.
+    bool may_wait(clock::time_point now) const { return paid_at_ < now + wait_burst * wait_ratio; }
+    /// Charges the longest possible wait in advance, which limits concurrent waits too.
+    void begin_wait(clock::time_point now, clock::duration limit)
+    {
+        paid_at_ = std::max(paid_at_, now) + limit * wait_ratio;
+    }
+    void end_wait(clock::duration unused) { paid_at_ -= unused * wait_ratio; }
+
+private:
+    clock::time_point second_ends_at_{};
+    int first_runs_ = 0;
+    clock::time_point paid_at_{};  // when the waits so far are within wait_ratio
+};
+
+}  // namespace pgtorii::core

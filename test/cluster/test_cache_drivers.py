@@ -1,0 +1,283 @@
+"""The query cache with the messages that drivers send, and how few results a statement invalidates."""
+
+import wire
+from gate import Gate
+from test_cache import BINARY, counted, hits, memcached, misses
+from wire import FLUSH, SYNC, bind, close_portal, describe_portal, describe_statement, execute, parse, query
+
+STANDBYS = 1
+# No test depends on how soon a server answers.
+CACHED = {"memory_cache_enabled": "on", "rest_open_metrics": "on", "catalog_check_interval": "60s",
+          "catalog_wait_timeout": "10s", "causal_reads_timeout": "10s"}
+POOLED = {**CACHED, "pool_mode": "transaction", "num_init_children": 8, "causal_reads": "global"}
+ON_PRIMARY = {**CACHED, "weights": (1, 0)}
+
+SCHEMA = """
+CREATE EXTENSION "uuid-ossp";
+CREATE TABLE item (id int, name text);
+INSERT INTO item VALUES (1, 'one'), (2, 'two'), (3, 'unknown');
+CREATE TABLE counter AS SELECT 0 AS n;
+CREATE FUNCTION bump() RETURNS int LANGUAGE sql AS 'UPDATE public.counter SET n = n + 1 RETURNING n';
+CREATE FUNCTION "Bump"() RETURNS int LANGUAGE sql AS 'SELECT bump()';
+CREATE FUNCTION not_immutable(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+    'BEGIN PERFORM public.bump(); RETURN $1; END';
+CREATE TABLE indexed AS SELECT 1 AS id;
+CREATE INDEX ON indexed (not_immutable(id));
+CREATE TABLE author (id serial PRIMARY KEY, name text);
+CREATE TABLE book (id int PRIMARY KEY REFERENCES author ON DELETE CASCADE);
+CREATE TABLE page (id int REFERENCES book ON DELETE CASCADE);
+INSERT INTO author (name) SELECT 'a' FROM generate_series(1, 20);
+INSERT INTO book SELECT id FROM author;
+INSERT INTO page TABLE book;
+CREATE TABLE country (id serial PRIMARY KEY, name text UNIQUE);
+CREATE TABLE city (id int REFERENCES country ON UPDATE CASCADE);
+INSERT INTO country VALUES (1000, 'a');
+INSERT INTO city VALUES (1000);
+CREATE TABLE token (id uuid DEFAULT uuid_generate_v4());
+CREATE TABLE counted_token (id uuid DEFAULT uuid_generate_v4(), n int DEFAULT bump());
+CREATE TABLE stamped ("updatedAt" timestamptz);
+CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new."updatedAt" = now(); RETURN new; END';
+CREATE TRIGGER stamp BEFORE INSERT OR UPDATE ON stamped FOR EACH ROW EXECUTE FUNCTION stamp();
+CREATE TABLE numbered ("rowNumber" int);
+CREATE FUNCTION number() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new."rowNumber" = public."Bump"(); RETURN new; END';
+CREATE TRIGGER number BEFORE INSERT ON numbered FOR EACH ROW EXECUTE FUNCTION number();
+CREATE ROLE readers;
+CREATE ROLE ann LOGIN;
+CREATE ROLE repeating LOGIN SUPERUSER;
+ALTER ROLE repeating SET default_transaction_isolation = 'repeatable read';
+GRANT SELECT ON item TO readers;
+"""
+OTHER_SCHEMA = """
+CREATE TABLE plain ();
+CREATE TABLE revoking ();
+CREATE FUNCTION revoking() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN REVOKE readers FROM ann; RETURN NULL; END';
+CREATE TRIGGER revoking AFTER TRUNCATE ON revoking EXECUTE FUNCTION revoking();
+"""
+ITEMS = "SELECT id, name FROM item ORDER BY id"
+SOME_ITEMS = "SELECT id, name FROM item WHERE id < $1 ORDER BY id"
+COUNTER = "SELECT n FROM counter"
+RUN = execute() + SYNC
+
+
+def prepare(cluster):
+    cluster.primary.run("CREATE DATABASE other")
+    cluster.primary.run(SCHEMA)
+    cluster.primary.run(OTHER_SCHEMA, dbname="other")
+    cluster.wait_for_replay()
+
+
+def direct(cluster) -> wire.Wire:
+    return wire.Wire(cluster.primary.port).log_in(user="postgres", database="postgres")
+
+
+def describe_first(sql: str, *values: str) -> list[bytes]:
+    """postgres.js waits for the parameter types of an unnamed statement before it sends the values."""
+    return [parse(sql) + describe_statement() + FLUSH, bind(*values) + RUN]
+
+
+def play(client: wire.Wire, steps: list[bytes]) -> list[wire.Message]:
+    answers = [client.send(step).answer("TnE" if step.endswith(FLUSH) else "Z") for step in steps]
+    return [each for answer in answers for each in answer.messages]
+
+
+def is_hit(gate: Gate, client: wire.Wire, steps: list[bytes]) -> bool:
+    return counted(gate, lambda: play(client, steps)) == 1
+
+
+def warm(gate: Gate, client: wire.Wire, steps: list[bytes]) -> None:
+    assert any(is_hit(gate, client, steps) for _ in range(50)), (steps, misses(gate))
+
+
+READS = [
+    describe_first(SOME_ITEMS, "3"),
+    describe_first(SOME_ITEMS, "2"),
+    [parse(SOME_ITEMS) + describe_statement() + bind("3") + RUN],  # postgres.js, if it knows the types
+    [parse(SOME_ITEMS) + bind("3") + describe_portal() + RUN],  # libpq
+    [parse(SOME_ITEMS) + describe_statement() + BINARY + RUN],
+    [parse(SOME_ITEMS) + BINARY + describe_portal() + RUN],
+    [query(ITEMS)],
+]
+
+
+def check_reads(cluster, reads: list, before: list[bytes], after: list[bytes]) -> None:
+    with memcached() as (shared, _), direct(cluster) as server:
+        for settings in (POOLED, ON_PRIMARY, {**POOLED, **shared}):
+            with Gate(cluster, **settings) as gate, gate.wire() as client:
+                for read in reads:
+                    steps = before + read + after
+                    warm(gate, client, steps)
+                    assert play(client, steps) == play(server, steps), steps
+
+
+def test_the_reads_of_drivers_are_hits(cluster):
+    check_reads(cluster, READS, [], [])
+
+
+def test_they_are_hits_in_a_transaction(cluster):
+    check_reads(cluster, READS[::-1], [query("BEGIN")], [query("COMMIT")])
+
+
+def test_a_portal_is_open_after_a_hit(cluster):
+    suspended = parse(ITEMS) + bind() + execute(rows=1) + SYNC
+    sequels = [[RUN, RUN], [describe_portal() + SYNC], [parse(COUNTER) + describe_portal() + RUN],
+               [close_portal("") + RUN], [query("SHOW work_mem"), RUN],
+               [query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")],
+               [bind("3", portal="p") + execute("p") + SYNC, execute("p") + SYNC, bind("3", portal="p") + SYNC]]
+    for settings in (POOLED, ON_PRIMARY):
+        with Gate(cluster, **settings) as gate, gate.wire() as client, direct(cluster) as server:
+            for read in (READS[0], READS[4]):
+                for sequel in sequels:
+                    steps = [query("BEGIN"), suspended, *read, *sequel, query("ROLLBACK")]
+                    warm(gate, client, read)
+                    before = hits(gate)
+                    assert play(client, steps) == play(server, steps), steps
+                    assert hits(gate) == before + 1, steps
+            assert "partial" in misses(gate)
+
+
+def test_a_write_after_a_description_invalidates_only_its_table(cluster):
+    read = describe_first(COUNTER)
+    write = describe_first("UPDATE counter SET n = n + $1", "1")
+    with memcached() as (shared, _), Gate(cluster, **ON_PRIMARY, **shared) as one, \
+            Gate(cluster, **POOLED, **shared) as two, one.wire() as reader, two.wire() as writer, \
+            direct(cluster) as server:
+        play(writer, write)
+        warm(one, reader, read)
+        warm(one, reader, READS[0])
+        play(writer, write)
+        assert play(reader, read) == play(server, read)
+        assert is_hit(one, reader, READS[0])
+        for rest in (query("UPDATE counter SET n = n + 1"), bind() + execute() + b"".join(write)):
+            warm(one, reader, read)
+            play(writer, [read[0], rest])
+            assert play(reader, read) == play(server, read)
+
+
+def test_a_transaction_sees_its_own_writes_and_its_snapshot(cluster):
+    read = describe_first(COUNTER)
+    with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as client, direct(cluster) as server:
+        warm(gate, client, read)
+        steps = [query("BEGIN"), query("UPDATE counter SET n = -1"), *read, query("ROLLBACK")]
+        assert play(client, steps) == play(server, steps)
+        for user, setup in (("repeating", ""),
+                            ("postgres", "SET default_transaction_isolation = 'repeatable read'"),
+                            ("postgres", "SELECT set_config('default_transaction_isolation', 'serializable', false)")):
+            with gate.wire(user=user) as old, gate.wire(user=user) as new:
+                old.query(setup)
+                new.query(setup)
+                for start in ([read[0]], [query("BEGIN"), *read]):
+                    before = server.query(COUNTER).one
+                    play(old, start)
+                    after = client.query("UPDATE counter SET n = n + 1 RETURNING n").one
+                    warm(gate, new, [parse(COUNTER) + read[1]])
+                    assert (old.ask(read[1]).one, new.ask(read[1]).one) == (before, after)
+
+
+def test_a_transaction_caches_no_result_of_a_revoked_privilege(cluster):
+    with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as owner, gate.wire(user="ann") as ann:
+        owner.query("GRANT readers TO ann")
+        play(ann, [query("BEGIN"), parse(ITEMS) + bind() + RUN])
+        owner.query("REVOKE readers FROM ann")
+        play(ann, [bind() + RUN] * 3 + [query("ROLLBACK")])
+        assert ann.ask(parse(ITEMS) + bind() + RUN).error["C"] == "42501"
+
+
+def test_the_second_read_is_a_hit(cluster):
+    for settings in (CACHED, POOLED, ON_PRIMARY):
+        for steps in ([query(ITEMS)], [query("/*FORCE QUERY CACHE*/ SELECT now()")], READS[0]):
+            with Gate(cluster, **settings) as gate, gate.wire() as client:
+                assert counted(gate, lambda: play(client, steps * 2)) == 1, (settings, steps, misses(gate))
+
+
+def test_the_second_read_is_a_hit_in_another_session(cluster):
+    with Gate(cluster, **CACHED, num_init_children=1) as gate:
+        assert counted(gate, lambda: [gate.one(COUNTER) for _ in range(2)]) == 1, misses(gate)
+
+
+def test_only_whole_words_name_a_moment(cluster):
+    with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as client:
+        warm(gate, client, [query("SELECT id FROM item WHERE name <> 'unknown'")])
+        warm(gate, client, [wire.ask("SELECT id FROM item WHERE name <> $1", "snow")])
+        # The length of the parameter is the code of a letter.
+        for request in (query(r"SELECT E'\tnow'::timestamp"), wire.ask("SELECT $1::timestamp", "now".ljust(ord("a")))):
+            assert len({client.ask(request).one for _ in range(4)}) == 4
+
+
+def test_hits_resume_after_unknown_code(cluster):
+    for settings in (CACHED, {**CACHED, "backend_clustering_mode": "raw", "waits": False}):
+        with Gate(cluster, **settings) as gate, gate.wire() as client:
+            for sql in ("DO 'BEGIN END'", "SELECT bump()"):
+                for steps in (READS[-1], READS[3], READS[0], [query("BEGIN"), *READS[3], query("COMMIT")]):
+                    client.query(sql)
+                    warm(gate, client, steps)
+            client.query("DO 'BEGIN CREATE TEMP TABLE item (id int, name text); END'")
+            assert client.query(ITEMS).rows == []
+            assert ("Cache: the session has state that is not fully tracked",) in \
+                client.query(f"EXPLAIN (ROUTE) {ITEMS}").rows
+
+
+UNRELATED = [
+    ["CLOSE ALL"], ["NOTIFY channel"], ["SELECT pg_notify('channel', '')"],
+    ["BEGIN", "DECLARE c CURSOR FOR SELECT * FROM author", "FETCH c", "MOVE c", "CLOSE c", "COMMIT"],
+    ["DECLARE c CURSOR WITH HOLD FOR SELECT * FROM author", "FETCH c", "CLOSE c"],
+    ["ANALYZE author"], ["VACUUM author, book"], ["CHECKPOINT"],
+    ["INSERT INTO author (name) VALUES ('b')"], ["UPDATE author SET name = 'c'"],
+    ["INSERT INTO author VALUES (1) ON CONFLICT (id) DO UPDATE SET name = 'd'"],
+    ["INSERT INTO country (name) VALUES ('b') ON CONFLICT DO NOTHING"],
+    ["INSERT INTO token DEFAULT VALUES"], ["INSERT INTO stamped DEFAULT VALUES"],
+]
+ASYNCPG_RESET = "SELECT pg_advisory_unlock_all();\nCLOSE ALL;\nUNLISTEN *;\nRESET ALL;"
+
+
+def succeed(client: wire.Wire, requests: list[bytes]) -> None:
+    for request in requests:
+        assert not client.ask(request).error, request
+
+
+def test_unrelated_statements_keep_results(cluster):
+    cases = [[form(sql) for sql in case] for case in UNRELATED for form in (query, wire.ask)]
+    with Gate(cluster, **POOLED) as gate, gate.wire() as client:
+        invalidating = []
+        client.query("SELECT 1 FROM item FOR SHARE")  # a first use of the primary's connection is never a hit
+        for case in [*cases, [query(ASYNCPG_RESET)]]:
+            warm(gate, client, [query(ITEMS)])
+            succeed(client, case)
+            if not is_hit(gate, client, [query(ITEMS)]):
+                invalidating.append(case)
+        assert not invalidating, "\n".join(map(str, invalidating))
+
+
+FIRST_AUTHOR = "DELETE FROM author WHERE id = (SELECT min(id) FROM author)"
+RELATED = [
+    (COUNTER, ["BEGIN", "DECLARE c CURSOR FOR SELECT bump()", "FETCH c", "COMMIT"]),
+    (COUNTER, ["DECLARE c CURSOR WITH HOLD FOR SELECT bump()", "CLOSE ALL"]),
+    (COUNTER, ["BEGIN", parse("SELECT bump()") + bind(portal="p") + SYNC, "FETCH p", "COMMIT"]),
+    (COUNTER, ["ANALYZE indexed"]),
+    (COUNTER, ["INSERT INTO counted_token DEFAULT VALUES"]),
+    (COUNTER, ["INSERT INTO numbered DEFAULT VALUES"]),
+    ("SELECT count(*) FROM page", [FIRST_AUTHOR]),
+    ("SELECT count(*) FROM page", [f"WITH gone AS ({FIRST_AUTHOR}) INSERT INTO author (name) VALUES ('e')"]),
+    ("TABLE city", ["UPDATE country SET id = id + 1 WHERE name = 'a'"]),
+    ("TABLE city", ["INSERT INTO country (name) VALUES ('a') ON CONFLICT (name) DO UPDATE SET id = country.id + 1"]),
+]
+
+
+def test_similar_statements_that_write_invalidate_results(cluster):
+    with Gate(cluster, **POOLED) as gate, gate.wire() as reader, gate.wire() as writer, direct(cluster) as server:
+        for read, case in RELATED * 2:  # the second time, the functions have been analyzed
+            warm(gate, reader, [query(read)])
+            before = reader.query(read).rows
+            succeed(writer, [query(each) if isinstance(each, str) else each for each in case])
+            assert before != reader.query(read).rows == server.query(read).rows, case
+
+
+def test_truncate_in_another_database_keeps_results_unless_it_changes_roles(cluster):
+    cluster.primary.run("GRANT readers TO ann")
+    cluster.wait_for_replay()
+    with Gate(cluster, **CACHED) as gate, gate.wire(user="ann") as ann, gate.wire(database="other") as other:
+        for _ in range(2):
+            warm(gate, ann, [query(ITEMS)])
+            succeed(other, [query("TRUNCATE plain")])
+            assert is_hit(gate, ann, [query(ITEMS)]), misses(gate)
+        succeed(other, [query("TRUNCATE revoking")])
+        assert ann.query(ITEMS).error["C"] == "42501"
