@@ -11,6 +11,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string_view>
 #include <utility>
@@ -62,6 +63,8 @@ public:
     }
 
     cache_admission& admission(int worker) { return of(worker).admission; }
+    /// The newest causal ticket that this worker has seen a standby replay.
+    std::uint64_t& replayed_ticket(int worker, int node) { return of(worker).replayed[node]; }
 
     cache_report report() const;
     /// What anybody has been told for this text, with whatever parameters and settings. False: it
@@ -78,6 +81,7 @@ private:
     struct alignas(64) worker_counts {
         std::array<std::uint32_t, met_count> met{};
         cache_admission admission;
+        std::map<int, std::uint64_t> replayed;
         tally hits;
         std::array<tally, routing::cache_refusal_count> misses;
     };

@@ -170,6 +170,8 @@ struct unit_at_work {
     clock::time_point transaction_began{};  ///< While there is one.
     /// For the query cache: the versions of the catalog and of the roles before the transaction.
     std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
+    /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.
+    std::pair<int, std::uint64_t> replayed_at_begin{-1, 0};
     routing::query_facts_ptr facts;
     /// The first text of the unit that is waiting for the catalog.
     routing::query_facts_ptr question;

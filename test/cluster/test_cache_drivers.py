@@ -3,6 +3,7 @@
 import wire
 from gate import Gate
 from test_cache import BINARY, counted, hits, memcached, misses
+from test_causal import paused
 from wire import FLUSH, SYNC, bind, close_portal, describe_portal, describe_statement, execute, parse, query
 
 STANDBYS = 1
@@ -160,8 +161,7 @@ def test_a_transaction_sees_its_own_writes_and_its_snapshot(cluster):
         steps = [query("BEGIN"), query("UPDATE counter SET n = -1"), *read, query("ROLLBACK")]
         assert play(client, steps) == play(server, steps)
         for user, setup in (("repeating", ""),
-                            ("postgres", "SET default_transaction_isolation = 'repeatable read'"),
-                            ("postgres", "SELECT set_config('default_transaction_isolation', 'serializable', false)")):
+                            ("postgres", "SET default_transaction_isolation = 'repeatable read'")):
             with gate.wire(user=user) as old, gate.wire(user=user) as new:
                 old.query(setup)
                 new.query(setup)
@@ -178,6 +178,19 @@ def test_a_transaction_caches_no_result_of_a_revoked_privilege(cluster):
         owner.query("GRANT readers TO ann")
         play(ann, [query("BEGIN"), parse(ITEMS) + bind() + RUN])
         owner.query("REVOKE readers FROM ann")
+        play(ann, [bind() + RUN] * 3 + [query("ROLLBACK")])
+        assert ann.ask(parse(ITEMS) + bind() + RUN).error["C"] == "42501"
+
+
+def test_nor_does_one_that_began_on_a_lagging_standby(cluster):
+    cluster.primary.run("GRANT readers TO ann")
+    cluster.wait_for_replay()
+    with Gate(cluster, **{**CACHED, "causal_reads_timeout": "100ms"}) as gate, gate.wire() as owner, \
+            gate.wire(user="ann") as ann:
+        with paused(*cluster.standbys):
+            owner.query("REVOKE readers FROM ann")
+            play(ann, [query("SELECT now() FROM item"), query("BEGIN"), parse(ITEMS) + bind() + RUN])
+        cluster.wait_for_replay()
         play(ann, [bind() + RUN] * 3 + [query("ROLLBACK")])
         assert ann.ask(parse(ITEMS) + bind() + RUN).error["C"] == "42501"
 

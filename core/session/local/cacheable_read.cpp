@@ -102,7 +102,8 @@ bool is_read_committed(session_record& record, const lease& lease)
                                  });
     if (has_own_default) return false;
     return !lease.links.empty() && std::ranges::all_of(lease.links, [&](const auto& link) {
-        const bool is_used = link->status != 'I' || link->ledger.awaits_sync();
+        const bool is_used = link->status != 'I' || link->ledger.awaits_sync() ||
+                             (known.in_transaction && link->node() == lease.main_node());
         return !is_used || link->defaults_to_read_committed;
     });
 }

@@ -70,9 +70,41 @@ bool may_wait_for(const client& client, int node)
            client.cluster().cache->admission(loop.index()).may_wait(loop.now());
 }
 
-std::pair<std::uint64_t, std::uint64_t> definition_versions(const client& client)
+// A server that already holds the locks of a prepared statement does not notice REVOKE or a
+// replaced function until its next transaction. The result of a Bind in an open transaction is
+// therefore cached only if the server had all DDL before that transaction began.
+
+void note_definitions(local_parts session)
 {
-    return {client.catalog().generation.load(), client.cluster().cache->tables.of({}, {})->now()};
+    auto& work = session.work();
+    auto& cluster = session.cluster();
+    const auto all = cluster.cache->tables.of({}, {});
+    work.versions_at_begin = {session.client().catalog().generation.load(), all->now()};
+    const int node = work.way.reader_node;
+    auto& replayed = cluster.cache->replayed_ticket(session.home().loop.index(), node);
+    const auto ticket = all->ticket();
+    const bool stays_open =
+        only_describes(work.items) ||
+        (work.facts && work.facts->first().kind == routing::statement_kind::begin);
+    if (stays_open && replayed < ticket && node != cluster.view->primary) {
+        if (shows_last_writes(cluster, node, ticket)) {
+            replayed = ticket;
+        } else if (may_wait_for(session.client(), node)) {
+            // A recording without a key only asks for wait_for_replay().
+            session.caching().recorded = std::make_unique<recording>("", node, cached_result{}, 0);
+            session.caching().recorded->awaited_ticket = ticket;
+        }
+    }
+    work.replayed_at_begin = {node, replayed};
+}
+
+bool had_definitions(const client& client, const unit_at_work& work, int node)
+{
+    const auto all = client.cluster().cache->tables.of({}, {});
+    if (work.versions_at_begin != std::pair{client.catalog().generation.load(), all->now()})
+        return false;
+    const auto [standby, replayed] = work.replayed_at_begin;
+    return node == client.cluster().view->primary || (node == standby && replayed >= all->ticket());
 }
 
 bool executes_select(const unit_item& item)
@@ -89,8 +121,7 @@ std::optional<cacheable_read> begin_lookup(local_parts session, const unit& what
     session.caching().recorded = nullptr;
     auto read = cacheable_read_of(session.client(), work, what);
     if (read) return read;
-    if (!session.transaction().is_open())
-        work.versions_at_begin = definition_versions(session.client());
+    if (!session.transaction().is_open()) note_definitions(session);
     if (std::ranges::any_of(work.items, executes_select))
         session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
     return std::nullopt;
@@ -116,10 +147,8 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read, w
     const auto& client = session.client();
     auto& caching = session.caching();
     const auto& settings = *client.settings;
-    // A server that already holds the locks of a prepared statement does not look for REVOKE or a
-    // replaced function until its next transaction.
     if (session.transaction().is_open() && !read.is_parsed_now &&
-        session.work().versions_at_begin != definition_versions(client))
+        !had_definitions(client, session.work(), what.node))
         return cache_refusal::in_transaction;
     std::optional<std::uint64_t> awaited;
     cached_result begun;
@@ -147,12 +176,13 @@ bool awaits_replay(const cache_state& caching)
     return caching.recorded && caching.recorded->awaited_ticket;
 }
 
-runtime::task<> wait_for_replay(client& client, cache_state& caching)
+runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work)
 {
     auto& cluster = client.cluster();
     auto& loop = client.home.loop;
     auto& admission = cluster.cache->admission(loop.index());
     auto recorded = std::exchange(caching.recorded, nullptr);
+    const auto ticket = *recorded->awaited_ticket;
     const auto until = loop.now() + client.settings->causal_reads_timeout;
     admission.begin_wait(loop.now(), until - loop.now());
     // The first minimum LSN is kept: later ones rise with the writes to other tables.
@@ -160,13 +190,19 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching)
     do {
         cluster.causal_waiters.push_back(client.id);
         cluster.causal.want();
-        if (!floor) floor = cluster.causal.floor_for(*recorded->awaited_ticket);
+        if (!floor) floor = cluster.causal.floor_for(ticket);
         if (floor && cluster.causal.has_replayed(recorded->node(), *floor))
             recorded->awaited_ticket.reset();
     } while (recorded->awaited_ticket && loop.now() < until &&
              co_await wait_for_event(client, event_causal, until - loop.now()));
     admission.end_wait(until - loop.now());
-    if (!recorded->awaited_ticket) caching.recorded = std::move(recorded);
+    if (recorded->awaited_ticket) co_return;
+    auto& replayed = cluster.cache->replayed_ticket(loop.index(), recorded->node());
+    replayed = std::max(replayed, ticket);
+    if (recorded->key().empty())
+        work.replayed_at_begin.second = replayed;
+    else
+        caching.recorded = std::move(recorded);
 }
 
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route)

@@ -17,7 +17,7 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
 /// tables of the read. Otherwise the answer is not recorded.
-runtime::task<> wait_for_replay(client& client, cache_state& caching);
+runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work);
 /// Caches the recorded answer of a completed request, if `link` is to the expected node.
 void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
                    const server_link& link);

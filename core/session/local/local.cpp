@@ -35,7 +35,7 @@ task<request_outcome> answer_with_memcached(local_parts session, const unit& wha
 
 task<request_outcome> wait_to_record(local_parts session, const unit& what)
 {
-    co_await wait_for_replay(session.client(), session.caching());
+    co_await wait_for_replay(session.client(), session.caching(), session.work());
     if (!session.client().wants_cancel || session.transaction().status() != 'I')
         co_return unless_over(session, request_outcome::pending);
     session.client().send_refusal({});
@@ -54,7 +54,7 @@ task<bool> answer_after_describe(local_parts session, const unit& what, const un
     if (is_shared)
         co_await announce_writes(session, what, route.node == session.lease().main_node());
     if (awaits_replay(session.caching()))
-        co_await wait_for_replay(session.client(), session.caching());
+        co_await wait_for_replay(session.client(), session.caching(), session.work());
     co_return false;
 }
 
