@@ -71,20 +71,6 @@ void server_link::note_plans_discarded()
     for (auto& [name, there] : statements) there.is_unread = true;
 }
 
-void server_link::note_role_accepted(std::string_view sql)
-{
-    constexpr std::size_t count_max = 256;
-    if (has_accepted_role(sql)) return;
-    if (accepted_roles_.size() == count_max) accepted_roles_.clear();
-    accepted_roles_.push_back(std::hash<std::string_view>{}(sql));
-}
-
-bool server_link::has_accepted_role(std::string_view sql) const
-{
-    return std::ranges::find(accepted_roles_, std::hash<std::string_view>{}(sql)) !=
-           accepted_roles_.end();
-}
-
 void server_link::note_discard_all()
 {
     if (settings_version != 0) isolation = link_isolation::unknown;

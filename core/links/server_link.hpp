@@ -71,9 +71,6 @@ public:
     bool is_spoiled = false;  ///< Something on it can't be reset: to be closed, not pooled.
     bool in_shared_transaction = false;    ///< Joined the session's transaction as a reader.
     std::size_t transaction_settings = 0;  ///< So many SETs of that transaction were brought here.
-    /// Records that the server has run this statement to set a role, and so has replayed the role.
-    void note_role_accepted(std::string_view sql);
-    bool has_accepted_role(std::string_view sql) const;
     link_isolation isolation = link_isolation::unknown;  ///< Of the transactions to come here.
 
     /// Stands for the settings that its server gives it by user and database. They stay as they
@@ -228,13 +225,12 @@ private:
 
     const catalog_signs* catalog_ = nullptr;
     std::uint64_t seen_generation_ = 0;
-    bool has_unsettled_ = false;               // any of the next four
-    bool has_failed_ = false;                  // this unit, or one before it that is not settled
-    std::vector<std::string> closed_names_;    // in this unit
-    std::vector<std::string> brought_names_;   // in this unit
-    bool sequences_are_new_ = false;           // in this unit
-    std::vector<std::size_t> accepted_roles_;  // hashes
-    clock::time_point newest_sharer_{};        // when that session began
+    bool has_unsettled_ = false;              // any of the next four
+    bool has_failed_ = false;                 // this unit, or one before it that is not settled
+    std::vector<std::string> closed_names_;   // in this unit
+    std::vector<std::string> brought_names_;  // in this unit
+    bool sequences_are_new_ = false;          // in this unit
+    clock::time_point newest_sharer_{};       // when that session began
     link_pool& owner_;
     std::shared_ptr<core::pool> home_;
     int node_;

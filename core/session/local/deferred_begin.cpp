@@ -102,11 +102,16 @@ void answer_control(reply_parts session, server_link& primary, const unit& what,
 }
 
 /// Returns true if the standby accepts the setting whenever the primary would, despite any lag.
-bool may_set_on_standby(const session_settings& settings, const server_link& standby,
-                        routing::setting_change change, std::string_view name, std::string_view sql)
+bool may_set_on_standby(route_parts session, routing::setting_change change, std::string_view name,
+                        std::string_view sql)
 {
-    if (change != routing::setting_change::set_local || !settings.can_record(sql)) return false;
-    if (name == "role") return standby.has_accepted_role(sql);
+    if (change != routing::setting_change::set_local || !session.record().settings.can_record(sql))
+        return false;
+    if (name == "role") {
+        const auto& client = session.client();
+        return session.cluster().roles.contains(
+            {session.lease().balanced_node, client.user(), client.catalog().generation, sql});
+    }
     return name.find('.') != std::string_view::npos || name == "search_path" ||
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
 }
@@ -164,19 +169,16 @@ void route_deferred_setting(route_parts session, const unit& what, unit_route& r
         !session.record().tracker.traits().transaction_shareable) {
         return;
     }
-    const auto* const standby = lease.link_to(node);
     const auto statement = sole_statement_of(session.client(), session.work(), what);
-    if (!standby || !statement || statement->facts->matches_query_pattern) return;
+    if (!statement || statement->facts->matches_query_pattern) return;
 
-    const auto& settings = session.record().settings;
     const auto& first = statement->facts->first();
     const auto may_assign = [&](const routing::assignment& each) {
-        return may_set_on_standby(settings, *standby, each.change, each.name, each.sql);
+        return may_set_on_standby(session, each.change, each.name, each.sql);
     };
-    const bool may_set =
-        statement->assignments.empty()
-            ? may_set_on_standby(settings, *standby, first.change, first.name, statement->sql)
-            : std::ranges::all_of(statement->assignments, may_assign);
+    const bool may_set = statement->assignments.empty()
+                             ? may_set_on_standby(session, first.change, first.name, statement->sql)
+                             : std::ranges::all_of(statement->assignments, may_assign);
     if (may_set &&
         verdict_now(session, statement->facts, false).state == routing::verdict::recorded_settings)
         route = {.node = node,

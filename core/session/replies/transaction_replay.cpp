@@ -35,8 +35,11 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     if (!goes_on || link.status == 'I') co_return false;
 
     link.transaction_settings = record.settings.transaction_change_count();
-    if (is_standby && link.transaction_settings > 0)
-        link.note_role_accepted(record.settings.role_now());
+    if (is_standby && link.transaction_settings > 0) {
+        const auto& client = session.client();
+        session.cluster().roles.add(
+            {link.node(), client.user(), client.catalog().generation, record.settings.role_now()});
+    }
     co_return true;
 }
 

@@ -4,6 +4,7 @@
 #include "core/links/link_home.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/session/worker/session_home.hpp"
+#include "core/state/accepted_roles.hpp"
 #include "core/state/audited_settings.hpp"
 #include "core/state/custom_settings.hpp"
 #include "core/state/node_counters.hpp"
@@ -69,6 +70,7 @@ public:
     paused_databases paused;
     routing::repair_memory repaired;
     audited_settings audited;
+    accepted_roles roles;
     custom_settings custom;
     /// Sessions that wait for a standby to replay their minimum LSN. A session that still waits
     /// after a sample adds itself again. Ids of ended sessions are ignored.
