@@ -242,6 +242,17 @@ std::string as_lasting(std::string_view set)
     return "SET" + std::string{second.text.end(), set.end()};
 }
 
+std::string as_call(std::string_view name, std::string_view sql)
+{
+    constexpr auto select_bytes = list_call.find(' ') + 1;
+    if (sql.starts_with(list_call)) return std::string{sql.substr(select_bytes)};
+    constexpr std::string_view before_value = "\" TO ";
+    const auto value = sql.substr(sql.find(before_value) + before_value.size());
+    std::string call{list_call.substr(select_bytes)};
+    call.append(name).append("', ").append(value == "DEFAULT" ? "NULL" : value);
+    return call.append(sql.starts_with("SET LOCAL") ? local_end : lasting_end);
+}
+
 void resolve_set_config(std::string_view sql, query_facts& facts)
 {
     const bool has_escapes =

@@ -33,6 +33,9 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
 /// Returns a statement of `assignment::sql` or a SET LOCAL in the form that outlasts a transaction.
 std::string as_lasting(std::string_view set);
 
+/// Returns the call of set_config() for the `name` and `sql` of an assignment.
+std::string as_call(std::string_view name, std::string_view sql);
+
 /// Completes the facts of the text `sql`: statements that assign constants become settings, and a
 /// statement with parameters gets query_facts::if_assigned and if_local.
 void resolve_set_config(std::string_view sql, query_facts& facts);

@@ -103,6 +103,14 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
         note_change(facts.change, facts.name, text, in_transaction);
 }
 
+void session_settings::assigned(const routing::assignment& made)
+{
+    const auto count_before = change_count_;
+    note_change(made.change, made.name, made.sql, true);
+    if (change_count_ != count_before)
+        record_->uncommitted.back().is_call = !is_of_texts(made.name);
+}
+
 void session_settings::note_change(setting_change kind, const std::string& name,
                                    std::string_view text, bool in_transaction)
 {
@@ -218,8 +226,16 @@ bool session_settings::record_has_uncommitted() const
 std::vector<std::string> session_settings::transaction_statements(std::size_t from) const
 {
     std::vector<std::string> statements;
+    bool follows_call = false;
     for (const auto& each : kept().uncommitted) {
-        if (each.kind != setting_change::none && each.number > from) statements.push_back(each.sql);
+        if (each.kind == setting_change::none || each.number <= from) continue;
+        if (!each.is_call)
+            statements.push_back(each.sql);
+        else if (follows_call)
+            statements.back().append(", ").append(routing::as_call(each.name, each.sql));
+        else
+            statements.push_back("SELECT " + routing::as_call(each.name, each.sql));
+        follows_call = each.is_call;
     }
     return statements;
 }

@@ -30,10 +30,7 @@ public:
     void completed(const routing::statement_facts& facts, std::string_view text,
                    bool in_transaction);
     /// A server has completed this call of set_config().
-    void assigned(const routing::assignment& made)
-    {
-        note_change(made.change, made.name, made.sql, true);
-    }
+    void assigned(const routing::assignment& made);
     void committed()
     {
         if (record_ || is_overfull_ || has_savepoint_ || change_count_ != 0) apply_uncommitted();
@@ -144,6 +141,7 @@ private:
         origin_ptr from;
         std::size_t number = 0;  // in its transaction
         std::size_t times = 1;   // of a savepoint that was set again at once
+        bool is_call = false;    // of set_config(), and may share a SELECT with others
     };
     struct record {
         std::map<std::string, entry> entries;  // by setting

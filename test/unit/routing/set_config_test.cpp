@@ -38,6 +38,11 @@ TEST_CASE("set_config() is translated with constants, casts and several calls")
     CHECK(assigned_by("SELECT set_config('a.b', '\xe9', false)") == "SET \"a\".\"b\" TO '\xe9'");
     const auto path = assigned_by("SELECT set_config('search_path', 'a,b', true)");
     CHECK(path == "SELECT pg_catalog.set_config('search_path', 'a,b', true)");
+    CHECK("SELECT " + as_call("search_path", path) == path);
+    CHECK(as_call("a.b", R"(SET "a"."b" TO DEFAULT)") ==
+          "pg_catalog.set_config('a.b', NULL, false)");
+    CHECK(as_call("a", R"(SET LOCAL "a" TO '" TO ')") ==
+          R"(pg_catalog.set_config('a', '" TO ', true))");
     CHECK(as_lasting(path) == "SELECT pg_catalog.set_config('search_path', 'a,b', false)");
 }
 
