@@ -170,3 +170,22 @@ def test_only_statements_that_can_leave_state_cost_others(cluster):
         expect(client, "SELECT lastval()", "2")
         run(client, "COMMIT")
         assert ask(other, "SELECT lastval()").error["C"] == "55000"
+
+
+def test_values_that_functions_obtain_are_discarded_only_for_those_who_ask(cluster):
+    with Stage(cluster, SMALL_POOL | {"num_init_children": 1, "worker_threads": 1}) as stage:
+        stage.define("CREATE TABLE jobs (id serial); CREATE FUNCTION add_jobs(n int) RETURNS int LANGUAGE sql AS "
+                     "'INSERT INTO jobs SELECT FROM generate_series(1, n) RETURNING id'")
+        client, other = stage.client(), stage.client()
+
+        def costs_nothing() -> bool:
+            mark = cluster.primary.log.mark()
+            for each in (other, client) * 10:
+                run(each, f"SELECT add_jobs({int(each is client)})")
+            return "DISCARD SEQUENCES" not in cluster.primary.log.since(mark)
+
+        harness.wait_until(costs_nothing, "calls cost no statement", seconds=20)
+        run(other, "SELECT add_jobs(0)")
+        assert ask(other, "SELECT lastval()").error["C"] == "55000"
+        own = ask(client, "SELECT add_jobs(1)").one
+        expect(client, "SELECT lastval()", own)

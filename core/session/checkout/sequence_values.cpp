@@ -15,7 +15,9 @@ namespace {
 /// What a text may do with numbers of sequences.
 struct sequence_use {
     bool takes = false;
-    bool tells = false;        ///< It asks for those that were taken before.
+    bool tells = false;  ///< It asks for those that were taken before.
+    /// A SELECT whose functions are known to advance sequences, and not to read their values.
+    bool is_clean_call = false;
     bool is_unlikely = false;  ///< A read that only can't be proven to take none.
 };
 
@@ -34,7 +36,28 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
     }
     use.is_unlikely =
         is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
+    use.is_clean_call = !sent->is_multi() &&
+                        sent->first().kind == routing::statement_kind::select &&
+                        !sent->first().takes_numbers && !sent->first().uses_defaults &&
+                        !use.tells && found.state == verdict::sequence_values;
     return use;
+}
+
+/// Returns true if nobody is expected to ask for the values that a function call obtains. They may
+/// then stay among those of other sessions, and are discarded with them if somebody does ask.
+bool are_values_unwanted(pin_parts session, const server_link& link)
+{
+    constexpr std::uint32_t evidence_count = 50;
+    auto& pool = *session.client().pool;
+    const auto& work = session.work();
+    const bool is_alone = session.transaction().status() == 'I' && work.way.has_end &&
+                          (work.items.empty() || !work.way.is_pipeline);
+    if (!is_alone || !link.has_foreign_numbers || pool.keeps_numbers ||
+        session.pinning().is_pinned())
+        return false;
+    if (pool.discards_for_calls >= evidence_count) return true;
+    ++pool.discards_for_calls;
+    return false;
 }
 
 }  // namespace
@@ -47,7 +70,8 @@ bool must_discard_sequences(pin_parts session, server_link& link,
         session.transaction().status() == 'E')
         return false;
     const auto use = sequence_use_of(session, sent);
-    if (use.tells && lease.has_left_numbers() && !link.has_taken_numbers &&
+    if (use.tells &&
+        (link.has_taken_numbers ? link.has_foreign_numbers : lease.has_left_numbers()) &&
         !session.client().pool->keeps_numbers)
         lease.note_numbers_missed();
     if (use.takes) {
@@ -55,6 +79,7 @@ bool must_discard_sequences(pin_parts session, server_link& link,
         if (session.client().settings->pin_sequence_numbers && !use.is_unlikely)
             pin(session, "numbers from sequences");
     }
+    if (use.is_clean_call && are_values_unwanted(session, link)) return false;
     return (use.takes || use.tells) && std::exchange(link.has_foreign_numbers, false);
 }
 
