@@ -12,6 +12,12 @@ from tap import Tap
 INTERNAL_NAME_END = re.compile(r"^internal statement(/pgtorii: internal statement)?: ")
 
 
+def counted(text: str) -> list[str]:
+    """Splits a batch of pgtorii's, and gives one spelling to the start of a transaction and one to its end."""
+    spellings = {"begin": "BEGIN", "start transaction": "BEGIN", "commit": "END", "rollback": "END"}
+    return [spellings.get(each.lower().strip(" ;"), each) for each in text.split("\n;")]
+
+
 @dataclass
 class Traffic:
     """Statements by their text, and new server connections."""
@@ -59,6 +65,6 @@ class Meter:
                 if entry.database != self._database:
                     traffic.monitoring += 1
                 elif entry.how != "refused":
-                    logged[INTERNAL_NAME_END.sub("", entry.text)] += 1
-        traffic.sent.update(self._tap.statements[self._first:])
+                    logged.update(counted(INTERNAL_NAME_END.sub("", entry.text)))
+        traffic.sent.update(each for text in self._tap.statements[self._first:] for each in counted(text))
         return traffic
