@@ -1,11 +1,13 @@
 #include "core/session/replies/server_errors.hpp"
 
+#include "core/base/ascii.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/state/loss.hpp"
 #include "protocol/server_messages.hpp"
 
+#include <algorithm>
 #include <memory>
 #include <string>
 
@@ -69,6 +71,30 @@ bool on_end(reply_parts session, server_link& link, const protocol::error_fields
     return false;
 }
 
+/// The calls of set_config() before the one that has failed have defined their names for good.
+/// PostgreSQL's message names the setting that it has refused.
+void note_names_before_failure(reply_parts session, const protocol::step& reply,
+                               std::string_view message)
+{
+    auto& work = session.work();
+    std::span<const routing::assignment> all;
+    if (reply.kind == protocol::expected_kind::execute) {
+        const auto* const run = work.executes.find(reply.tag);
+        if (run && *run && (*run)->facts) all = (*run)->assignments();
+    } else if (reply.kind == protocol::expected_kind::query && work.facts &&
+               work.now.statement_index < work.facts->statements.size()) {
+        all = work.facts->statements[work.now.statement_index].assignments;
+    }
+    if (all.size() < 2) return;
+    const auto text = lower_case(message);
+    const auto failed = std::ranges::find_if(all, [&text](const routing::assignment& each) {
+        return text.find(each.name) != std::string::npos;
+    });
+    if (failed != all.end())
+        session.record().custom_names.add(std::span{all.begin(), failed},
+                                          session.client().identity());
+}
+
 void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
                            const server_link& link, const protocol::error_fields& said)
 {
@@ -108,6 +134,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     work.now.fail();
     session.client().note_error(code);
     session.record().tracker.failed();
+    note_names_before_failure(session, reply, fields.message.value_or(""));
     if (link.ledger.is_skipping()) {
         // The server drops everything up to a Sync that the client has not sent yet, a Query inside
         // the unit too.
