@@ -230,6 +230,12 @@ void summarize(query_facts& facts)
     facts.runs_hidden_code = std::ranges::any_of(facts.statements, runs_hidden_code);
     facts.is_stateless = facts.is_parsed && std::ranges::all_of(facts.statements, is_stateless);
     facts.is_plain_read = is_plain_read(facts);
+    const auto kind = facts.first().kind;
+    const bool is_common = kind == statement_kind::select || kind == statement_kind::insert ||
+                           kind == statement_kind::update || kind == statement_kind::delete_ ||
+                           kind == statement_kind::set || begins_or_ends(facts.first());
+    facts.is_self_contained =
+        is_common && !facts.is_multi() && !facts.names_statements && !facts.runs_hidden_code;
 }
 
 }  // namespace

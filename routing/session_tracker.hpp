@@ -72,6 +72,9 @@ public:
     void ready(char status);
     /// The server that has the transaction is lost, and with it the transaction.
     void lost_transaction();
+    /// Between these two, a transaction that has only begun counts as not begun.
+    void suspend_transaction() { status_ = 'I'; }
+    void resume_transaction() { status_ = 'T'; }
 
     /// What decide() needs to know, as far as the session's history tells. The caller adds what it
     /// alone knows: the catalog's answer, the prepared statement, the node, the time, and whether
@@ -101,6 +104,7 @@ public:
         return pin_ >= pin_cause::custom_setting ||
                (pin_ > pin_cause::unknown_effects && !is_pin_in_doubt_);
     }
+    bool has_known_state() const { return pin_ > pin_cause::unknown_effects; }
     void pin(pin_cause why = pin_cause::unanalyzed) { pin_ = std::max(pin_, why); }
     /// A statement may have removed the state, or may not have left it.
     void doubt_pin() { is_pin_in_doubt_ = true; }

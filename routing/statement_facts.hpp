@@ -229,6 +229,9 @@ struct query_facts {
     /// One SELECT that no rule objects to by its text, and that leaves nothing anywhere. Only what
     /// the catalog says of its tables, and the session, can be in its way.
     bool is_plain_read = false;
+    /// One query, data change, SET, BEGIN, COMMIT or ROLLBACK, which names no prepared statement
+    /// and calls no unknown function.
+    bool is_self_contained = false;
 
     // For the text rule; the first character counts, not the first token.
     bool starts_with_blank = false;
@@ -252,6 +255,12 @@ using query_facts_ptr = std::shared_ptr<const query_facts>;
 inline bool is_set_by_select(const statement_facts& facts)
 {
     return facts.kind == statement_kind::select && facts.change != setting_change::none;
+}
+
+inline bool begins_or_ends(const statement_facts& facts)
+{
+    return facts.kind == statement_kind::begin || facts.kind == statement_kind::commit ||
+           facts.kind == statement_kind::rollback;
 }
 
 /// New rows, which a sequence may number.

@@ -59,6 +59,8 @@ unsigned state_of_functions(const statement_facts& facts)
             if (name == "seed") state |= verdict::random_seed;
         }
     }
+    if ((facts.is_read && facts.kind == statement_kind::select) || is_set_by_select(facts))
+        return state;
     if (has_any(facts.functions, {"setseed"})) state |= verdict::random_seed;
     if (has_any(facts.functions, {"dblink_connect", "dblink_connect_u"}))
         state |= verdict::connections;

@@ -355,8 +355,8 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::defer_begin>(
         "defer_begin", "on",
-        "In a session whose recent transactions have read only from a standby, sends BEGIN to the "
-        "primary only when a statement of the transaction needs the primary.")
+        "Answers BEGIN at once and sends it to the primary with the first statement that needs the "
+        "primary, starting with the fourth transaction of a session.")
         .at_reload()
         .ours(),
     row<&settings::query_wait_queue_max>(

@@ -83,19 +83,15 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who
     auto& settings = who.settings;
     if (settings.known_namespace()) return settings.known_namespace();
     auto statements = settings.namespace_statements();
-    // Most sessions set nothing, and come like the last one.
-    const bool is_plain = statements.empty();
-    if (!is_plain || last_plain_.pool_key != of.key) {
-        auto key = key_of(of, statements);
-        auto space = cache_.space_of(key, of.database, std::move(statements),
+    // Most sessions come like the last one, before and after a SET LOCAL ROLE.
+    auto& last = statements.empty() ? last_plain_ : last_set_;
+    if (!last.space || last.pool_key != of.key || last.space->statements != statements) {
+        const auto key = key_of(of, statements);
+        last.space = cache_.space_of(key, of.database, std::move(statements),
                                      {generations_.of(of.database), &who.catalog.generation});
-        if (!is_plain) {
-            settings.remember_namespace(std::move(space));
-            return settings.known_namespace();
-        }
-        last_plain_ = {of.key, std::move(space)};
+        last.pool_key = of.key;
     }
-    settings.remember_namespace(last_plain_.space);
+    settings.remember_namespace(last.space);
     return settings.known_namespace();
 }
 

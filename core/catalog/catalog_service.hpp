@@ -111,10 +111,12 @@ private:
     mutable std::minstd_rand random_;
     routing::relation_cache cache_;
     /// Of the last session that had set nothing.
-    struct plain_space {
+    struct recent_space {
         std::string pool_key;
         routing::catalog_namespace_ptr space;
-    } last_plain_;
+    };
+    recent_space last_plain_;
+    recent_space last_set_;
     std::unordered_map<std::uint64_t, std::unique_ptr<catalog_lookup>> look_ups_;
     unsigned unasked_count_ = 0;
     std::uint64_t last_other_ = std::uint64_t{1} << 63;  // apart from the cache's numbers

@@ -4,6 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/checkout.hpp"
 #include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/shared_channels.hpp"
@@ -37,6 +38,7 @@ task<bool> serve_request(session_state& session, unit what)
     request_result result;
     auto& route = result.route;
     client.begin_request();
+    work.pause_limit.reset();
     if (must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));
 
@@ -72,7 +74,7 @@ task<bool> serve_request(session_state& session, unit what)
         if (end_deferred(session, what))
             result.take(request_outcome::answered_locally);
         else
-            route_deferred_setting(session, what, route);
+            route_deferred(session, what, route);
     }
 
     // Or check out a connection.
@@ -91,7 +93,7 @@ task<bool> serve_request(session_state& session, unit what)
         if (has_slot && !link) link = co_await check_out(session, what, route);
         if (!link || client.is_over())
             result.take(refuse_request(session, what));
-        else if (session.transaction.expects_standby_only() && defer_begin(session, *link, what))
+        else if (session.transaction.may_defer_begin() && defer_begin(session, *link, what))
             result.take(request_outcome::answered_locally);
     }
 
@@ -167,6 +169,8 @@ task<bool> go_idle(session_state& session, bool& is_over)
     // idle.
     if (session.doubts.of_links && has_standby_to_check(session.transaction, session.lease))
         return check_standbys(session);
+    if (session.transaction.is_deferred && has_paused(client, session.transaction, *session.work))
+        return begin_after_pause(session);
     session.idle_time.begin(session.transaction.is_open());
     client.note_activity(session.transaction.status() == 'I'
                              ? session_activity::idle

@@ -101,9 +101,9 @@ bool custom_names::add(std::span<const routing::assignment> assignments, session
 
 void custom_names::add(std::string_view name, session_key teller)
 {
+    if (!name.starts_with('*') && std::ranges::binary_search(names(), name)) return;
     const bool is_known = !name.empty() && is_plain(name);
     if (is_known && names().size() < name_count_max) return add(name);
-    if (is_known && std::ranges::binary_search(names(), name)) return;
     if (is_known) names_ = nullptr;
     add(fmt::format("*{}.{}", teller.worker, teller.session));
 }

@@ -46,6 +46,11 @@ public:
     std::vector<prepared_ptr> statements_away(int main) const;
 
     void open(std::string_view name, prepared_ptr statement);
+    /// Opens the unnamed portal on `node`, without an entry in the journal.
+    void open_unnamed(const prepared_ptr& statement, int node)
+    {
+        unnamed_ = {.statement = statement, .node = node, .is_open = true};
+    }
     /// Opens the unnamed portal for a cache hit. `node` will get it if the client uses it again.
     void open_cached(prepared_ptr statement, std::string_view arguments, int node);
     void close(std::string_view name);

@@ -133,7 +133,8 @@ void session_settings::note_change(setting_change kind, const std::string& name,
     if (name == "datestyle" && kind != setting_change::reset)
         made.sql = date_style_with_rest(text, is_local);
     if (in_transaction && kind != setting_change::discard_all) {
-        text_settings_are_known_ = false;
+        if (kind == setting_change::reset_all || is_of_texts(name))
+            text_settings_are_known_ = false;
         note_uncommitted(std::move(made));
         return;
     }
@@ -273,7 +274,7 @@ void session_settings::rolled_back()
 void session_settings::end_transaction()
 {
     if (!kept().uncommitted.empty()) {
-        text_settings_are_known_ = false;
+        if (text_settings_ || !record_->entries.empty()) text_settings_are_known_ = false;
         if (std::ranges::any_of(record_->uncommitted, moves_names)) namespace_.reset();
         record_->uncommitted.clear();
     }

@@ -110,7 +110,10 @@ public:
     using text_settings_ptr = std::shared_ptr<const text_settings>;
     const text_settings_ptr& text_settings_now();
     /// The statement that has set it; empty: as at start-up.
-    std::string search_path_now() const { return statement_now("search_path"); }
+    std::string search_path_now() const
+    {
+        return record_ ? statement_now("search_path") : std::string{};
+    }
     std::string role_now() const { return statement_now("role"); }
     /// What brings a link from one state of them to another: for good, or until the end of the
     /// transaction, when they show again what was set for longer.

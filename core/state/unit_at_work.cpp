@@ -88,6 +88,7 @@ void unit_at_work::clear()
     lost_error = nullptr;
     drained_bytes = 0;
     transaction_began = {};
+    pause_limit.reset();
 }
 
 std::string_view unit_at_work::running_statement() const
@@ -97,6 +98,8 @@ std::string_view unit_at_work::running_statement() const
         text = std::string_view{query_text}.substr(0, query_text.find('\0'));
     } else if (judged) {
         text = judged->text;
+    } else if (way.is_single_statement && !items.empty()) {
+        text = items.front().statement->text;
     }
     return text.substr(0, kept_statement_bytes);
 }

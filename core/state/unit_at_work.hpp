@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/runtime/deadlines.hpp"
 #include "core/state/portals.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/repair.hpp"
@@ -110,7 +111,8 @@ struct unit_way {
     bool is_pipeline = false;           ///< An extended unit that may run more than one statement.
     bool has_audited = false;           ///< Servers in doubt have been asked for it.
     bool has_looked_at_shared = false;  ///< And so has heard of DDL through other pgtorii.
-    bool is_single_read = false;        ///< The items are those of single_reads.hpp.
+    bool carries_begin = false;        ///< A deferred BEGIN may go to the primary with the request.
+    bool is_single_statement = false;  ///< The items are those of single_statement.hpp.
     /// The last text that was judged and is a plain read, as long as nobody has waited since: it
     /// asks nothing of the parts of the session. Only to be compared.
     const routing::query_facts* plain_read = nullptr;
@@ -167,7 +169,8 @@ struct unit_at_work {
     unit_names names;
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
 
-    clock::time_point transaction_began{};  ///< While there is one.
+    clock::time_point transaction_began{};         ///< While there is one.
+    std::optional<runtime::deadline> pause_limit;  ///< While a deferred transaction is idle.
     /// For the query cache: the versions of the catalog and of the roles before the transaction.
     std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
     /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.

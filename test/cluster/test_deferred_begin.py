@@ -1,12 +1,16 @@
 """A transaction whose BEGIN has not reached the primary behaves like any other."""
 
 import random
+import signal
+import threading
 
 import harness
 import stage as stages
 import wire
 from gate import Gate
-from stage import ON_PRIMARY, UNCACHED, Stage, ask, expect, play, run
+from relay import Relay
+from scenario import DONE, scenario
+from stage import ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, play, run
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -14,6 +18,7 @@ prepare = stages.prepare
 TABLE = "CREATE TABLE t (v text);"
 SET_TENANT = "SELECT set_config('role', $1, true), set_config('app.uid', $2, true)"
 READ = "SELECT count(*), max(v), current_user, current_setting('app.uid', true) FROM t"
+WARM_UP = ("BEGIN", "INSERT INTO t SELECT WHERE false", "COMMIT") * 3
 WRITE = "INSERT INTO t VALUES (current_user || current_setting('app.uid')) RETURNING v"
 
 
@@ -22,10 +27,15 @@ def read_only(client: wire.Wire, count: int = 4, role: str = "seller") -> None:
         run(client, "BEGIN", (SET_TENANT, role, "1"), READ, "COMMIT")
 
 
-def open_deferred(cluster: harness.Cluster, client: wire.Wire, role: str = "seller") -> None:
+def send_with_begin(client: wire.Wire, request: bytes) -> wire.Wire:
+    """Sends both at once, so that no pause starts the transaction. Returns after the answer to BEGIN."""
+    assert client.ask(wire.query("BEGIN") + request).status == "T"
+    return client
+
+
+def open_deferred(client: wire.Wire, role: str = "seller") -> None:
     read_only(client, role=role)
     run(client, "BEGIN", (SET_TENANT, role, "7"), READ)
-    assert cluster.primary.count_backends("state = 'idle in transaction'") == 0
 
 
 def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
@@ -76,13 +86,14 @@ def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
             assert each == wanted[at], f"{each}, not {wanted[at]}, after {[step[0] for step in found[at - 6:at]]}"
 
     play(cluster, story, UNCACHED, {"a user": ("member",), "a superuser, whose role is reported": ("postgres",)})
+    play(cluster, story, TRANSACTIONS, {"no balancing": ("member",)}, load_balance_mode="off")
 
 
 def test_no_write_runs_without_its_role(cluster):
     with Stage(cluster, {}) as stage:
         stage.define(TABLE + "CREATE ROLE former ROLE member")
         client = stage.client(user="member")
-        open_deferred(cluster, client, "former")
+        open_deferred(client, "former")
         stage.define("REVOKE former FROM member")
         refused = ask(client, WRITE)
         assert (refused.error["C"], refused.status) == ("40001", "E")
@@ -95,7 +106,7 @@ def test_lag_and_the_loss_of_either_connection():
         cluster.run(TABLE + "GRANT ALL ON t TO PUBLIC; CREATE ROLE seller; CREATE ROLE member LOGIN IN ROLE seller")
         primary, standby = cluster.servers
         with Gate(cluster, catalog_wait_timeout="60s") as gate, gate.wire(user="member") as client:
-            open_deferred(cluster, client)
+            open_deferred(client)
             standby.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             expect(client, WRITE, "seller7")
             run(client, "ROLLBACK")
@@ -108,7 +119,76 @@ def test_lag_and_the_loss_of_either_connection():
             expect(client, WRITE, "recent8")
             run(client, "COMMIT")
 
-            open_deferred(cluster, client)
+            open_deferred(client)
             primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             refused = ask(client, WRITE)
             assert (refused.error["C"], refused.status) == ("40001", "E")
+
+
+def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
+    with Stage(cluster, {}) as stage:
+        stage.define(TABLE)
+        writer, reader = stage.client(), stage.client(user="member")
+        run(writer, *WARM_UP, "SET idle_in_transaction_session_timeout = 100", "BEGIN")
+        assert writer.answer(until="E").error["C"] == "25P03"
+        open_deferred(reader)
+        harness.wait_until(lambda: cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'"),
+                           "the primary shows the transaction")
+        expect(reader, WRITE, "seller7")
+
+
+def test_no_statement_runs_if_its_begin_fails(cluster):
+    class Spoiler(Relay):
+        def altered(self, data: bytes) -> bytes:
+            return data.replace(wire.parse("BEGIN"), wire.parse("BEGUN"))
+
+    with Spoiler(target=cluster.primary.port) as relay, Stage(cluster, {"backend_port0": relay.port}) as stage:
+        stage.define(TABLE)
+        for encode in (wire.query, wire.ask):
+            client = stage.client()
+            run(client, *WARM_UP)
+            refused = send_with_begin(client, encode("INSERT INTO t VALUES ('lost')")).answer()
+            assert (refused.error["C"], refused.status) == ("40001", "E")
+            assert ask(client, "COMMIT").tags == ["ROLLBACK"]
+        assert stage.truth("SELECT count(*) FROM t") == "0"
+
+
+def test_transactions_pass_a_switchover_and_begin_on_the_next_primary_after_a_failure():
+    with scenario() as (servers, gate):
+        servers[0].run("DROP TABLE IF EXISTS t;" + TABLE)
+        clients = [gate.wire() for _ in range(3)]
+        stop, committed = threading.Event(), []
+
+        def write(client: wire.Wire) -> None:
+            while not stop.is_set():
+                run(client, "BEGIN", "SELECT 1", "INSERT INTO t VALUES ('kept')", "COMMIT")
+                run(client, "BEGIN", "INSERT INTO t VALUES ('undone')", "ROLLBACK")
+                committed.append(client)
+
+        def switch() -> None:
+            try:
+                harness.wait_until(lambda: len(committed) > 30, "transactions are deferred")
+                assert gate.ask("J", 1) == DONE
+            finally:
+                stop.set()
+
+        harness.run_in_parallel(switch, *(lambda client=client: write(client) for client in clients))
+        assert servers[1].one("SELECT count(*) FROM t") == len(committed)
+        harness.wait_until(lambda: servers[2].one("SELECT count(*) FROM t") == len(committed), "the standby follows")
+
+        insert = "INSERT INTO t VALUES ('moved')"
+        for client in clients:
+            run(client, *WARM_UP)
+        servers[1].freeze()
+        for client, request in zip(clients, (wire.query(insert), wire.ask(insert), wire.query(insert + "; SELECT 1")),
+                                   strict=True):
+            send_with_begin(client, request)
+        servers[1].stop(signal.SIGKILL)
+        for client in clients:
+            answer = client.answer()
+            assert (answer.error, answer.tags[0], answer.status) == (None, "INSERT 0 1", "T")
+        assert servers[2].one("SELECT count(*) FROM t WHERE v = 'moved'") == 0
+        for client in clients:
+            with client:
+                run(client, "COMMIT")
+        assert servers[2].one("SELECT count(*) FROM t WHERE v = 'moved'") == 3

@@ -38,6 +38,10 @@ class Relay:
         """A subclass may return a function that is called with the data that a new client sends."""
         return None
 
+    def altered(self, data: bytes) -> bytes:
+        """A subclass may change the data that passes in either direction."""
+        return data
+
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
             while True:
@@ -62,6 +66,6 @@ class Relay:
                     return
                 if observer:
                     observer(data)
-                other.sendall(data)
+                other.sendall(self.altered(data))
             if not self._is_cut.is_set():
                 other.shutdown(socket.SHUT_WR)

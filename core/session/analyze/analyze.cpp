@@ -1,5 +1,6 @@
 #include "core/session/analyze/analyze.hpp"
 
+#include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
@@ -47,7 +48,7 @@ private:
         const auto parse = protocol::read_parse(body);
         if (!parse || !parse->statement.empty()) return false;
         statement_ = statement_of(client, record, lease, *parse);
-        return statement_->facts->is_plain_read;
+        return statement_->facts->is_self_contained;
     }
 
     bool take_bind(const session_record& record, std::span<const std::byte> body)
@@ -56,7 +57,7 @@ private:
         if (!bind || !bind->portal.empty()) return false;
         if (statement_) return bind->statement.empty();
         statement_ = known_statement(record, bind->statement);
-        return statement_ && statement_->facts && statement_->facts->is_plain_read;
+        return statement_ && statement_->facts && statement_->facts->is_self_contained;
     }
 
     static bool takes_portal(const result<protocol::named_object>& described)
@@ -75,11 +76,12 @@ private:
 };
 
 /// False: the unit is another one.
-bool read_single_read(analysis_parts session, std::size_t length)
+bool read_single_statement(analysis_parts session, std::size_t length)
 {
     auto& items = session.work().items;
     const auto bytes = session.client().input.bytes().first(length);
     unit_reader reader;
+    prepared_ptr bound;
     for (std::size_t at = 0; at < length;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         const auto total = header.total();
@@ -93,7 +95,12 @@ bool read_single_read(analysis_parts session, std::size_t length)
         item.offset = static_cast<std::uint32_t>(at);
         item.total = static_cast<std::uint32_t>(total);
         item.names_portal = header.type != 'P' && !is_end;
-        if (!is_end) item.statement = reader.statement();
+        if (!is_end) item.statement = bound ? bound : reader.statement();
+        if (header.type == 'B' && item.statement->facts->first().calls_set_config) {
+            bound = bind_settings(*item.statement, body,
+                                  session.client().text_rules.ascii_safe_encoding);
+            item.make_more().bound = bound;
+        }
         at += total;
     }
     return !items.empty() && items.back().type == 'S';
@@ -127,21 +134,22 @@ analyzed_request analyze_extended(analysis_parts session, const unit& what)
     work.needed_statements.clear();
     work.facts = nullptr;
     work.judged = nullptr;
-    work.way.is_single_read = false;
+    work.way.is_single_statement = false;
     if (session.transaction().is_in_unit()) return {analyzed_request::kind::messages};
 
     work.names.clear();
     work.portals.forget_journal();
     const bool is_whole = what.type == unit::kind::extended && what.is_whole && what.has_end;
-    if (!is_whole || session.transaction().status() != 'I' ||
-        !read_single_read(session, what.bytes)) {
+    if (!is_whole || session.transaction().status() == 'E' ||
+        !read_single_statement(session, what.bytes)) {
         work.items.clear();
         return {analyzed_request::kind::messages};
     }
     const auto& statement = *work.items.front().statement;
     work.facts = statement.facts;
-    work.way.has_end = work.way.is_single_read = true;
-    return {analyzed_request::kind::single_read, statement.text};
+    work.way.has_end = work.way.is_single_statement = true;
+    work.way.is_pipeline = false;
+    return {analyzed_request::kind::single_statement, statement.text};
 }
 
 }  // namespace

@@ -14,9 +14,9 @@ struct analyzed_request {
     enum class kind : std::uint8_t {
         query,       ///< A Query. unit_at_work::facts describes `sql`.
         long_query,  ///< A Query that is longer than analyze_bytes_max.
-        /// One plain read outside a transaction, as drivers send it: [Parse] Bind [Describe]
+        /// One self-contained statement, as drivers send it: [Parse] Bind [Describe]
         /// Execute Sync with the unnamed portal. Its messages are in unit_at_work::items.
-        single_read,
+        single_statement,
         /// Other extended messages. The router decodes them one by one, because their routes
         /// decide where the segment ends.
         messages,

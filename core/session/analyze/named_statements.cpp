@@ -141,8 +141,10 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
         if (made->content != 0) made->shared_name = shared_name_of(made->content);
     }
     if (parse.statement.empty()) {
-        record.last_unnamed = std::make_unique<session_record::unnamed_statement>(
-            session_record::unnamed_statement{made, client.rules()});
+        auto& last = record.last_unnamed;
+        if (!last) last = std::make_unique<session_record::unnamed_statement>();
+        last->made = made;
+        if (last->rules != client.rules()) last->rules = client.rules();
     }
     return made;
 }

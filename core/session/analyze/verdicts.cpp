@@ -89,7 +89,11 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
             return run;
         };
     }
-    auto found = routing::verdict_of(*text, known, by_name);
+    // Only the query cache and EXPLAIN (ROUTE) use the list of tables.
+    const bool is_brief = text->is_self_contained && !session.cluster().cache &&
+                          session.work().facts && session.work().facts->is_self_contained;
+    auto found = is_brief ? routing::verdict_of(text->first(), known)
+                          : routing::verdict_of(*text, known, by_name);
     if (wants_study && is_study_due(session.cluster(), session.lease(), *text, is_on_primary))
         session.cluster().catalog().study(asker_of(session), text);
     return found;

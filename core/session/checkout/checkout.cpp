@@ -82,6 +82,7 @@ server_link* check_out_after_queue(connection_parts session, const unit& what,
 task<server_link*> check_out(connection_parts session, const unit& what, unit_route& route)
 {
     auto& client = session.client();
+    session.work().way.carries_begin = false;  // what is replayed belongs in the transaction
     for (;;) {
         auto* const link = co_await check_out_link(session, route);
         if (!link || client.is_over()) co_return nullptr;

@@ -2,6 +2,7 @@
 
 #include "core/base/counted.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
@@ -195,6 +196,7 @@ struct link_search {
     clock::time_point until;
     bool is_read;  ///< Any standby may be tried.
     bool must_be_unused = false;
+    bool has_moved_transaction = false;
     protocol::pg_error why_not{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
@@ -320,7 +322,17 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             link = co_await leave_names(session, *link);
             if (!link) continue;
         }
+        const bool may_move = link == lease.main_link() && !search.has_moved_transaction &&
+                              is_only_begun(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
+        if (may_move && state == readiness_of_link::lost && !client.is_over()) {
+            search.has_moved_transaction = true;
+            drop_link(client, lease, session.work(), *link);
+            (void)co_await is_gone(client, lease, route.node);  // for the view to show it
+            if (!co_await move_to_next_primary(session)) co_return nullptr;
+            route.node = lease.main_node();
+            continue;
+        }
         if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
             drop_link(client, lease, session.work(), *link);
             continue;

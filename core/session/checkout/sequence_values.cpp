@@ -69,6 +69,10 @@ bool must_discard_sequences(pin_parts session, server_link& link,
     if (!lease.shares_links() || link.node() != lease.main_node() ||
         session.transaction().status() == 'E')
         return false;
+    const auto& first = sent->first();
+    if (sent->is_self_contained &&
+        (routing::begins_or_ends(first) || first.kind == routing::statement_kind::set))
+        return false;
     const auto use = sequence_use_of(session, sent);
     if (use.tells &&
         (link.has_taken_numbers ? link.has_foreign_numbers : lease.has_left_numbers()) &&
@@ -85,7 +89,7 @@ bool must_discard_sequences(pin_parts session, server_link& link,
 
 void discard_sequences_before(pin_parts session, server_link& link)
 {
-    if (session.work().way.is_single_read && session.work().way.plain_read) return;
+    if (session.work().way.is_single_statement && session.work().way.plain_read) return;
     const bool is_needed = std::ranges::any_of(session.work().items, [&](const unit_item& item) {
         const bool prepares = item.type == 'P' || item.type == 'B';
         const bool may_run = item.type == 'E' || (prepares && !session.work().way.has_end);

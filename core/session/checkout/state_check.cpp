@@ -240,6 +240,8 @@ task<> check_standby(check_parts session, server_link& link)
 
 task<> check_primary(check_parts session, server_link& link)
 {
+    // Only a checkout can handle the failure of a deferred BEGIN.
+    if (session.transaction().is_deferred) co_return;
     auto found = finding::no_answer;
     if (co_await replay_state(session, link) == readiness_of_link::ready)
         found = co_await check_all_state(session, link);

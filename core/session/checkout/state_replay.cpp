@@ -141,7 +141,7 @@ server_link* ready_link(connection_parts session, int node)
         return nullptr;
     const bool is_away = link->node() != lease.main_node();
     if (is_away ? !is_standby_ready(session.record(), session.transaction(), work, *link)
-                : session.transaction().is_deferred ||
+                : (session.transaction().is_deferred && !work.way.carries_begin) ||
                       must_fix_transaction(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
@@ -220,9 +220,7 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     if (!lease.is_exclusive) co_await replay_names(session, link);
     if (!co_await close_foreign(session, link)) co_return readiness_of_link::lost;
     if (link.node() == lease.main_node()) {
-        // No transaction may begin on a server that has ceased to be the primary.
-        if (session.transaction().is_deferred && (link.node() != session.cluster().view->primary ||
-                                                  !co_await replay_transaction(session, link)))
+        if (session.transaction().is_deferred && !co_await replay_transaction(session, link))
             co_return readiness_of_link::lost;
         if (must_fix_transaction(session.transaction(), session.work())) {
             session.transaction().is_fixed = co_await run_internal(session, link, "SELECT 1");

@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
 #include "protocol/byte_reader.hpp"
@@ -13,6 +14,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -116,6 +118,31 @@ bool may_set_on_standby(route_parts session, routing::setting_change change, std
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
 }
 
+void route_setting_to_standby(route_parts session, const unit& what, unit_route& route)
+{
+    auto& lease = session.lease();
+    const int node = lease.balanced_node;
+    if (route.choice.target != routing::target::primary || node == lease.main_node() ||
+        !is_fit(session.cluster(), lease, node) ||
+        !session.record().tracker.traits().transaction_shareable) {
+        return;
+    }
+    const auto statement = sole_statement_of(session.client(), session.work(), what);
+    if (!statement || statement->facts->matches_query_pattern) return;
+
+    const auto& first = statement->facts->first();
+    const auto may_assign = [&](const routing::assignment& each) {
+        return may_set_on_standby(session, each.change, each.name, each.sql);
+    };
+    const bool may_set = statement->assignments.empty()
+                             ? may_set_on_standby(session, first.change, first.name, statement->sql)
+                             : std::ranges::all_of(statement->assignments, may_assign);
+    if (may_set &&
+        verdict_now(session, statement->facts, false).state == routing::verdict::recorded_settings)
+        route = {.node = node,
+                 .choice = {routing::target::balanced, routing::reason::read_balanced}};
+}
+
 }  // namespace
 
 bool defer_begin(reply_parts session, server_link& link, const unit& what)
@@ -128,9 +155,9 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
                             !session.record().tracker.is_pinned() && !session.doubts().of_links &&
                             !session.doubts().are_open() && session.record().settings.is_certain();
     if (!client.settings->defer_begin || !is_unbound || session.transaction().status() != 'I' ||
-        link.node() != session.cluster().view->primary ||
-        link.node() == session.lease().balanced_node || begin.begin_read_write ||
-        begin.begin_isolation > routing::isolation::read_committed) {
+        link.node() != session.cluster().view->primary || client.settings->log_per_node_statement ||
+        client.settings->notice_per_node_statement || session.lease().is_exclusive ||
+        begin.begin_read_write || begin.begin_isolation == routing::isolation::serializable) {
         return false;
     }
     const auto statement = sole_statement_of(client, session.work(), what);
@@ -160,29 +187,19 @@ bool end_deferred(reply_parts session, const unit& what)
     return true;
 }
 
-void route_deferred_setting(route_parts session, const unit& what, unit_route& route)
+void route_deferred(route_parts session, const unit& what, unit_route& route)
 {
-    auto& lease = session.lease();
-    const int node = lease.balanced_node;
-    if (route.choice.target != routing::target::primary || node == lease.main_node() ||
-        !is_fit(session.cluster(), lease, node) ||
-        !session.record().tracker.traits().transaction_shareable) {
-        return;
-    }
-    const auto statement = sole_statement_of(session.client(), session.work(), what);
-    if (!statement || statement->facts->matches_query_pattern) return;
-
-    const auto& first = statement->facts->first();
-    const auto may_assign = [&](const routing::assignment& each) {
-        return may_set_on_standby(session, each.change, each.name, each.sql);
-    };
-    const bool may_set = statement->assignments.empty()
-                             ? may_set_on_standby(session, first.change, first.name, statement->sql)
-                             : std::ranges::all_of(statement->assignments, may_assign);
-    if (may_set &&
-        verdict_now(session, statement->facts, false).state == routing::verdict::recorded_settings)
-        route = {.node = node,
-                 .choice = {routing::target::balanced, routing::reason::read_balanced}};
+    auto& work = session.work();
+    if (session.transaction().expects_standby_only())
+        route_setting_to_standby(session, what, route);
+    const bool is_single = what.type == unit::kind::query ? work.facts->is_self_contained
+                                                          : work.way.is_single_statement;
+    // It must be possible to repeat the request if the primary turns out to be down.
+    work.way.carries_begin =
+        is_single && !routing::begins_or_ends(work.facts->first()) &&
+        route.node == session.cluster().view->primary &&
+        std::cmp_less_equal(what.bytes, session.client().settings->repair_bytes_max) &&
+        is_only_begun(session.record(), session.transaction(), session.lease());
 }
 
 }  // namespace pgtorii::core

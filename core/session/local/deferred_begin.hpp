@@ -1,8 +1,9 @@
 #pragma once
 
-// Spares the primary the transactions that only read from a standby. The session checks out the
-// primary's connection as for any transaction, but answers BEGIN itself. The transaction is
-// replayed there when a statement needs the primary; otherwise its end is answered here, too.
+// Saves the round trip of BEGIN, and spares the primary the transactions that only read from a
+// standby. The session checks out the primary's connection as for any transaction, but answers
+// BEGIN itself. The transaction starts there when a statement needs the primary or the client
+// pauses; otherwise its end is answered here, too.
 
 #include "core/links/server_link.hpp"
 #include "core/session/parts/stage_parts.hpp"
@@ -15,7 +16,8 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what);
 /// Returns true if the request ends the deferred transaction, and has been answered.
 bool end_deferred(reply_parts session, const unit& what);
 
-/// Reroutes a local setting of the deferred transaction to the standby that will serve its reads.
-void route_deferred_setting(route_parts session, const unit& what, unit_route& route);
+/// Decides whether a request for the primary carries the deferred BEGIN there, or is a local
+/// setting that goes to the standby which will serve the reads.
+void route_deferred(route_parts session, const unit& what, unit_route& route);
 
 }  // namespace pgtorii::core

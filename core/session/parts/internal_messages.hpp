@@ -15,6 +15,8 @@ namespace pgtorii::core {
 inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
 /// Tags state that is replayed just before a message needs it. The client receives its errors.
 inline constexpr std::uint32_t replay_tag = 0xffff'fffe;
+/// Marks a deferred BEGIN. If that fails, the connection counts as lost.
+inline constexpr std::uint32_t begin_tag = 0xffff'fffd;
 
 /// Sends and clears the reply buffer.
 void send_built(session_home& home, server_link& link);

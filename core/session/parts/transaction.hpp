@@ -125,11 +125,14 @@ public:
     /// Records, at its end, whether the transaction could have done without the primary.
     void note_participants()
     {
+        if (!may_defer_begin()) ++ended_count_;
         constexpr int score_max = 24;
         const int change = reader_has_queried && !needs_primary ? 3 : -1;
         standby_score_ =
             static_cast<std::uint8_t>(std::clamp(standby_score_ + change, 0, score_max));
     }
+    /// Returns true once the session has ended three transaction blocks.
+    bool may_defer_begin() const { return ended_count_ == 3; }
     /// Returns true after three such transactions, and for as long as a quarter of all are.
     bool expects_standby_only() const { return standby_score_ >= 9; }
 
@@ -147,7 +150,8 @@ public:
 private:
     bool is_in_unit_ = false;
     bool is_gone_ = false;
-    std::uint8_t standby_score_ = 0;
+    std::uint8_t standby_score_ : 6 = 0;
+    std::uint8_t ended_count_ : 2 = 0;
     int node_ = -1;
     int unit_node_ = -1;
     std::optional<int> untold_loss_;

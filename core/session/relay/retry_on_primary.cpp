@@ -3,11 +3,13 @@
 #include "core/cache/query_cache.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
+#include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -56,7 +58,13 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, what, true);
-    auto* const link = co_await check_out_link(session, route);
+    // In a transaction, only the statement that has carried a deferred BEGIN is retried.
+    const bool begins = session.transaction().status() != 'I';
+    server_link* link = nullptr;
+    if (begins)
+        link = co_await move_to_next_primary(session);
+    else
+        link = co_await check_out_link(session, route);
     if (client.is_over()) co_return nullptr;
     if (!link) {
         end_writes(client, session.doubts(), session.caching());  // that were announced
@@ -67,11 +75,14 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     begin_unit(work);
     work.now.send_to(link->node());
     session.transaction().move_unit(link->node());
+    if (begins) queue_begin(session, *link);
     if (what.type == unit::kind::query) {
         send_query(session, *link, what, messages);
     } else {
+        if (work.way.is_single_statement) keep_portal(session.transaction(), work, link->node());
         send_extended(session, *link, messages);
     }
+    (void)link->flush();  // a failure is found again by the next read
     co_return link;
 }
 

@@ -446,6 +446,10 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
                             protocol::name_of(protocol::direction::from_server, header->type)));
             return std::nullopt;
         }
+        if (reply.tag == begin_tag && header->type == 'E') [[unlikely]] {
+            if (reply.is_fatal) (void)on_error(session, link, body, reply);
+            return std::nullopt;
+        }
         if (work.repair.may_run_again() && ends_hold(header->type)) release_held(client, work);
         const bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
                                     ? true

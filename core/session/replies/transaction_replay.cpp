@@ -13,7 +13,12 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
     const bool is_standby = link.node() != session.lease().main_node();
-    if (!is_standby) session.transaction().is_deferred = false;
+    if (!is_standby && std::exchange(session.transaction().is_deferred, false)) {
+        // A switchover waits for the transaction, but none may begin on a former primary.
+        const auto& view = *session.cluster().view;
+        if (link.node() != view.primary && link.node() != view.leaving) co_return false;
+        session.cluster().counters.count(link.node(), routing::statement_class::other);
+    }
     const bool begins = link.status == 'I';
     if (begins) link.transaction_settings = 0;
 

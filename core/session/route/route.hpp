@@ -25,7 +25,7 @@ inline unit_route route_request(route_parts session, unit& what, const analyzed_
     switch (analyzed.what) {
     case query: return route_query(session, analyzed.sql);
     case long_query: return resolve(session, {routing::target::primary, routing::reason::unparsed});
-    case single_read:
+    case single_statement:
         return resolve(session, judge(session, session.work().facts, analyzed.sql, true));
     case messages: break;
     }

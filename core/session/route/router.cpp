@@ -188,6 +188,9 @@ bool wants_primary_checked(analysis_parts session, const unit_route& route)
         session.record().tracker.is_pinned_for_certain()) {
         return false;
     }
+    // A rollback could bring back what the check finds to be gone.
+    if (session.transaction().status() != 'I' && session.record().tracker.has_known_state())
+        return false;
     if (route.choice.target == target::balanced) return route.node != session.lease().main_node();
     const auto& facts = session.work().facts;
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&

@@ -208,6 +208,13 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         session.transaction().needs_primary |= is_main;
         return;
     }
+    // These have no effects of their own, but COMMIT starts the invalidation of cached results.
+    if (facts->is_self_contained && !session.cluster().cache &&
+        routing::begins_or_ends(facts->first())) {
+        session.record().tracker.sent(*facts, *session.client().rules());
+        if (may_end_refusal(facts->first())) work.now.may_end_refusal = true;
+        return;
+    }
     const auto prepared = prepared_facts(session.record(), *facts);
     const routing::statement_context context{.catalog = catalog_of(session, facts, prepared),
                                              .prepared = prepared.get(),

@@ -6,7 +6,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/send/client_messages.hpp"
-#include "core/session/send/single_reads.hpp"
+#include "core/session/send/single_statement.hpp"
 
 #include <algorithm>
 
@@ -23,8 +23,7 @@ bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_wor
                    return each.is_read || each.kind == routing::statement_kind::begin;
                });
     };
-    if (work.items.empty()) return is_harmless(work.facts);
-    if (work.way.is_single_read) return true;
+    if (work.items.empty() || work.way.is_single_statement) return is_harmless(work.facts);
     return std::ranges::all_of(work.items, [&](const unit_item& item) {
         return item.type != 'F' && (!item.statement || is_harmless(item.statement->facts));
     });
@@ -43,7 +42,7 @@ void keep_for_retry(pin_parts session, const server_link& link, const unit& what
         return;
     const auto limit = static_cast<std::size_t>(session.client().settings->repair_bytes_max);
     if (bytes.size() > limit || !what.is_whole || !what.has_end) return;
-    if (what.type != unit::kind::query && !work.way.is_single_read) {
+    if (what.type != unit::kind::query && !work.way.is_single_statement) {
         const auto count = std::ranges::count(work.items, 'E', &unit_item::type);
         if (what.type != unit::kind::extended || count != 1) return;
     }
@@ -51,6 +50,27 @@ void keep_for_retry(pin_parts session, const server_link& link, const unit& what
 }
 
 }  // namespace
+
+void queue_begin(send_parts session, server_link& link)
+{
+    using protocol::expected_kind;
+    auto& out = session.home().replies;
+    out.parse({}, session.record().tracker.modes().begin_statement(false)).bind({}, {}).execute({});
+    link.output.append(out.bytes());
+    out.clear();
+    for (const auto kind : {expected_kind::parse, expected_kind::bind, expected_kind::execute})
+        link.ledger.expect(kind, begin_tag, true);
+    const auto& items = session.work().items;
+    if (!items.empty() && items.front().type != 'P') link.statements.erase(std::string{});
+    session.transaction().is_deferred = false;
+    session.cluster().counters.count(link.node(), routing::statement_class::other);
+}
+
+void keep_portal(const transaction& transaction, unit_at_work& work, int node)
+{
+    if (transaction.status() != 'I' || !work.facts->is_plain_read)
+        work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);
+}
 
 void send_request(send_parts session, server_link& link, const unit& what)
 {
@@ -60,7 +80,8 @@ void send_request(send_parts session, server_link& link, const unit& what)
     const auto bytes = session.client().input.bytes().first(what.bytes);
     const bool is_new = !transaction.is_in_unit();
     const int main = lease.main_node();
-    always_assert(!transaction.is_deferred || link.node() != main);
+    const bool begins = transaction.is_deferred && link.node() == main;
+    always_assert(!begins || (is_new && work.way.carries_begin));
     if (is_new) {
         transaction.reader_has_queried =
             transaction.reader_has_queried && transaction.status() != 'I';
@@ -71,13 +92,17 @@ void send_request(send_parts session, server_link& link, const unit& what)
         send_internal_query(session.home(), link, name_statement(session.client()));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
         close_forgotten(session.home(), session.record(), link, what.type != unit::kind::extended);
-    if (what.type != unit::kind::query && link.ledger.is_idle())
-        discard_sequences_before(session, link);
+    const bool is_idle = link.ledger.is_idle();
+    if (what.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
     work.now.send_to(link.node());
+    if (begins) queue_begin(session, link);
+    if (what.type != unit::kind::query && work.way.is_single_statement)
+        keep_portal(transaction, work, link.node());
     if (what.type == unit::kind::query) {
         send_query(session, link, what, bytes);
-    } else if (!work.way.is_single_read || !send_single_read(session, link, bytes)) {
+    } else if (!work.way.is_single_statement || !is_idle ||
+               !send_single_statement(session, link, bytes)) {
         work.portals.place(link.node());
         send_extended(session, link, bytes);
         // On the primary the rest can flow as it comes, but for what belongs to portals elsewhere.
@@ -88,6 +113,11 @@ void send_request(send_parts session, server_link& link, const unit& what)
                 (work.now.awaits_bind || link.node() != lease.main_node() ||
                  (lease.links.size() > 1 && work.portals.has_away(lease.main_node()))));
         }
+    }
+    if (begins) {
+        (void)link.flush();  // a failure is found again by the next read
+        // Nothing of it can be committed, so the next primary may run it if this one is lost.
+        if (!is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
     }
     session.client().input.consume(bytes.size());
 }

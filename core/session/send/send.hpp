@@ -9,4 +9,11 @@ namespace pgtorii::core {
 /// Sends a request, or a segment of one, on the connection that was checked out for it.
 void send_request(send_parts session, server_link& link, const unit& what);
 
+/// Queues a deferred BEGIN in front of the transaction's first statement. No Sync separates them,
+/// so the server skips the statement if BEGIN fails. The caller must flush `link`.
+void queue_begin(send_parts session, server_link& link);
+
+/// Records the portal of a single statement, if it may outlive the request.
+void keep_portal(const transaction& transaction, unit_at_work& work, int node);
+
 }  // namespace pgtorii::core

@@ -26,18 +26,22 @@ TEST_CASE("A Query that is longer than analyze_bytes_max is not parsed")
 
 TEST_CASE_METHOD(
     stage_fixture,
-    "Extended messages are a single read only if they are one whole read outside a transaction")
+    "Extended messages are a single statement only if they are whole and self-contained")
 {
     using kind = analyzed_request::kind;
     SECTION("one read")
     {
         const auto analyzed = analyze(execution(a_read).sync());
-        CHECK(analyzed.what == kind::single_read);
+        CHECK(analyzed.what == kind::single_statement);
         CHECK(analyzed.sql == a_read);
     }
     SECTION("a write")
     {
-        CHECK(analyze(execution(a_write).sync()).what == kind::messages);
+        CHECK(analyze(execution(a_write).sync()).what == kind::single_statement);
+    }
+    SECTION("a function that may name prepared statements")
+    {
+        CHECK(analyze(execution("SELECT f()").sync()).what == kind::messages);
     }
     SECTION("no Sync")
     {
@@ -46,7 +50,7 @@ TEST_CASE_METHOD(
     SECTION("in a transaction")
     {
         begin_transaction();
-        CHECK(analyze(execution(a_read).sync()).what == kind::messages);
+        CHECK(analyze(execution(a_read).sync()).what == kind::single_statement);
     }
 }
 

@@ -1,6 +1,7 @@
-#include "core/session/send/single_reads.hpp"
+#include "core/session/send/single_statement.hpp"
 
 #include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "protocol/client_messages.hpp"
@@ -21,7 +22,7 @@ bool is_logged(const config::settings& settings)
 
 }  // namespace
 
-bool send_single_read(send_parts session, server_link& link, std::span<const std::byte> bytes)
+bool send_single_statement(send_parts session, server_link& link, std::span<const std::byte> bytes)
 {
     using protocol::expected_kind;
     auto& work = session.work();
@@ -29,8 +30,7 @@ bool send_single_read(send_parts session, server_link& link, std::span<const std
     const auto& statement = *first.statement;
     const bool makes_it = first.type == 'P';
     const bool is_plain =
-        statement.facts.get() == work.way.plain_read && !session.cluster().cache &&
-        !is_logged(*session.client().settings) &&
+        !session.cluster().cache && !is_logged(*session.client().settings) &&
         (makes_it || !lacks_statement(session.record(), link, statement, statement.link_name()));
     if (!is_plain) return false;
     auto& ledger = link.ledger;
@@ -47,10 +47,14 @@ bool send_single_read(send_parts session, server_link& link, std::span<const std
         ledger.expect(expected_kind::describe_portal,
                       tells_shape ? work.described.add(first.statement) : 0);
     }
-    ledger.expect(expected_kind::execute);
+    const auto& run = work.items[work.items.size() - 2].statement;
+    const bool has_effects =
+        !run->facts->is_plain_read && routing::has_session_effects(*run->facts);
+    ledger.expect(expected_kind::execute, has_effects ? work.executes.add(run) : 0);
     ledger.expect(expected_kind::sync);
     session.cluster().counters.count(link.node(), statement.facts->first().stats_class);
-    note_sent(session, link, statement.facts);
+    note_sent(session, link, run->facts);
+    if (!run->bound_assignments.empty()) note_assignments(session, link, run->bound_assignments);
     if (is_named_anew) {
         link.is_corked = true;  // one call for all of it
         write_renamed(session.home(), link, first, bytes.first(first.total));

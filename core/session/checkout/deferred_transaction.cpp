@@ -1,0 +1,62 @@
+#include "core/session/checkout/deferred_transaction.hpp"
+
+#include "core/session/checkout/connection_search.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/replies/transaction_replay.hpp"
+#include "core/session/route/router.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+bool is_only_begun(const session_record& record, const transaction& transaction, const lease& lease)
+{
+    return transaction.is_deferred && !transaction.reader_has_queried &&
+           !record.settings.has_uncommitted() &&
+           std::ranges::none_of(lease.links,
+                                [](const auto& link) { return link->in_shared_transaction; });
+}
+
+task<server_link*> move_to_next_primary(connection_parts session)
+{
+    auto& transaction = session.transaction();
+    transaction.is_deferred = false;
+    transaction.move_unit(-1);
+    session.record().tracker.suspend_transaction();
+    auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
+    auto* const link = co_await check_out_link(session, route);
+    session.record().tracker.resume_transaction();
+    if (!link || session.client().is_over()) {
+        lose_transaction(session);
+        co_return nullptr;
+    }
+    transaction.is_at(link->node());
+    transaction.is_deferred = true;
+    co_return link;
+}
+
+bool has_paused(client& client, const transaction& transaction, unit_at_work& work)
+{
+    if (work.pause_limit) return work.pause_limit->has_passed();
+    // Before the first statement, the limit also bounds the delay of now().
+    const bool is_for_standby =
+        transaction.reader_has_queried || transaction.expects_standby_only();
+    const std::chrono::milliseconds limit{is_for_standby ? 1000 : 10};
+    client.home.loop.arm(work.pause_limit.emplace(client.events, event_deferred), limit);
+    return false;
+}
+
+task<bool> begin_after_pause(connection_parts session)
+{
+    const int node = session.transaction().node();
+    auto* const link = session.lease().main_link();
+    if (link && co_await replay_transaction(session, *link)) co_return true;
+    if (link) drop_link(session.client(), session.lease(), session.work(), *link);
+    lose_transaction(session, node);
+    co_return true;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,20 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+#include "core/session/route/router.hpp"
+
+#include <optional>
+
+namespace pgtorii::core {
+
+// Sends the most common request of drivers: one self-contained statement, as [Parse] Bind
+// [Describe] Execute Sync with the unnamed portal. It goes to one server, so it is handled as a
+// whole and not message by message.
+
+/// Returns false, and sends nothing, if it needs more work: for example, `link` lacks the
+/// statement, or statements are logged. Sequence values of other sessions must have been dealt
+/// with.
+[[nodiscard]] bool send_single_statement(send_parts session, server_link& link,
+                                         std::span<const std::byte> bytes);
+
+}  // namespace pgtorii::core
