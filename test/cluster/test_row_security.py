@@ -189,3 +189,11 @@ def test_values_that_functions_obtain_are_discarded_only_for_those_who_ask(clust
         assert ask(other, "SELECT lastval()").error["C"] == "55000"
         own = ask(client, "SELECT add_jobs(1)").one
         expect(client, "SELECT lastval()", own)
+
+
+def test_a_value_too_long_to_replay_keeps_its_connection(cluster):
+    with Stage(cluster, SMALL_POOL | {"num_init_children": 1, "worker_threads": 1}) as stage:
+        client, other = stage.client(), stage.client()
+        run(other, UID, (BOUND, "app.other", "1", "t"))
+        run(client, "BEGIN", (BOUND, "app.uid", "x" * 9000, "t"))
+        assert ask(client, UID).one == "x" * 9000

@@ -78,7 +78,8 @@ bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
 bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
                     const server_link& link)
 {
-    if (pinning.has_state() || record.tracker.is_pinned()) return true;
+    if (pinning.has_state() || record.tracker.is_pinned() || !record.settings.is_certain())
+        return true;
     if (!lease.shares_links() && link.has_run_code) return true;
     return pinning.is_pinned() && !pinning.is_pinned_by_standbys_only();
 }

@@ -137,7 +137,8 @@ bool is_exchangeable(inspect_parts session, const server_link& link)
         return false;
     return session.transaction().status() == 'I' && link.ledger.is_idle() &&
            !session.pinning().has_state() && !session.pinning().is_pinned() &&
-           !session.lease().is_exclusive;
+           !session.lease().is_exclusive &&
+           (link.node() != session.lease().main_node() || session.record().settings.is_certain());
 }
 
 bool must_leave(inspect_parts session, const server_link& link)
