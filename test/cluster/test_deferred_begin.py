@@ -43,10 +43,14 @@ def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
         stage.define(TABLE)
         client = stage.client(user="member")
         read_only(client)
-        mark = cluster.primary.log.mark()
-        read_only(client, 5)
-        log = cluster.primary.log.since(mark)
-        assert [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
+
+        def has_count() -> bool:
+            mark = cluster.primary.log.mark()
+            read_only(client, 5)
+            log = cluster.primary.log.since(mark)
+            return [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
+
+        harness.wait_until(has_count, "the primary gets just that", seconds=20)  # a slow one is not spared
 
     play(cluster, story, UNCACHED, {"on": (0,)})
     play(cluster, story, UNCACHED, {"off": (5,)}, defer_begin="off")
@@ -91,13 +95,22 @@ def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
 
 def test_no_write_runs_without_its_role(cluster):
     with Stage(cluster, {}) as stage:
-        stage.define(TABLE + "CREATE ROLE former ROLE member")
+        stage.define(TABLE + "CREATE ROLE former")
         client = stage.client(user="member")
-        open_deferred(client, "former")
-        stage.define("REVOKE former FROM member")
-        refused = ask(client, WRITE)
-        assert (refused.error["C"], refused.status) == ("40001", "E")
-        assert ask(client, "COMMIT").tags == ["ROLLBACK"]
+
+        def is_refused() -> bool:
+            stage.define("GRANT former TO member")
+            open_deferred(client, "former")
+            stage.define("REVOKE former FROM member")
+            answer = ask(client, WRITE)
+            run(client, "ROLLBACK")
+            if answer.error:
+                assert (answer.error["C"], answer.status) == ("40001", "E")
+            else:  # a slow transaction has started on the primary before the REVOKE
+                assert answer.one == "former7"
+            return bool(answer.error)
+
+        harness.wait_until(is_refused, "the primary refuses the role", seconds=20)
         expect(client, "SELECT count(*) FROM t", "0")
 
 
@@ -126,15 +139,20 @@ def test_lag_and_the_loss_of_either_connection():
 
 
 def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
+    def is_shown() -> bool:
+        return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'") > 0
+
     with Stage(cluster, {}) as stage:
         stage.define(TABLE)
         writer, reader = stage.client(), stage.client(user="member")
         run(writer, *WARM_UP, "SET idle_in_transaction_session_timeout = 100", "BEGIN")
         assert writer.answer(until="E").error["C"] == "25P03"
         open_deferred(reader)
-        harness.wait_until(lambda: cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'"),
-                           "the primary shows the transaction")
+        harness.wait_until(is_shown, "the primary shows the transaction")
         expect(reader, WRITE, "seller7")
+        run(reader, "ROLLBACK")
+        open_deferred(reader)
+        harness.wait_until(lambda: ask(reader, READ) and is_shown(), "the primary shows a busy transaction")
 
 
 def test_no_statement_runs_if_its_begin_fails(cluster):

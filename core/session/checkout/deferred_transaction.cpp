@@ -41,10 +41,11 @@ task<server_link*> move_to_next_primary(connection_parts session)
 bool has_paused(client& client, const transaction& transaction, unit_at_work& work)
 {
     if (work.pause_limit) return work.pause_limit->has_passed();
-    // Before the first statement, the limit also bounds the delay of now().
+    // The limit bounds the delay of now() and of the server's timeouts, also for a busy client.
     const bool is_for_standby =
         transaction.reader_has_queried || transaction.expects_standby_only();
-    const std::chrono::milliseconds limit{is_for_standby ? 1000 : 10};
+    const std::chrono::milliseconds limit{is_for_standby ? 100 : 10};
+    if (client.home.loop.now() - work.transaction_began >= limit) return true;
     client.home.loop.arm(work.pause_limit.emplace(client.events, event_deferred), limit);
     return false;
 }

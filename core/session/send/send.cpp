@@ -117,7 +117,9 @@ void send_request(send_parts session, server_link& link, const unit& what)
     if (begins) {
         (void)link.flush();  // a failure is found again by the next read
         // Nothing of it can be committed, so the next primary may run it if this one is lost.
-        if (!is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
+        // Unknown code may have effects outside its transaction.
+        const bool has_code = link.doubt != routing::doubt::none || link.has_run_code;
+        if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
     }
     session.client().input.consume(bytes.size());
 }
