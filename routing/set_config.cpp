@@ -193,6 +193,20 @@ bool mixes_parameter_types(std::span<const set_config_call> calls)
     });
 }
 
+bool has_escape_string(std::string_view sql)
+{
+    lexer tokens{sql};
+    for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
+        if (each.kind != token_kind::string) continue;
+        const std::string_view before{sql.begin(), each.text.begin()};
+        const bool has_prefix =
+            is_word_start(each.text.front()) || before.ends_with('E') || before.ends_with('e');
+        if (before.ends_with('&') || (has_prefix && each.text.find('\\') != std::string_view::npos))
+            return true;
+    }
+    return false;
+}
+
 /// The parser decodes escapes as UTF-8, which need not be the client's encoding.
 bool has_foreign_bytes(std::span<const set_config_call> calls)
 {
@@ -255,8 +269,7 @@ std::string as_call(std::string_view name, std::string_view sql)
 
 void resolve_set_config(std::string_view sql, query_facts& facts)
 {
-    const bool has_escapes =
-        sql.find('\\') != std::string_view::npos || sql.find("&'") != std::string_view::npos;
+    const bool has_escapes = has_escape_string(sql);
     for (auto& each : facts.statements) {
         const auto& calls = each.set_config_calls;
         if ((has_escapes && has_foreign_bytes(calls)) || mixes_parameter_types(calls))
