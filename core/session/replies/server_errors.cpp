@@ -152,7 +152,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
                                           : session.transaction().tell_loss();
         if (lost) report_rollback(session.client(), work, *lost);
     }
-    if (reply.kind == protocol::expected_kind::bind) {
+    if (reply.kind == protocol::expected_kind::bind && work.told_instead.empty()) {
         const auto* const refused = work.bound.find(reply.tag);
         if (refused && *refused) work.told_instead = with_own_name(body, **refused);
     }
