@@ -215,9 +215,12 @@ def test_transactions_pass_a_switchover_and_begin_on_the_next_primary_after_a_fa
 def test_a_bind_reports_the_loss_of_its_transaction(cluster):
     with Stage(cluster, {"pool_mode": "transaction", "worker_threads": 1, "load_balance_mode": "off"}) as stage:
         client, other = stage.client(), stage.client()
-        run(client, "SELECT pg_backend_pid()")
+        run(client, "BEGIN")
+        pid = ask(client, "SELECT pg_backend_pid()").one
+        run(other, "BEGIN")
         for each in (client, other):
-            run(each, "BEGIN", wire.parse("SELECT 1", "s") + wire.SYNC)
+            run(each, wire.parse("SELECT 1", "s") + wire.SYNC)
+        cluster.primary.terminate(f"SELECT {pid} AS pid")
+        harness.wait_until(lambda: not any(pid in row for row in other.query("SHOW POOL_POOLS").rows), "it is lost")
         run(other, "COMMIT")
-        cluster.primary.terminate(f"SELECT {ask(client, 'SELECT pg_backend_pid()').one} AS pid")
         assert client.ask(wire.bind(statement="s"), wire.execute(), wire.SYNC).error["C"] == "40001"

@@ -365,4 +365,22 @@ task<server_link*> check_out_link(connection_parts session, unit_route& route)
     }
 }
 
+task<server_link*> move_to_next_primary(connection_parts session)
+{
+    auto& transaction = session.transaction();
+    transaction.is_deferred = false;
+    transaction.move_unit(-1);
+    session.record().tracker.suspend_transaction();
+    auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
+    auto* const link = co_await check_out_link(session, route);
+    session.record().tracker.resume_transaction();
+    if (!link || session.client().is_over()) {
+        lose_transaction(session);
+        co_return nullptr;
+    }
+    transaction.is_at(link->node());
+    transaction.is_deferred = true;
+    co_return link;
+}
+
 }  // namespace pgtorii::core

@@ -16,4 +16,8 @@ runtime::task<server_link*> make_link_ready(connection_parts session, unit_route
 /// Works like make_link_ready(), and repeats it until the node suits the current cluster view.
 runtime::task<server_link*> check_out_link(connection_parts session, unit_route& route);
 
+/// Checks out the next primary for a transaction that is_only_begun(), as a retry of BEGIN would.
+/// Returns null if the client is gone or has received an error, which fails the transaction.
+runtime::task<server_link*> move_to_next_primary(connection_parts session);
+
 }  // namespace pgtorii::core

@@ -1,9 +1,7 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 
-#include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/replies/transaction_replay.hpp"
-#include "core/session/route/router.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -18,24 +16,6 @@ bool is_only_begun(const session_record& record, const transaction& transaction,
            !record.settings.has_uncommitted() &&
            std::ranges::none_of(lease.links,
                                 [](const auto& link) { return link->in_shared_transaction; });
-}
-
-task<server_link*> move_to_next_primary(connection_parts session)
-{
-    auto& transaction = session.transaction();
-    transaction.is_deferred = false;
-    transaction.move_unit(-1);
-    session.record().tracker.suspend_transaction();
-    auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
-    auto* const link = co_await check_out_link(session, route);
-    session.record().tracker.resume_transaction();
-    if (!link || session.client().is_over()) {
-        lose_transaction(session);
-        co_return nullptr;
-    }
-    transaction.is_at(link->node());
-    transaction.is_deferred = true;
-    co_return link;
 }
 
 bool has_paused(client& client, const transaction& transaction, unit_at_work& work)

@@ -12,10 +12,6 @@ namespace pgtorii::core {
 bool is_only_begun(const session_record& record, const transaction& transaction,
                    const lease& lease);
 
-/// Checks out the next primary for such a transaction, as a retry of its BEGIN would have done.
-/// Returns null if the client is gone or has received an error, which fails the transaction.
-runtime::task<server_link*> move_to_next_primary(connection_parts session);
-
 /// Times the pause of a client in a deferred transaction. Returns true once it is too long.
 bool has_paused(client& client, const transaction& transaction, unit_at_work& work);
 
