@@ -212,15 +212,10 @@ def test_transactions_pass_a_switchover_and_begin_on_the_next_primary_after_a_fa
         assert servers[2].one("SELECT count(*) FROM t WHERE v = 'moved'") == 3
 
 
-def test_a_bind_reports_the_loss_of_its_transaction(cluster):
-    with Stage(cluster, {"pool_mode": "transaction", "worker_threads": 1, "load_balance_mode": "off"}) as stage:
-        client, other = stage.client(), stage.client()
-        run(client, "BEGIN")
-        pid = ask(client, "SELECT pg_backend_pid()").one
-        run(other, "BEGIN")
-        for each in (client, other):
-            run(each, wire.parse("SELECT 1", "s") + wire.SYNC)
-        cluster.primary.terminate(f"SELECT {pid} AS pid")
-        harness.wait_until(lambda: not any(pid in row for row in other.query("SHOW POOL_POOLS").rows), "it is lost")
-        run(other, "COMMIT")
-        assert client.ask(wire.bind(statement="s"), wire.execute(), wire.SYNC).error["C"] == "40001"
+def test_a_bind_reports_the_loss_of_its_transaction():
+    with scenario(statement_level_load_balance="on") as (servers, gate), gate.wire() as client:
+        bound = wire.bind(statement="s") + wire.execute() + wire.SYNC
+        run(client, wire.parse("SELECT 1", "s") + wire.SYNC, *[bound] * 40, "BEGIN")  # both standbys have it
+        servers[0].stop(signal.SIGQUIT)
+        harness.wait_until(lambda: gate.primary() in (1, 2), "a standby is promoted")
+        assert client.ask(bound).error["C"] == "40001"
