@@ -1,6 +1,7 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 
 #include <algorithm>
