@@ -260,6 +260,7 @@ def test_a_marker_that_fails_is_an_error_of_the_request(cluster):
         # A commit that waits for a standby holds the lock of the notification queue.
         cluster.primary.set("synchronous_standby_names", "absent")
         try:
+            blocker.query("CHECKPOINT")  # commits wait only after the checkpointer has read the setting
             blocker.query("SET synchronous_commit = on")
             blocker.send(query("SELECT pg_logical_emit_message(true, '', ''); NOTIFY a, '1'"))
             harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'SyncRep'"), "the commit waits")
