@@ -5,6 +5,7 @@ program ends, in whatever way that happens.
 """
 
 import atexit
+import concurrent.futures
 import contextlib
 import ctypes
 import fcntl
@@ -138,6 +139,23 @@ def stalled(pid: int):
         os.kill(pid, signal.SIGCONT)
 
 
+def _spawn_in_lasting_thread(spawn) -> subprocess.Popen:
+    """The parent-death signal follows the spawning thread. A new thread also inherits the network namespace."""
+    started = concurrent.futures.Future()
+
+    def outlast_process():
+        try:
+            started.set_result(spawn())
+        except (OSError, subprocess.SubprocessError) as error:
+            started.set_exception(error)
+            return
+        with contextlib.suppress(ChildProcessError):
+            os.waitid(os.P_PID, started.result().pid, os.WEXITED | os.WNOWAIT)
+
+    threading.Thread(target=outlast_process, daemon=True).start()
+    return started.result(WAIT_LIMIT)
+
+
 def start_process(command: list, log: Path, *, as_owner: bool, environment: dict | None = None,
                   descriptors: tuple = ()) -> subprocess.Popen:
     """Starts a program with its output in `log`. It dies with us, even when we are killed."""
@@ -149,11 +167,14 @@ def start_process(command: list, log: Path, *, as_owner: bool, environment: dict
     def die_with_parent():  # after the change of identity, which would undo it
         _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
-    with log.open("ab") as output:
-        process = subprocess.Popen([str(part) for part in command], cwd="/", stdin=subprocess.DEVNULL, stdout=output,
-                                   stderr=subprocess.STDOUT, start_new_session=True, preexec_fn=die_with_parent,
-                                   pass_fds=descriptors,
-                                   env={**os.environ, "LC_ALL": "C.UTF-8", **(environment or {})}, **identity)
+    def spawn() -> subprocess.Popen:
+        with log.open("ab") as output:
+            return subprocess.Popen([str(part) for part in command], cwd="/", stdin=subprocess.DEVNULL, stdout=output,
+                                    stderr=subprocess.STDOUT, start_new_session=True, preexec_fn=die_with_parent,
+                                    pass_fds=descriptors,
+                                    env={**os.environ, "LC_ALL": "C.UTF-8", **(environment or {})}, **identity)
+
+    process = spawn() if threading.current_thread() is threading.main_thread() else _spawn_in_lasting_thread(spawn)
     _processes.append(process)
     return process
 
