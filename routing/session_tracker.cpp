@@ -106,10 +106,15 @@ void session_tracker::begin_unit()
 /// text does; of several statements nobody knows which.
 void session_tracker::note_end(const statement_facts& facts, bool writes)
 {
+    // The end of a savepoint undoes a SET TRANSACTION READ ONLY inside it.
+    const bool ends_savepoint =
+        facts.kind == sk::release_savepoint || facts.kind == sk::rollback_to_savepoint;
     const bool may_allow_writes = ends_transaction(facts.kind) || facts.effects_unknown ||
-                                  facts.kind == sk::set_transaction ||
+                                  ends_savepoint || facts.begin_read_write ||
                                   facts.name == "transaction_read_only";
     if (may_allow_writes) is_read_only_ = false;
+    if (facts.kind == sk::set_transaction && facts.name == "transaction" && facts.begin_read_only)
+        is_read_only_ = unit_.is_open;
     if (facts.kind == sk::begin) {
         is_read_only_ = facts.begin_read_only && !unit_.is_open;
         unit_.is_open = true;

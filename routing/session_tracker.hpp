@@ -136,7 +136,7 @@ public:
     /// The schema may have changed, by the unit or by the transaction that it has ended: what the
     /// catalog said of the database holds no longer.
     bool unit_changes_schema() const { return unit_.changes_schema || ended_ddl_; }
-    /// What is sent now runs in a transaction that BEGIN has made READ ONLY.
+    /// What is sent now runs in a transaction that is known to be READ ONLY.
     bool is_read_only() const { return is_read_only_; }
     /// The transaction that is open, or the unit at work, may have changed the schema.
     bool has_changed_schema() const { return has_ddl_ || (!unit_.is_over && unit_.changes_schema); }
