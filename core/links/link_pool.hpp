@@ -68,8 +68,6 @@ struct pool {
     std::shared_ptr<const core::welcome> welcome;
     /// Its sessions ask for numbers from sequences in a later transaction than they take them.
     std::atomic<bool> keeps_numbers{false};
-    /// Counts, up to a bound, the DISCARD SEQUENCES that function calls have cost.
-    std::atomic<std::uint32_t> discards_for_calls{0};
     /// When the log may report again that custom setting names cost this pool connections.
     std::atomic<clock::time_point> next_names_report{};
     /// Of the links that a session without one would get; see server_link. Unknown: it would get a

@@ -135,7 +135,9 @@ public:
     session_key last_holder{};
     /// currval() and lastval() may tell numbers that others have taken from sequences.
     bool has_foreign_numbers = false;
-    bool has_taken_numbers = false;  ///< Its session has, since it got this link.
+    bool has_taken_numbers = false;     ///< Its session has, since it got this link.
+    std::uint16_t numbers_version = 0;  ///< Its session's, when that last obtained values here.
+    clock::time_point previous_holder_left{};
     /// It has what outlives DISCARD ALL, such as dblink connections: nobody else may get it.
     bool is_for_one = false;
     /// A login event trigger may have run on it. No reset leads back to what the trigger has left,

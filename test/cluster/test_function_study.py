@@ -196,6 +196,14 @@ def test_a_function_that_the_transaction_has_changed_is_another(cluster):
         assert client.query(read).one == "7MB"
 
 
+def test_lastval_works_after_other_sessions_have_never_asked_for_it(cluster):
+    with sharing(cluster) as gate, gate.wire() as first, gate.wire() as second, gate.wire() as third:
+        wait_until_trusted(cluster, first, "SELECT writing(1)")
+        for client in (first, second) * 50 + (third,):
+            assert not client.query("SELECT writing(1)").error
+        assert not third.query("SELECT lastval()").error
+
+
 def test_numbers_of_studied_functions_stay_with_their_session(cluster):
     with sharing(cluster) as gate, gate.wire() as first, gate.wire() as second:
         wait_until_trusted(cluster, first, "SELECT writing(1)")

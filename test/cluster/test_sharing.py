@@ -469,6 +469,18 @@ def test_numbers_that_a_function_has_taken(cluster):
             ask("COMMIT")
 
 
+def test_lastval_is_not_an_earlier_value_from_another_connection(cluster):
+    with Gate(cluster, pool_mode="transaction", num_init_children=3, weights=(1, 0), worker_threads=1) as gate, \
+            gate.wire() as first, gate.wire() as second:
+        for client, text in ((first, "SELECT nextval('s')"), (first, "BEGIN"), (second, "BEGIN"),
+                             (first, "SELECT nextval('s')"), (first, "COMMIT"), (second, "COMMIT")):
+            client.query(text)
+        latest = first.query("SELECT nextval('s')").one  # on the connection that was released last
+        second.query("BEGIN")
+        answer = first.query("SELECT lastval()")
+        assert answer.error["C"] == "55000" if answer.error else answer.one == latest
+
+
 def interleaved(cluster, steps, **settings):
     """What two sessions over one link answer to these (client, text) in turn;
     the same of a server with one for each."""

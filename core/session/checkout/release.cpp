@@ -193,6 +193,7 @@ void release_links(connection_parts session)
     const bool are_plans_private = std::exchange(session.doubts().of_literals, false);
     for (auto& link : lease.links) {
         link->last_holder = session.client().identity();
+        link->returned_at = session.home().loop.now();
         link->has_private_plans |= are_plans_private;
         if (!link->watches_catalog()) [[unlikely]]
             link->watch_catalog(session.client().catalog());

@@ -6,6 +6,7 @@
 #include "core/session/parts/internal_messages.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 namespace pgtorii::core {
@@ -44,20 +45,20 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
 }
 
 /// Returns true if nobody is expected to ask for the values that a function call obtains. They may
-/// then stay among those of other sessions, and are discarded with them if somebody does ask.
+/// then stay among those of other sessions, and are discarded with them if somebody does ask. That
+/// is limited to sessions that keep alternating with others, whose values are often gone anyway.
 bool are_values_unwanted(pin_parts session, const server_link& link)
 {
-    constexpr std::uint32_t evidence_count = 50;
-    auto& pool = *session.client().pool;
+    constexpr std::chrono::milliseconds recently{100};
+    const auto& pool = *session.client().pool;
     const auto& work = session.work();
     const bool is_alone = session.transaction().status() == 'I' && work.way.has_end &&
                           (work.items.empty() || !work.way.is_pipeline);
     if (!is_alone || !link.has_foreign_numbers || pool.keeps_numbers ||
         session.pinning().is_pinned())
         return false;
-    if (pool.discards_for_calls >= evidence_count) return true;
-    ++pool.discards_for_calls;
-    return false;
+    return session.home().loop.now() - link.previous_holder_left < recently &&
+           session.lease().count_discard_for_call();
 }
 
 }  // namespace

@@ -183,6 +183,8 @@ public:
     bool keeps_numbers() const { return number_keeping_ > 0 && client_.pool->keeps_numbers; }
     bool has_left_numbers() const { return has_left_numbers_; }
     void note_numbers_missed();
+    /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
+    bool count_discard_for_call();
     /// Logs, at a bounded rate, that custom setting names of other sessions cost a connection.
     void log_foreign_names() const;
     void forget_numbers();
@@ -239,6 +241,8 @@ private:
     bool has_extra_turn_ = false;      // for the login only
     bool has_left_numbers_ = false;    // sequence values are on a released connection
     std::uint8_t number_keeping_ = 0;  // further releases that reserve the connections
+    std::uint8_t discards_for_calls_ = 0;
+    std::uint16_t numbers_version_ = 0;  // changes when released values replace earlier ones
 };
 
 }  // namespace pgtorii::core

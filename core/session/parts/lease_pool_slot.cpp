@@ -82,9 +82,12 @@ void lease::note_taken_over(server_link& link)
     link.note_sharer(client_.began);
     bool needs_reset = link.notice_catalog_change();
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
+        link.previous_holder_left = link.returned_at;
         link.has_foreign_numbers = true;
         link.has_foreign_plans |= link.has_private_plans || link.folds_settings();
         needs_reset |= std::exchange(link.may_hide_settings, false);
+    } else if (link.last_holder == client_.identity() && link.numbers_version != numbers_version_) {
+        link.has_foreign_numbers = true;  // the session has obtained later values elsewhere
     }
     if (needs_reset) [[unlikely]]
         link.settings = session_settings::with_unknown(link.settings);

@@ -21,6 +21,14 @@ void lease::note_numbers_missed()
                             client_.user(), client_.database()));
 }
 
+bool lease::count_discard_for_call()
+{
+    constexpr std::uint8_t many = 8;
+    if (discards_for_calls_ == many) return true;
+    ++discards_for_calls_;
+    return false;
+}
+
 /// The links go. For whom they are kept, since a program that asks for its numbers does so soon:
 /// this session, or nobody.
 session_key lease::keeper_of_numbers()
@@ -30,6 +38,7 @@ session_key lease::keeper_of_numbers()
     for (const auto& link : links) {
         if (!std::exchange(link->has_taken_numbers, false)) continue;
         has_left_numbers_ = true;
+        link->numbers_version = ++numbers_version_;
         number_keeping_ = keeping_count;
     }
     return keeps_numbers() ? client_.identity() : session_key{};
