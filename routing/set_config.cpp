@@ -244,6 +244,19 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
     return all;
 }
 
+std::vector<std::string> bound_custom_names(std::span<const set_config_call> calls,
+                                            std::span<const bound_value> parameters)
+{
+    std::vector<std::string> names;
+    for (const auto& call : calls) {
+        if (call.name.what != argument_kind::parameter) continue;
+        auto name = lower_case(
+            value_of_argument(call.name, parameters).value_or(bound_value{}).bytes.value_or(""));
+        if (name.find('.') != std::string::npos) names.push_back(std::move(name));
+    }
+    return names;
+}
+
 std::string as_lasting(std::string_view set)
 {
     if (set.empty()) return {};

@@ -30,6 +30,10 @@ bool is_local(const set_config_call& call, std::span<const bound_value> paramete
 std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
                                        std::span<const bound_value> parameters = {});
 
+/// Returns the custom settings that the calls name by parameters, in lower case.
+std::vector<std::string> bound_custom_names(std::span<const set_config_call> calls,
+                                            std::span<const bound_value> parameters);
+
 /// Returns a statement of `assignment::sql` or a SET LOCAL in the form that outlasts a transaction.
 std::string as_lasting(std::string_view set);
 

@@ -84,8 +84,9 @@ public:
     std::uint64_t settings_version = 0;
     static constexpr std::uint64_t unknown_version = ~std::uint64_t{0};
     session_settings::link_settings_ptr settings;  ///< As last brought here, whoever it was.
-    core::custom_names custom_names;  ///< That the server knows, until the connection ends.
-    core::custom_names names_before;  ///< The unit at hand.
+    core::custom_names custom_names;       ///< That the server knows, until the connection ends.
+    core::custom_names names_before;       ///< The unit at hand.
+    core::custom_names unconfirmed_names;  ///< That the session may have defined: confirm_names().
     /// Of users, which may have told it more, and set more, since it was last asked.
     bool has_run_code = false;
     /// Why it may have state that no record holds, until its server is asked.

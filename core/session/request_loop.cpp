@@ -4,6 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/checkout.hpp"
 #include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/routing_waits.hpp"
@@ -188,6 +189,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
     auto& client = session.client;
     is_over = session.lease.has_news() && !handle_idle_events(session);
     if (is_over) return {};
+    if (session.doubts.of_names && !session.transaction.is_open() && !client.is_over()) [[unlikely]]
+        return confirm_names(session);
     if (session.lease.listener()) [[unlikely]] {
         is_over = !deliver_notifications(client, session.lease);
         if (is_over) return {};

@@ -151,6 +151,18 @@ void custom_names::doubt(const custom_names& before, const custom_names& confirm
     names_ = std::make_shared<const list>(std::move(now));
 }
 
+std::vector<std::string_view> custom_names::known() const
+{
+    std::vector<std::string_view> found;
+    std::ranges::copy_if(names(), std::back_inserter(found), is_plain);
+    return found;
+}
+
+bool custom_names::has_unknown() const
+{
+    return !std::ranges::all_of(names(), is_plain);
+}
+
 bool custom_names::are_within(const custom_names& others) const
 {
     return names_ == others.names_ || std::ranges::includes(others.names(), names());

@@ -33,6 +33,11 @@ public:
     bool are_within(const custom_names& others) const;
     /// Makes a server hear of those that it lacks of `wanted`; empty: there are none.
     std::string statement_for(const custom_names& wanted) const;
+    /// Returns the names that SQL can ask for.
+    std::vector<std::string_view> known() const;
+    /// Returns true if a name is not known, and so belongs to one session.
+    bool has_unknown() const;
+    bool is_empty() const { return !names_; }
     /// Quick for copies.
     bool operator==(const custom_names& other) const
     {

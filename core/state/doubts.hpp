@@ -19,6 +19,8 @@ struct doubts {
     bool of_namespace = false;
     /// A link may be in doubt.
     bool of_links = false;
+    /// A link may have unconfirmed names of custom settings.
+    bool of_names = false;
     /// The transaction has run unknown code, which may run again as it ends: deferred triggers,
     /// cursors WITH HOLD.
     bool of_end = false;

@@ -37,6 +37,9 @@ struct prepared_statement {
     routing::query_facts_ptr facts;
     /// In the copy that a portal holds: what set_config() assigns with the bound parameters.
     std::vector<routing::assignment> bound_assignments;
+    /// If that is not certain: the custom settings that the parameters name.
+    std::vector<std::string> bound_names;
+    bool has_bound_settings() const { return !bound_assignments.empty() || !bound_names.empty(); }
     /// Requires `facts`.
     std::span<const routing::assignment> assignments() const
     {

@@ -13,7 +13,7 @@ import wire
 
 BOOL, TEXT, VARCHAR = 16, 25, 1043
 CLAIMS = ("jwt.claims.sub", "jwt.claims.team", "request.path")
-READ_CLAIMS = "SELECT " + ", ".join(f"nullif(current_setting('{name}', true), '')" for name in CLAIMS)
+READ_CLAIMS = "SELECT " + ", ".join(f"current_setting('{name}', true)" for name in CLAIMS)
 BOOLEAN_TEXTS = {True: ("true", "true", "t", "on", "1", "yes", " TRUE ", "tr"),
                  False: ("false", "false", "f", "off", "0", "no", " FALSE ", "of")}
 

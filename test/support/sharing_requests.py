@@ -7,8 +7,10 @@ import wire
 from application_forms import Call, Statement
 
 SETTINGS = {"role": ("weak", "weak", "none", None), "search_path": ("two", "one, two", '"two",one', "two", "", None),
-            "work_mem": ("7MB", "9MB", None), "TimeZone": ("Asia/Tokyo", "UTC")}
+            "work_mem": ("7MB", "9MB", None), "TimeZone": ("Asia/Tokyo", "UTC"), "own.setting": ("mine", "", None),
+            "DateStyle": ("DMY", "SQL", "ISO, MDY", "German", None)}
 READS = (*[f"{forms.READ_CLAIMS} FROM place"] * 2, f"{forms.READ_CLAIMS} FROM two.place FOR SHARE",
+         f"SELECT current_setting('{forms.CLAIMS[0]}') FROM place",
          "SELECT name, current_user, current_setting('search_path'), current_setting('work_mem') FROM place")
 
 

@@ -30,14 +30,16 @@ prepared_ptr bind_settings(const prepared_statement& statement, std::span<const 
     const auto& calls = facts.first().set_config_calls;
     std::vector<routing::assignment> assignments;
     if (facts.if_assigned && can_quote) assignments = routing::assignments_of(calls, values);
-    const auto is_local = [&values](const auto& call) { return routing::is_local(call, values); };
-    if (assignments.empty() && !(facts.if_local && std::ranges::all_of(calls, is_local)))
-        return nullptr;
-
     auto bound = std::make_shared<prepared_statement>(statement);
-    bound->facts = assignments.empty() ? facts.if_local : facts.if_assigned;
-    bound->bound_assignments = std::move(assignments);
-    return bound;
+    if (!assignments.empty()) {
+        bound->facts = facts.if_assigned;
+        bound->bound_assignments = std::move(assignments);
+        return bound;
+    }
+    const auto is_local = [&values](const auto& call) { return routing::is_local(call, values); };
+    if (facts.if_local && std::ranges::all_of(calls, is_local)) bound->facts = facts.if_local;
+    bound->bound_names = routing::bound_custom_names(calls, values);
+    return bound->facts == statement.facts && bound->bound_names.empty() ? nullptr : bound;
 }
 
 }  // namespace pgtorii::core

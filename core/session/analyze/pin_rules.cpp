@@ -203,7 +203,11 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
 {
     for_each_part(session.record(), session.work(), facts,
                   [&](const routing::statement_facts& each) {
-                      note_custom_names(session, link, each);
+                      if (each.told_settings.empty())
+                          note_custom_names(session, link, each);
+                      else
+                          session.doubts().of_names |=
+                              link.unconfirmed_names.add(each, session.client().identity());
                       session.doubts().of_literals |= may_change_literals(session.record(), each);
                       link.has_written_rows |= routing::writes_rows(each);
                       if (session.pinning().is_pinned() && may_end_pin(each))
@@ -212,9 +216,12 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
                   });
 }
 
-void note_assignments(pin_parts session, server_link& link,
-                      std::span<const routing::assignment> assignments)
+void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& run)
 {
+    // The text has no such names, so note_names_told() has already asked for a confirmation.
+    for (const auto& name : run.bound_names)
+        link.unconfirmed_names.add(name, session.client().identity());
+    const std::span<const routing::assignment> assignments = run.bound_assignments;
     note_custom_names(session, link, assignments);
     session.doubts().of_literals |=
         std::ranges::any_of(assignments, is_of_texts, &routing::assignment::name);

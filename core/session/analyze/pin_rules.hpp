@@ -27,8 +27,7 @@ void note_verdict(pin_parts session, server_link& link, const routing::verdict& 
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts);
 /// The same for the assignments of set_config() whose arguments are parameters.
-void note_assignments(pin_parts session, server_link& link,
-                      std::span<const routing::assignment> assignments);
+void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& run);
 
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait for check_catalog().

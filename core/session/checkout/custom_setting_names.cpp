@@ -3,6 +3,8 @@
 #include "core/session/replies/internal_query.hpp"
 
 #include <algorithm>
+#include <string>
+#include <string_view>
 #include <utility>
 
 namespace pgtorii::core {
@@ -52,12 +54,43 @@ bool needs_portal_of_before(const unit_at_work& work)
     return first != items.end() && first->type != 'B' && first->statement;
 }
 
+void add_defined(replay_parts session, server_link& link, std::string_view name)
+{
+    session.record().custom_names.add(name, session.client().identity());
+    link.custom_names.add(name, session.client().identity());
+}
+
+task<> confirm_names_on(replay_parts session, server_link& link)
+{
+    const auto candidates = std::exchange(link.unconfirmed_names, {});
+    if (candidates.are_within(link.custom_names) &&
+        candidates.are_within(session.record().custom_names))
+        co_return;
+    if (candidates.has_unknown()) add_defined(session, link, {});
+    const auto names = candidates.known();
+    if (names.empty()) co_return;
+
+    std::string sql;
+    for (const auto name : names) {
+        sql.append(sql.empty() ? "SELECT pg_catalog.concat(" : ", ");
+        sql.append("pg_catalog.current_setting('").append(name).append("', true) IS NOT NULL");
+    }
+    sql += ')';
+    const auto& answer = session.work().own.value;  // t or f for each name
+    if (!co_await run_internal(session, link, sql) || answer.size() != names.size())
+        co_return add_defined(session, link, {});
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        if (answer[i] == 't') add_defined(session, link, names[i]);
+    }
+}
+
 }  // namespace
 
 bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
-    if (has_begun && leaves_portal(work)) return false;
+    // Without the catalog's facts, set_config() pins the transaction to its connection.
+    if (has_begun && (work.question || leaves_portal(work))) return false;
     const auto is_blind = [has_begun](const routing::query_facts_ptr& facts) {
         return facts && is_blind_to_custom_names(*facts, has_begun);
     };
@@ -135,21 +168,26 @@ task<const custom_settings::known*> ask_custom_settings(query_parts session, ser
                                               session.work().own.value);
 }
 
+task<bool> confirm_names(check_parts session)
+{
+    session.doubts().of_names = false;
+    for (std::size_t i = 0; i < session.lease().links.size(); ++i)
+        co_await confirm_names_on(session, *session.lease().links[i]);
+    co_return true;
+}
+
 task<> learn_names(replay_parts session, server_link& link)
 {
+    if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
     const bool has_run_code = std::exchange(link.has_run_code, false);
     if (!std::exchange(link.has_written_rows, false) && !has_run_code) co_return;
     const auto* const known = co_await ask_custom_settings(session, link);
     const std::string question = known ? known->names_sql : "";
-    const auto add = [&](std::string_view name) {
-        session.record().custom_names.add(name, session.client().identity());
-        link.custom_names.add(name, session.client().identity());
-    };
-    if (!known || known->may_be_any) add({});
+    if (!known || known->may_be_any) add_defined(session, link, {});
     if (question.empty() || !co_await run_internal(session, link, question)) co_return;
     for (std::string_view rest = session.work().own.value; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
-        add(name);
+        add_defined(session, link, name);
         rest.remove_prefix(std::min(name.size() + 1, rest.size()));
     }
 }

@@ -27,6 +27,9 @@ runtime::task<> replay_names(replay_parts session, server_link& link);
 /// valid until the next wait.
 runtime::task<const custom_settings::known*> ask_custom_settings(query_parts session,
                                                                  server_link& link);
+/// Asks which names a computed set_config() has defined: it may have failed, or not run at all.
+/// Requires that no transaction is open. Returns true, as work between requests does.
+runtime::task<bool> confirm_names(check_parts session);
 /// Finds the names that user code may have defined on a server, unseen in the client's texts.
 runtime::task<> learn_names(replay_parts session, server_link& link);
 

@@ -52,7 +52,8 @@ bool may_share(inspect_parts session)
 bool may_share(const server_link& link)
 {
     return link.is_at_rest() && !link.is_spoiled && !link.is_lost && !link.in_shared_transaction &&
-           !link.transport.is_readable() && !link.is_message_cut;
+           !link.transport.is_readable() && !link.is_message_cut &&
+           link.unconfirmed_names.is_empty();
 }
 
 /// Reads a link that the client has left in the middle of something, until it owes nothing.

@@ -135,7 +135,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
                                 facts.kind == statement_kind::execute;
     if (may_tell_names) {
         for_each_part(record, work, facts, [&](const auto& each) {
-            record.custom_names.add(each, session.client().identity());
+            if (each.told_settings.empty())  // else see confirm_names()
+                record.custom_names.add(each, session.client().identity());
         });
     }
     record.tracker.completed(facts, tag);

@@ -177,8 +177,8 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
         count_statements(session.cluster(), link, *item.statement->facts);
         note_sent(session, link, item.statement->facts, item.statement->is_sql);
-        if (!item.statement->bound_assignments.empty())
-            note_assignments(session, link, item.statement->bound_assignments);
+        if (item.statement->has_bound_settings())
+            note_bound_settings(session, link, *item.statement);
         log_node_statement(session.client(), work, link, prefix_of('E'), item.statement->text);
     } else {
         session.record().tracker.sent_unknown();

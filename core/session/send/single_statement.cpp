@@ -54,7 +54,7 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     ledger.expect(expected_kind::sync);
     session.cluster().counters.count(link.node(), statement.facts->first().stats_class);
     note_sent(session, link, run->facts);
-    if (!run->bound_assignments.empty()) note_assignments(session, link, run->bound_assignments);
+    if (run->has_bound_settings()) note_bound_settings(session, link, *run);
     if (is_named_anew) {
         link.is_corked = true;  // one call for all of it
         write_renamed(session.home(), link, first, bytes.first(first.total));
