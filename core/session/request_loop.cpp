@@ -39,7 +39,7 @@ task<bool> serve_request(session_state& session, unit what)
     request_result result;
     auto& route = result.route;
     client.begin_request();
-    work.pause_limit.reset();
+    if (!session.transaction.is_deferred) work.deferral_limit.reset();
     if (must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));
 
@@ -170,8 +170,9 @@ task<bool> go_idle(session_state& session, bool& is_over)
     // idle.
     if (session.doubts.of_links && has_standby_to_check(session.transaction, session.lease))
         return check_standbys(session);
-    if (session.transaction.is_deferred && has_paused(client, session.transaction, *session.work))
-        return begin_after_pause(session);
+    if (session.transaction.is_deferred &&
+        has_deferral_expired(client, session.transaction, *session.work))
+        return begin_between_requests(session);
     session.idle_time.begin(session.transaction.is_open());
     client.note_activity(session.transaction.status() == 'I'
                              ? session_activity::idle

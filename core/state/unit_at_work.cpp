@@ -88,7 +88,7 @@ void unit_at_work::clear()
     lost_error = nullptr;
     drained_bytes = 0;
     transaction_began = {};
-    pause_limit.reset();
+    deferral_limit.reset();
 }
 
 std::string_view unit_at_work::running_statement() const

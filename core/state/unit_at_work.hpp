@@ -169,8 +169,8 @@ struct unit_at_work {
     unit_names names;
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
 
-    clock::time_point transaction_began{};         ///< While there is one.
-    std::optional<runtime::deadline> pause_limit;  ///< While a deferred transaction is idle.
+    clock::time_point transaction_began{};            ///< While there is one.
+    std::optional<runtime::deadline> deferral_limit;  ///< Of a deferred BEGIN or state check.
     /// For the query cache: the versions of the catalog and of the roles before the transaction.
     std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
     /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.

@@ -155,6 +155,30 @@ def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
         harness.wait_until(lambda: ask(reader, READ) and is_shown(), "the primary shows a busy transaction")
 
 
+def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
+    """idle_session_timeout would otherwise close the primary's connection."""
+    def count_open() -> int:
+        return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'")
+
+    def story(stage: Stage, rest: tuple[str, ...], written: str) -> None:
+        stage.define(TABLE)
+        client = stage.client(user="member")
+        open_deferred(client)
+        cluster.servers[1].freeze()
+        try:
+            client.send(*map(wire.query, (READ, *rest)))
+            harness.wait_until(count_open, "the primary shows the transaction", seconds=20)
+        finally:
+            cluster.servers[1].thaw()
+        for request in (READ, *rest):
+            assert bool(client.answer().error) == ("/ 0" in request), request
+        assert count_open() == 0
+        assert stage.truth("SELECT concat(max(v)) FROM t") == written
+
+    play(cluster, story, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
+                                    "rollback": ((WRITE, "ROLLBACK"), ""), "error": (("SELECT 1 / 0", "COMMIT"), "")})
+
+
 def test_no_statement_runs_if_its_begin_fails(cluster):
     class Spoiler(Relay):
         def altered(self, data: bytes) -> bytes:
@@ -210,6 +234,17 @@ def test_transactions_pass_a_switchover_and_begin_on_the_next_primary_after_a_fa
             with client:
                 run(client, "COMMIT")
         assert servers[2].one("SELECT count(*) FROM t WHERE v = 'moved'") == 3
+
+
+def test_unknown_code_is_not_repeated_on_the_next_primary():
+    with scenario() as (servers, gate), gate.wire() as client:
+        servers[0].run("DROP TABLE IF EXISTS t;" + TABLE + """CREATE OR REPLACE FUNCTION slow() RETURNS void
+            LANGUAGE plpgsql AS $$ BEGIN EXECUTE 'SELECT pg_' || 'sleep(20)'; END $$""")
+        run(client, *WARM_UP)
+        send_with_begin(client, wire.query("SELECT slow()"))
+        harness.wait_until(lambda: servers[0].count_backends("wait_event = 'PgSleep'"), "the function runs")
+        servers[0].stop(signal.SIGQUIT)
+        assert client.answer().error["C"] == "40001"
 
 
 def test_a_bind_reports_the_loss_of_its_transaction():

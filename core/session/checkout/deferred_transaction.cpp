@@ -2,6 +2,7 @@
 
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 
 #include <algorithm>
@@ -11,27 +12,43 @@ namespace pgtorii::core {
 
 using runtime::task;
 
+bool has_begin(const server_link& primary)
+{
+    return primary.status != 'I' || !primary.ledger.is_idle();
+}
+
 bool is_only_begun(const session_record& record, const transaction& transaction, const lease& lease)
 {
     return transaction.is_deferred && !transaction.reader_has_queried &&
            !record.settings.has_uncommitted() &&
-           std::ranges::none_of(lease.links,
-                                [](const auto& link) { return link->in_shared_transaction; });
+           std::ranges::none_of(lease.links, [&transaction](const auto& link) {
+               return link->node() == transaction.node() ? has_begin(*link)
+                                                         : link->in_shared_transaction;
+           });
 }
 
-bool has_paused(client& client, const transaction& transaction, unit_at_work& work)
+bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work)
 {
-    if (work.pause_limit) return work.pause_limit->has_passed();
-    // The limit bounds the delay of now() and of the server's timeouts, also for a busy client.
+    if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =
         transaction.reader_has_queried || transaction.expects_standby_only();
-    const std::chrono::milliseconds limit{is_for_standby ? 100 : 10};
+    const std::chrono::milliseconds limit{is_for_standby ? 200 : 10};
     if (client.home.loop.now() - work.transaction_began >= limit) return true;
-    client.home.loop.arm(work.pause_limit.emplace(client.events, event_deferred), limit);
+    client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), limit);
     return false;
 }
 
-task<bool> begin_after_pause(connection_parts session)
+void begin_during_read(connection_parts session)
+{
+    if (!has_deferral_expired(session.client(), session.transaction(), session.work())) return;
+    auto* const primary = session.lease().main_link();
+    if (!primary || has_begin(*primary) || !may_begin_on(session.cluster(), *primary)) return;
+    primary->transaction_settings = 0;
+    send_internal_query(session.home(), *primary,
+                        session.record().tracker.modes().begin_statement(false));
+}
+
+task<bool> begin_between_requests(connection_parts session)
 {
     const int node = session.transaction().node();
     auto* const link = session.lease().main_link();

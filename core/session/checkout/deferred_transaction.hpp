@@ -12,11 +12,18 @@ namespace pgtorii::core {
 bool is_only_begun(const session_record& record, const transaction& transaction,
                    const lease& lease);
 
-/// Times the pause of a client in a deferred transaction. Returns true once it is too long.
-bool has_paused(client& client, const transaction& transaction, unit_at_work& work);
+/// Returns true if begin_during_read() has sent the BEGIN of a deferred transaction.
+bool has_begin(const server_link& primary);
 
-/// Starts the transaction of a client that has paused, so that the primary shows it and applies
-/// its timeouts. Returns true, as work between requests does if the session goes on.
-runtime::task<bool> begin_after_pause(connection_parts session);
+/// Returns true once the transaction is too old to stay deferred; until then, keeps a timer armed.
+/// The limit bounds the delay of now() and of the server's timeouts.
+bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work);
+
+/// Sends BEGIN without waiting if the deferral expires while a standby runs a request, so that
+/// idle_session_timeout does not apply. The transaction's settings follow after the request.
+void begin_during_read(connection_parts session);
+
+/// Ends an expired deferral. Returns true, as work between requests does if the session goes on.
+runtime::task<bool> begin_between_requests(connection_parts session);
 
 }  // namespace pgtorii::core

@@ -175,13 +175,15 @@ bool end_deferred(reply_parts session, const unit& what)
     const auto kind = facts ? facts->first().kind : statement_kind::unparsed;
     if (kind != statement_kind::commit && kind != statement_kind::rollback) return false;
     auto* const primary = session.lease().main_link();
-    if (!primary || facts->first().chain || session.transaction().status() != 'T' ||
-        session.transaction().needs_primary || session.doubts().are_open()) {
+    if (!primary || has_begin(*primary) || facts->first().chain ||
+        session.transaction().status() != 'T' || session.transaction().needs_primary ||
+        session.doubts().are_open()) {
         return false;
     }
     const auto statement = sole_statement_of(session.client(), session.work(), what);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     session.transaction().is_deferred = false;
+    session.work().deferral_limit.reset();
     answer_control(session, *primary, what, *statement,
                    kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
     return true;

@@ -1,5 +1,6 @@
 #include "core/session/relay/relay.hpp"
 
+#include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
@@ -130,6 +131,7 @@ task<> relay(session_state& session, relay_state& state, const unit& what)
             state.now = relay_state::status::done;
             return {};
         }
+        if (session.transaction.is_deferred) begin_during_read(session);
         if (work.now.is_segmented()) return relay_segment(session, state);
         note_waiting(session, link);
     } while (forward_cancel(session.client, session.lease, link));

@@ -9,14 +9,18 @@ namespace pgtorii::core {
 
 using runtime::task;
 
+bool may_begin_on(const cluster_context& cluster, const server_link& link)
+{
+    return link.node() == cluster.view->primary || link.node() == cluster.view->leaving;
+}
+
 task<bool> replay_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
     const bool is_standby = link.node() != session.lease().main_node();
     if (!is_standby && std::exchange(session.transaction().is_deferred, false)) {
-        // A switchover waits for the transaction, but none may begin on a former primary.
-        const auto& view = *session.cluster().view;
-        if (link.node() != view.primary && link.node() != view.leaving) co_return false;
+        if (!link.ledger.is_idle() && !co_await finish_internal(session, link)) co_return false;
+        if (link.status == 'I' && !may_begin_on(session.cluster(), link)) co_return false;
         session.cluster().counters.count(link.node(), routing::statement_class::other);
     }
     const bool begins = link.status == 'I';

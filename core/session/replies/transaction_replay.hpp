@@ -6,6 +6,9 @@
 
 namespace pgtorii::core {
 
+/// A switchover waits for a deferred transaction, but none may begin on a former primary.
+bool may_begin_on(const cluster_context& cluster, const server_link& link);
+
 /// Begins the session's transaction on `link` unless it is open there, and replays the settings
 /// of the transaction that the link lacks. Returns false if the server refuses any of that.
 runtime::task<bool> replay_transaction(replay_parts session, server_link& link);

@@ -7,8 +7,10 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "core/session/send/single_statement.hpp"
+#include "protocol/writer.hpp"
 
 #include <algorithm>
+#include <string_view>
 
 namespace pgtorii::core {
 
@@ -54,10 +56,15 @@ void keep_for_retry(pin_parts session, const server_link& link, const unit& what
 void queue_begin(send_parts session, server_link& link)
 {
     using protocol::expected_kind;
-    auto& out = session.home().replies;
-    out.parse({}, session.record().tracker.modes().begin_statement(false)).bind({}, {}).execute({});
-    link.output.append(out.bytes());
-    out.clear();
+    const auto messages_of = [](std::string_view sql) {
+        return protocol::message_buffer{}.parse({}, sql).bind({}, {}).execute({}).take();
+    };
+    constexpr std::string_view plain_sql = "BEGIN";
+    static const auto plain = messages_of(plain_sql);
+    if (const auto sql = session.record().tracker.modes().begin_statement(false); sql == plain_sql)
+        link.output.append(plain);
+    else
+        link.output.append(messages_of(sql));
     for (const auto kind : {expected_kind::parse, expected_kind::bind, expected_kind::execute})
         link.ledger.expect(kind, begin_tag, true);
     const auto& items = session.work().items;
