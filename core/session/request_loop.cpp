@@ -165,7 +165,10 @@ task<bool> go_idle(session_state& session, bool& is_over)
     is_over =
         is_session_over(session) || session.idle_time.is_too_long(session.transaction.is_open());
     if (is_over) return {};
-    if (session.lease.shares_links() && !try_release(session)) return check_state(session);
+    const bool keeps_links =
+        session.doubts.has_unchecked_ddl && expects_more_ddl(client, session.doubts, *session.work);
+    if (session.lease.shares_links() && !keeps_links && !try_release(session))
+        return check_state(session);
     // Read now what a function may have set on a standby, which could be lost while the client is
     // idle.
     if (session.doubts.of_links && has_standby_to_check(session.transaction, session.lease))
@@ -178,7 +181,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
                              ? session_activity::idle
                              : session_activity::idle_in_transaction);
     if (session.stream.has_begun_unit(client.input.size())) return wait_for_message(session);
-    if (session.transaction.status() == 'I' && session.work->is_done())
+    if (session.transaction.status() == 'I' && !keeps_links && session.work->is_done())
         session.home().rest(session.work);
     return {};
 }

@@ -33,6 +33,11 @@ struct doubts {
     bool of_literals = false;
     /// The session may have temporary objects, which hide permanent ones of the same name.
     bool has_temporary = false;
+    /// DDL has made a state check due, which more DDL and SET need not wait for.
+    bool has_unchecked_ddl = false;
+    /// Counts the session's transactions with DDL, up to `many_ddl`.
+    std::uint8_t ddl_count = 0;
+    static constexpr std::uint8_t many_ddl = 16;
 
     /// The catalog's facts may not describe the session's next statement.
     bool void_facts() const { return of_catalog || of_namespace; }

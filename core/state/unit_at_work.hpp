@@ -178,6 +178,7 @@ struct unit_at_work {
     routing::query_facts_ptr facts;
     /// The first text of the unit that is waiting for the catalog.
     routing::query_facts_ptr question;
+    unsigned lookup_count = 0;  ///< Catalog lookups that the open transaction has waited for.
     /// Of a Query that is passed on as it comes.
     std::optional<routing::statement_scan> long_text;
     /// The beginning of the present Query's text, for those who ask what runs.

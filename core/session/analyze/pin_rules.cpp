@@ -245,6 +245,14 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     doubts.of_end = doubts.of_end && status != 'I';
     if (has_ddl && status == 'I') doubts.of_catalog = false;  // that is known, and costs a stamp
     if (!doubts.void_facts()) return false;
+    // The state check that is due also shows what has become of search_path and the role.
+    doubts.has_unchecked_ddl = (has_ddl || doubts.has_unchecked_ddl) && status == 'I' &&
+                               !doubts.of_catalog && !doubts.has_temporary &&
+                               session.pinning().must_be_asked_about();
+    if (doubts.has_unchecked_ddl) {
+        if (has_ddl && doubts.ddl_count < doubts::many_ddl) ++doubts.ddl_count;
+        return false;
+    }
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
                            !session.client().is_over() && !session.work().own.is_at_work;
     if (can_check)

@@ -55,6 +55,16 @@ bool gains_from_facts(const cluster_context& cluster, const routing::query_facts
            (cluster.cache || text.is_multi() || !text.first().keeps_rows);
 }
 
+/// Returns true for a read-only transaction on the primary that keeps using new names, as pg_dump
+/// does. One state check at its end is cheaper than a lookup for each table.
+bool resembles_dump(analysis_parts session)
+{
+    constexpr unsigned many_lookups = 8;
+    const auto& tracker = session.record().tracker;
+    return session.work().lookup_count >= many_lookups && session.transaction().status() == 'T' &&
+           tracker.is_read_only() && !tracker.traits().transaction_shareable;
+}
+
 verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text, bool is_on_primary,
                    int depth)
 {
@@ -63,10 +73,13 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     const bool has_names = gains_from_facts(session.cluster(), *text);
     const bool asks = has_names && needs_verdicts(session.client(), session.lease());
     const routing::catalog_facts* known = nullptr;
-    if (has_names) known = asks ? find_or_request_facts(session, text) : facts_of(session, text);
+    const bool do_hold =
+        has_names && do_facts_hold(session.record(), session.doubts(), *text, is_on_primary);
+    if (has_names)
+        known = asks && do_hold && !resembles_dump(session) ? find_or_request_facts(session, text)
+                                                            : facts_of(session, text);
     const bool wants_study = asks && known && routing::runs_code(*known) && !known->code_is_clean;
-    if (known && !do_facts_hold(session.record(), session.doubts(), *text, is_on_primary))
-        known = nullptr;
+    if (!do_hold) known = nullptr;
 
     routing::verdict_by_name by_name;
     if (text->names_statements || text->is_multi() ||
@@ -135,7 +148,7 @@ bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
            gains_from_facts(session.cluster(), *text) && !tells_numbers &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
            do_facts_hold(session.record(), session.doubts(), *text, true) &&
-           !facts_of(session, text);
+           !facts_of(session, text) && !resembles_dump(session);
 }
 
 runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
@@ -157,7 +170,8 @@ verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text
     auto found = verdict_at(session, text, is_on_primary, 0);
     // The server refuses writes, and a query can't change that any more.
     const bool is_refused = session.record().tracker.is_read_only() && text && !text->is_multi() &&
-                            text->first().kind == statement_kind::select;
+                            (text->first().kind == statement_kind::select ||
+                             text->first().kind == statement_kind::copy_to);
     if (is_refused) {
         found.writes = routing::extent::nothing;
         found.catalog = routing::catalog_effect::none;

@@ -5,6 +5,8 @@
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
 
+#include <utility>
+
 namespace pgtorii::core {
 
 using runtime::task;
@@ -19,8 +21,13 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     const auto replay_until = start + client.settings->causal_reads_timeout;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         if (must_check_state(session, route)) {
-            co_await check_state_for_request(session, route);
+            if (std::exchange(session.doubts().has_unchecked_ddl, false) &&
+                is_state_check_due(session))
+                co_await check_session_state(session);
+            else
+                co_await check_state_for_request(session, route);
         } else if (work.question) {
+            ++work.lookup_count;
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
         } else {
             co_await session.causal().wait_for_sample(work.way.reader_node, replay_until);

@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -271,11 +272,21 @@ bool is_state_check_due(inspect_parts session)
            });
 }
 
+bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work)
+{
+    if (doubts.ddl_count < doubts::many_ddl) return false;
+    constexpr std::chrono::milliseconds pause{20};
+    if (!work.deferral_limit)
+        client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), pause);
+    return !work.deferral_limit->has_passed();
+}
+
 task<> check_session_state(check_parts session)
 {
     auto& lease = session.lease();
     auto& record = session.record();
     session.pinning().note_asked();
+    session.doubts().has_unchecked_ddl = false;
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
     auto worst = finding::nothing;

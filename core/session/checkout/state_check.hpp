@@ -11,6 +11,10 @@ namespace pgtorii::core {
 
 /// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(inspect_parts session);
+/// Returns true for a moment after DDL, if the session has run much of it: a restore or a migration
+/// then needs one state check for a whole series of statements. Requires unchecked DDL; arms a
+/// timer.
+bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(check_parts session);
 /// Adds settings found on a standby to the record. Ends the session if the check fails, because it

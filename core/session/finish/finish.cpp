@@ -90,7 +90,10 @@ void count_query(const client& client, const transaction& transaction, unit_at_w
     const auto now = client.home.loop.now();
     figures.queries.add();
     figures.query_time.add(microseconds_of(now - began));
-    if (!was_in_transaction) work.transaction_began = began;
+    if (!was_in_transaction) {
+        work.transaction_began = began;
+        work.lookup_count = 0;
+    }
     if (transaction.status() != 'I') return;
     figures.transactions.add();
     figures.transaction_time.add(microseconds_of(now - work.transaction_began));

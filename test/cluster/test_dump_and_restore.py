@@ -1,0 +1,82 @@
+"""Dumps, restores and migrations need few checks and lookups, and those that are left out hide nothing."""
+
+import re
+
+import stage as stages
+import wire
+from stage import (CACHED, CACHED_TRANSACTIONS, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
+                   state_is_its_own, tenants_keep_apart, write_is_seen)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+TABLES = [f"CREATE TABLE IF NOT EXISTS public.d{number}(v int)" for number in range(40)]
+COPIES = [f"COPY public.d{number} TO STDOUT" for number in range(len(TABLES))]
+SNAPSHOT = ("BEGIN", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+
+
+def on_ddl(action: str) -> str:
+    """An event trigger that acts when a table is created whose name starts with `for_`. The rest is `tenant`."""
+    return f"""CREATE FUNCTION acts() RETURNS event_trigger LANGUAGE plpgsql AS $$
+        DECLARE tenant text := substring(current_query() FROM 'for_(\\w+)');
+        BEGIN IF tenant IS NOT NULL THEN PERFORM {action}; END IF; END $$;
+        CREATE EVENT TRIGGER acts ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION acts();"""
+
+
+def count_server_statements(stage: Stage, requests: list[str]) -> int:
+    """Sends the requests without a pause, and counts what the primary logs for their user."""
+    stage.define("ALTER ROLE member SET log_statement = 'all'")
+    stage.callback(stage.define, "ALTER ROLE member RESET log_statement")
+    client = stage.client(user="member")
+    log = stage.cluster.primary.log
+    mark = log.mark()
+    client.send(*map(wire.query, requests))
+    assert not any(client.answer().error for _ in requests)
+    return len(re.findall("LOG:  (statement|execute)", log.since(mark)))
+
+
+def test_a_series_costs_few_statements(cluster):
+    def story(stage: Stage, requests: list[str]) -> None:
+        stage.define(";".join(TABLES))
+        count = count_server_statements(stage, requests)
+        assert len(requests) <= count < 2 * len(requests), count
+
+    play(cluster, story, CACHED_TRANSACTIONS, {"restore": (TABLES * 2,), "dump": ([*SNAPSHOT, *COPIES, "COMMIT"],)})
+
+
+def test_a_search_path_that_ddl_has_set_stays_with_its_session(cluster):
+    trigger, entering = on_ddl("set_config('search_path', tenant, false)"), "CREATE TABLE public.for_TENANT()"
+    play(cluster, tenants_keep_apart, DIRECT | TRANSACTIONS | CACHED_TRANSACTIONS, {
+        "alone": (trigger, entering),
+        "in a series": (trigger, *TABLES[:20], entering, TABLES[0], "SET work_mem = '5MB'")})
+
+
+def test_a_role_that_ddl_has_set_stays_with_its_session(cluster):
+    play(cluster, state_is_its_own, DIRECT | CACHED_TRANSACTIONS, {"role": (
+        on_ddl("set_config('role', tenant, false)"), "CREATE TABLE for_seller()", "SELECT current_user", "seller",
+        "member")})
+
+
+def test_others_see_each_step_of_a_series_and_get_its_connection(cluster):
+    def story(stage: Stage) -> None:
+        writer, reader = stage.client(), stage.client()
+        run(writer, *TABLES[:20])
+        for turn in range(3):
+            run(writer, f"CREATE OR REPLACE VIEW t AS SELECT {turn} AS v")
+            expect(reader, READ, str(turn))
+            stage.caches(reader, READ)
+
+    play(cluster, story, CACHED_TRANSACTIONS, num_init_children=1)
+
+
+def test_a_write_invalidates_results_when_read_only_has_ended(cluster):
+    function = "CREATE FUNCTION adds() RETURNS void LANGUAGE sql AS 'UPDATE t SET v = v + 1';"
+    read_only = "SET TRANSACTION READ ONLY"
+    starts = {"released": ("BEGIN", "SAVEPOINT s", read_only, "RELEASE s"),
+              "rolled back": ("BEGIN", "SAVEPOINT s", read_only, "ROLLBACK TO s"),
+              "changed": ("BEGIN", read_only, "SET TRANSACTION READ WRITE"),
+              "set": ("BEGIN", read_only, "SET transaction_read_only = off"),
+              "begun again": ("BEGIN", read_only, "BEGIN READ WRITE"),
+              "outside a transaction": (read_only, "BEGIN")}
+    play(cluster, write_is_seen, CACHED,
+         variants={name: (function, *start, "SELECT adds()", "COMMIT") for name, start in starts.items()})
