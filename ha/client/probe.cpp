@@ -235,6 +235,8 @@ void probe::take_position(std::span<const reply_column> row)
 {
     auto& facts = result_.facts;
     facts.lsn = lsn_from(row[0].text).value_or(0);
+    // The first request for WAL shows that pg_wal is replayed, but only for a position read later.
+    if (facts.in_recovery) facts.lsn = std::max(facts.lsn, lsn_from(row[2].text).value_or(0));
     // What came from an archive was never received.
     facts.received_lsn = std::max(facts.lsn, lsn_from(row[1].text).value_or(0));
     facts.may_have_more_wal = facts.in_recovery && row[1].is_null;
@@ -250,10 +252,12 @@ void probe::take_activity(std::span<const reply_column> row)
 {
     auto& facts = result_.facts;
     const auto event = row[0].text;
+    // restore_command is tried before pg_wal, which may hold the segment since before a restart.
+    const bool is_restoring = event == "RestoreCommand";
     if (event.starts_with("RecoveryWal") || event == "RecoveryRetrieveRetryInterval" ||
-        event == "RestoreCommand")
+        (is_restoring && !facts.may_have_more_wal))
         facts.replay = replay_activity::waits_for_wal;
-    else if (!row[0].is_null && facts.replay == replay_activity::unknown)
+    else if (!row[0].is_null && !is_restoring && facts.replay == replay_activity::unknown)
         facts.replay = replay_activity::busy;
     facts.failover_slot_count = number_from<int>(row[1].text, 10).value_or(0);
 }

@@ -260,8 +260,12 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
         if (is_position_known(*each) || !each->facts.may_have_more_wal) continue;
         return {.reason = fmt::format(
                     "Node {} was restarted, and may have more WAL than it reports: let it finish "
-                    "its replay, without a pause or recovery_min_apply_delay.",
-                    each->id()),
+                    "its replay, without a pause or recovery_min_apply_delay.{}",
+                    each->id(),
+                    each->facts.replay != replay_activity::unknown
+                        ? ""
+                        : " Its restore_command must return, and unless sr_check_user has "
+                          "pg_monitor, it needs a primary_conninfo."),
                 .next_best = each->id()};
     }
     const auto* const old = seen.find(record.primary);

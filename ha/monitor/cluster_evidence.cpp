@@ -79,7 +79,12 @@ void cluster_state::note_progress(record& node, const server_facts& facts)
     const bool is_same_run = node.has_facts && facts.start_time == before.start_time;
     progress.answered_at = node.look.begun;
     progress.answer_ended = now_;
-    if (!is_same_run || facts.lsn != before.lsn) progress.replayed_at = node.look.begun;
+    const bool has_moved = !is_same_run || facts.lsn != before.lsn;
+    if (has_moved) progress.replayed_at = node.look.begun;
+    // A probe reads the wait event after the position, and replay may advance in between. So a wait
+    // vouches only for the position that the next probe reads.
+    progress.is_out_of_wal =
+        !has_moved && (progress.is_out_of_wal || before.replay == replay_activity::waits_for_wal);
     progress.has_received = is_same_run && facts.received_lsn > before.received_lsn;
     progress.keeps_up = is_same_run && facts.lsn > before.lsn && facts.lsn >= before.received_lsn;
     progress.is_steady = facts.receiver_pid == before.receiver_pid || node.is_several;

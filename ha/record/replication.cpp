@@ -8,7 +8,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::uint64_t wal_page_bytes = 8192;
-/// Without pg_monitor, replay that stands still this long counts as finished.
+/// Without pg_monitor, a promotion waits no longer for replay that stands still.
 constexpr std::chrono::seconds standstill_time{1};
 
 bool stands_still(const server_evidence& standby)
@@ -168,11 +168,8 @@ std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evide
 bool is_position_known(const server_evidence& standby)
 {
     if (standby.facts.received_lsn == 0) return false;
-    if (!standby.facts.may_have_more_wal) return true;
-    // The wait event is read after the position, so that the position must be seen twice.
-    const bool is_repeated = standby.progress.answered_at > standby.progress.replayed_at;
-    return stands_still(standby) ||
-           (is_repeated && standby.facts.replay == replay_activity::waits_for_wal);
+    // A standstill proves nothing: a query, restore_command or a slow disk may hold replay up.
+    return !standby.facts.may_have_more_wal || standby.progress.is_out_of_wal;
 }
 
 bool has_replayed_all(const server_evidence& standby)

@@ -31,6 +31,8 @@ struct server_progress {
     bool keeps_up = false;         ///< It has replayed all that it had at the previous answer.
     bool is_steady = false;        ///< The same WAL receiver process ran at both answers.
     bool streamed_to_end = false;  ///< It was streaming when the primary last answered.
+    /// Replay had run out of WAL at an earlier answer, and its position has not moved since.
+    bool is_out_of_wal = false;
 };
 
 /// What the probes show of one server. Evidence decides nothing: see cluster_record.

@@ -23,7 +23,7 @@ struct replication_row {
 
 /// What the startup process of a standby is doing.
 enum class replay_activity : std::uint8_t {
-    unknown,  ///< The user may not see it.
+    unknown,  ///< The user may not see it, or the wait event is ambiguous.
     waits_for_wal,
     busy,    ///< It replays WAL, or a query holds it up.
     paused,  ///< By pg_wal_replay_pause() or recovery_min_apply_delay; a promotion ends both.

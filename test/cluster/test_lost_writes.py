@@ -235,6 +235,86 @@ def test_the_hint_does_not_pass_over_a_standby_that_has_not_replayed_its_wal():
         assert row_count(servers[1]) == 6
 
 
+def cut_power_with_commits_only_on_node_1(servers: list[harness.Server], gate: Operated) -> None:
+    """Node 1 has received six rows, and node 2 one."""
+    gate.write()
+    harness.wait_until(lambda: row_count(servers[2]) == 1, "node 2 has the first row")
+    kill(servers[2])
+    gate.write(5)
+    gate.crash()
+    kill(*servers)
+
+
+def test_replay_that_ends_in_the_middle_of_a_probe_hides_no_wal():
+    with scenario(synchronous="ANY 1 (*)", failover_startup_grace=0, health_check_timeout=60) as (servers, gate):
+        # A probe calls this function after it has read the position, and before it reads the wait event.
+        gate.cluster.run("ALTER FUNCTION pg_control_system RENAME TO real_control_system;"
+                         "CREATE FUNCTION pg_catalog.pg_control_system() RETURNS TABLE (system_identifier bigint)"
+                         " LANGUAGE sql AS 'SELECT pg_advisory_xact_lock_shared(1);"
+                         " SELECT system_identifier FROM real_control_system()'")
+        gate.cluster.run("CHECKPOINT")
+        servers[1].run("CHECKPOINT")  # or the delay would apply to the new function after the restart
+        servers[1].set("recovery_min_apply_delay", "1h")
+        servers[1].set("wal_retrieve_retry_interval", "1h")
+        cut_power_with_commits_only_on_node_1(servers, gate)
+        for server in servers[1:]:
+            server.start()
+        gate.restart()
+        gate.until_blocked("let it finish its replay")
+        with servers[1].session() as holder:
+            holder.run("SELECT pg_advisory_lock(1)")
+            gate.until(lambda: servers[1].count_backends("wait_event = 'advisory'"), "a probe is held up")
+            servers[1].set("recovery_min_apply_delay", "0")
+            gate.until(lambda: holder.one("SELECT wait_event = 'RecoveryRetrieveRetryInterval' FROM pg_stat_activity"
+                                          " WHERE backend_type = 'startup'"), "node 1 waits for WAL")
+        assert gate.until(gate.primary, "a standby is the primary") == 1
+        assert row_count(servers[1]) == 6
+
+
+def check_that_a_slow_restore_command_hides_no_wal(**settings) -> None:
+    with scenario(synchronous="ANY 1 (*)", failover_startup_grace=0, **settings) as (servers, gate):
+        servers[1].pause_replay()
+        # Recovery reads ahead, and must open for connections before it asks for the next segment.
+        servers[0].run("CREATE TABLE filler AS SELECT generate_series(1, 20000)")
+        servers[0].run("SELECT pg_switch_wal()")
+        held = servers[1].directory / servers[0].one("SELECT 'held' || pg_walfile_name(pg_current_wal_insert_lsn())")
+        cut_power_with_commits_only_on_node_1(servers, gate)
+        held.touch()
+        with (servers[1].directory / "postgresql.auto.conf").open("a") as file:
+            file.write("restore_command = 'while [ -e held%f ]; do sleep 0.1; done; false'\n")
+        for server in servers[1:]:
+            server.start()
+        gate.restart()
+        gate.until(lambda: gate.primary() or any(each["outcome"] == "blocked" for each in gate.events()),
+                   "the standbys were compared")
+        assert is_standby(servers[2])
+        gate.until_blocked("let it finish its replay")
+        held.unlink()
+        assert gate.until(gate.primary, "a standby is the primary") == 1
+        assert row_count(servers[1]) == 6
+
+
+def test_a_slow_restore_command_hides_no_wal():
+    check_that_a_slow_restore_command_hides_no_wal()
+
+
+def test_replay_that_stands_still_hides_no_wal_from_a_user_without_rights():
+    check_that_a_slow_restore_command_hides_no_wal(sr_check_user="plain", auto_promote="off", failover_command=PROMOTES)
+
+
+def test_a_restarted_standby_without_primary_conninfo_blocks_no_failover():
+    with scenario(synchronous="ANY 1 (*)", failover_startup_grace=0) as (servers, gate):
+        cut(servers[1])
+        gate.write()
+        gate.crash()
+        kill(*servers)
+        for server in servers[1:]:
+            server.start()
+        gate.restart()
+        gate.until_primary(2)
+        assert "No synchronous commit is lost" in gate.log.since()
+
+
 def test_commits_that_do_not_wait_are_not_called_safe():
     with scenario(1, synchronous="*") as (servers, gate):
         servers[0].set("synchronous_commit", "local")

@@ -169,6 +169,17 @@ TEST_CASE("What servers say is understood")
     CHECK(seen.facts.connection_count_max == 97);
 }
 
+TEST_CASE("Replay that ends between two columns of a probe hides no WAL")
+{
+    auto said = start_of_server();
+    add_answer(said, {{"t"}});
+    add_answer(said, {{"0/3000060", "0/3000000", "0/3000900"}});
+    for (int i = 0; i < 3; ++i) add_answer(said, {});
+    const auto facts = outcome_of(said).facts;
+    CHECK_FALSE(facts.may_have_more_wal);
+    CHECK(facts.received_lsn == 0x300'0900);
+}
+
 TEST_CASE("Only the role must be known")
 {
     auto said = start_of_server();
