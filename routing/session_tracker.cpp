@@ -204,7 +204,7 @@ void session_tracker::completed(const statement_facts& facts, std::string_view t
         default_isolation_ = pending_isolation_ =
             std::max(pending_isolation_, committed_isolation_);
     } else if (facts.kind == sk::execute && unit_.pins) {
-        pin(pin_cause::set_config);
+        pin(pin_cause::prepared_statement);
     }
     set_isolation(facts);
     if (facts.change == setting_change::discard_all) unpin();

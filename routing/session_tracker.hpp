@@ -89,6 +89,7 @@ public:
         none,
         unknown_effects,
         code,
+        prepared_statement,
         set_config,
         temporary_tables,
         custom_setting,
