@@ -169,6 +169,7 @@ struct statement_facts {
     /// CHECKPOINT, or VACUUM, ANALYZE or REINDEX of named tables: only code that those tables run
     /// could change a row.
     bool keeps_rows = false;
+    bool copies_table = false;  ///< COPY TO STDOUT of a table, not of a query.
 
     // Transaction control.
     /// Of BEGIN, SET TRANSACTION, SET SESSION CHARACTERISTICS, and of SET and RESET of

@@ -159,6 +159,7 @@ void statement_reader::classify_copy(const tree_object& node)
         facts_.kind = statement_kind::copy_file;
     } else if (!flag_in(node, "is_from")) {
         facts_.kind = statement_kind::copy_to;
+        facts_.copies_table = !has(node, "query");
         facts_.destination = destination::balanced;
     }
 }

@@ -43,7 +43,7 @@ int major_of(const server_link& link)
 
 bool may_have_login_trigger(const server_link& link)
 {
-    return major_of(link) >= 17;
+    return link.major_version >= 17;
 }
 
 std::string end_point_of(const server_link& link)
@@ -120,6 +120,7 @@ link_login::step link_login::on_message(char type)
         if (const auto told = protocol::read_parameter_status(body)) {
             link_.parameters.emplace_back(told->name, told->value);
             if (told->name == "application_name") link_.application_name = told->value;
+            if (told->name == "server_version") link_.major_version = major_of(link_);
         }
         return step::need_more;
     case 'K':
@@ -160,7 +161,7 @@ link_login::step link_login::on_ready()
         }
         link_.has_login_trigger = true;  // the server does not say that there is none
     }
-    if (const int major = major_of(link_); major > 0 && major < 14 && question_count_ == 0) {
+    if (const int major = link_.major_version; major > 0 && major < 14 && question_count_ == 0) {
         ++question_count_;
         answer_.query(recovery_question);
         return step::answer;

@@ -60,6 +60,7 @@ public:
     std::vector<std::byte> cancel_secret;
     std::vector<std::pair<std::string, std::string>>
         parameters;                        ///< ParameterStatus of its login, in order.
+    int major_version = 0;                 ///< Zero if unknown.
     std::vector<std::byte> login_notices;  ///< For the client whose login it was.
     char status = 'I';                     ///< Of the last ReadyForQuery.
     message_run logged_replies;            ///< As log_backend_messages has told them.

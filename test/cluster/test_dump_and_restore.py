@@ -4,7 +4,7 @@ import re
 
 import stage as stages
 import wire
-from stage import (CACHED, CACHED_TRANSACTIONS, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
                    state_is_its_own, tenants_keep_apart, write_is_seen)
 
 STANDBYS = 1
@@ -67,6 +67,25 @@ def test_others_see_each_step_of_a_series_and_get_its_connection(cluster):
             stage.caches(reader, READ)
 
     play(cluster, story, CACHED_TRANSACTIONS, num_init_children=1)
+
+
+def test_a_function_that_ends_read_only_invalidates_results(cluster):
+    """PostgreSQL 16 and later refuse the RESET."""
+    def story(stage: Stage, *writing: str) -> None:
+        stage.define(COUNTER + """CREATE FUNCTION adds() RETURNS void LANGUAGE plpgsql AS
+            $$ BEGIN RESET transaction_read_only; UPDATE t SET v = v + 1; END $$""")
+        reader, writer = stage.client(), stage.client()
+        for _ in range(3):
+            stage.caches(reader, READ)
+            for request in (*writing, "COMMIT"):
+                writer.query(request)
+            expect(reader, READ, stage.truth(READ))
+
+    play(cluster, story, CACHED, variants={
+        "BEGIN": ("BEGIN READ ONLY", "SELECT adds()"), "SET": (*SNAPSHOT, "SELECT adds()"),
+        "COPY": (*SNAPSHOT, "COPY (SELECT adds()) TO STDOUT"),
+        "set_config": (*SNAPSHOT, "SELECT set_config('transaction_read_only', NULL, true)",
+                       "WITH u AS (UPDATE t SET v = v + 1) SELECT")})
 
 
 def test_a_write_invalidates_results_when_read_only_has_ended(cluster):

@@ -55,14 +55,26 @@ bool gains_from_facts(const cluster_context& cluster, const routing::query_facts
            (cluster.cache || text.is_multi() || !text.first().keeps_rows);
 }
 
+/// Returns true if the server refuses any write by this query. Before PostgreSQL 16, a function can
+/// end READ ONLY with RESET; COPY of a table is trusted not to.
+bool is_kept_read_only(analysis_parts session, const routing::query_facts& text)
+{
+    constexpr int first_without_reset = 16;
+    if (!session.record().tracker.is_read_only() || text.is_multi()) return false;
+    if (text.first().copies_table) return true;
+    const auto* const link = session.lease().main_link();
+    return text.first().kind == statement_kind::select && link &&
+           link->major_version >= first_without_reset;
+}
+
 /// Returns true for a read-only transaction on the primary that keeps using new names, as pg_dump
 /// does. One state check at its end is cheaper than a lookup for each table.
-bool resembles_dump(analysis_parts session)
+bool resembles_dump(analysis_parts session, const routing::query_facts& text)
 {
     constexpr unsigned many_lookups = 8;
-    const auto& tracker = session.record().tracker;
     return session.work().lookup_count >= many_lookups && session.transaction().status() == 'T' &&
-           tracker.is_read_only() && !tracker.traits().transaction_shareable;
+           is_kept_read_only(session, text) &&
+           !session.record().tracker.traits().transaction_shareable;
 }
 
 verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text, bool is_on_primary,
@@ -76,8 +88,9 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     const bool do_hold =
         has_names && do_facts_hold(session.record(), session.doubts(), *text, is_on_primary);
     if (has_names)
-        known = asks && do_hold && !resembles_dump(session) ? find_or_request_facts(session, text)
-                                                            : facts_of(session, text);
+        known = asks && do_hold && !resembles_dump(session, *text)
+                    ? find_or_request_facts(session, text)
+                    : facts_of(session, text);
     const bool wants_study = asks && known && routing::runs_code(*known) && !known->code_is_clean;
     if (!do_hold) known = nullptr;
 
@@ -148,7 +161,7 @@ bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
            gains_from_facts(session.cluster(), *text) && !tells_numbers &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
            do_facts_hold(session.record(), session.doubts(), *text, true) &&
-           !facts_of(session, text) && !resembles_dump(session);
+           !facts_of(session, text) && !resembles_dump(session, *text);
 }
 
 runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
@@ -168,11 +181,7 @@ verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text
                     bool is_on_primary)
 {
     auto found = verdict_at(session, text, is_on_primary, 0);
-    // The server refuses writes, and a query can't change that any more.
-    const bool is_refused = session.record().tracker.is_read_only() && text && !text->is_multi() &&
-                            (text->first().kind == statement_kind::select ||
-                             text->first().kind == statement_kind::copy_to);
-    if (is_refused) {
+    if (text && is_kept_read_only(session, *text)) {
         found.writes = routing::extent::nothing;
         found.catalog = routing::catalog_effect::none;
     }

@@ -44,6 +44,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.writes_unknown);
     add(facts.updates_on_conflict);
     add(facts.keeps_rows);
+    add(facts.copies_table);
     add(facts.changes_default_isolation);
     add(facts.begin_isolation);
     add(facts.begin_read_only);
