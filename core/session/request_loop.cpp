@@ -10,6 +10,7 @@
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
+#include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/finish/finish.hpp"
 #include "core/session/idle_events.hpp"
@@ -99,7 +100,9 @@ task<bool> serve_request(session_state& session, unit what)
     }
 
     // Send and relay. The watch counts the route, and measures the time on the server.
+    bool bypasses_primary = result.was_in_transaction;
     if (result.is_pending()) {
+        bypasses_primary &= link->node() != session.transaction.node();
         result.watch.emplace(client.home.figures, link->node(), route.choice,
                              client.home.loop.now());
         send_request(session, *link, what);
@@ -117,6 +120,7 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(close_request(session, state.link));
     }
 
+    if (bypasses_primary || work.is_timeout_suspended) restart_idle_timeout(session);
     co_return finish_request(client, session.transaction, *session.work, result);
 }
 

@@ -89,6 +89,7 @@ void unit_at_work::clear()
     drained_bytes = 0;
     transaction_began = {};
     deferral_limit.reset();
+    is_timeout_suspended = false;
 }
 
 std::string_view unit_at_work::running_statement() const

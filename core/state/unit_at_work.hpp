@@ -170,7 +170,9 @@ struct unit_at_work {
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
 
     clock::time_point transaction_began{};            ///< While there is one.
-    std::optional<runtime::deadline> deferral_limit;  ///< Of a deferred BEGIN or state check.
+    std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, state check or keepalive.
+    clock::time_point timeout_restarted{};            ///< See restart_idle_timeout().
+    bool is_timeout_suspended = false;
     /// For the query cache: the versions of the catalog and of the roles before the transaction.
     std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
     /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.

@@ -3,6 +3,7 @@
 import random
 import signal
 import threading
+import time
 
 import harness
 import stage as stages
@@ -10,7 +11,7 @@ import wire
 from gate import Gate
 from relay import Relay
 from scenario import DONE, scenario
-from stage import ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, play, run
+from stage import CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, play, run
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -177,6 +178,23 @@ def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
 
     play(cluster, story, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
                                     "rollback": ((WRITE, "ROLLBACK"), ""), "error": (("SELECT 1 / 0", "COMMIT"), "")})
+
+
+def test_only_a_pause_counts_towards_the_idle_timeout_of_the_servers(cluster):
+    def story(stage: Stage, warm_up: tuple, requests: list) -> None:
+        stage.define(TABLE + "CREATE FUNCTION nap(float) RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_sleep($1)'")
+        client = stage.client(user="member")
+        run(client, *warm_up, "SET idle_in_transaction_session_timeout = 1500", "BEGIN")
+        for request in (*requests, READ):
+            run(client, request)
+            time.sleep(0.02)
+        assert client.answer(until="E").error["C"] == "25P03"
+
+    play(cluster, story, CACHED_TRANSACTIONS, {
+        "a long read": ((), ["SELECT nap(1.7)"]),
+        "deferred": (WARM_UP, [("SELECT nap(2)",)]),
+        "short reads and hits": ((), [READ] * 85 + ["SELECT v FROM t"] * 85),
+        "the standby waits": ((), [READ, ON_PRIMARY + "SELECT nap(1.7)"])})
 
 
 def test_no_statement_runs_if_its_begin_fails(cluster):

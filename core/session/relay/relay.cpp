@@ -1,6 +1,6 @@
 #include "core/session/relay/relay.hpp"
 
-#include "core/session/checkout/deferred_transaction.hpp"
+#include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
@@ -131,7 +131,8 @@ task<> relay(session_state& session, relay_state& state, const unit& what)
             state.now = relay_state::status::done;
             return {};
         }
-        if (session.transaction.is_deferred) begin_during_read(session);
+        if (session.transaction.status() != 'I' && link.node() != session.transaction.node())
+            suspend_idle_timeout(session);
         if (work.now.is_segmented()) return relay_segment(session, state);
         note_waiting(session, link);
     } while (forward_cancel(session.client, session.lease, link));

@@ -36,7 +36,7 @@ enum session_event : std::uint32_t {
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
     event_stop = 1048576,    // with event_end: the process stops
     event_notification = 2097152,
-    event_deferred = 4194304,  // the client of a deferred transaction has paused
+    event_deferred = 4194304,  // unit_at_work::deferral_limit has passed
 };
 
 /// Tells what an administrator's command waits for on a node.
