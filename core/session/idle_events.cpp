@@ -18,8 +18,12 @@ bool listen(query_parts session, server_link& link)
     bool is_alive = !session.lease().is_dead(link) && link.flush();
     while (is_alive && link.transport.is_readable() && session.client().output.is_empty()) {
         own.is_at_work = !link.ledger.is_idle();
+        const auto& error = session.work().lost_error;
+        const auto* const earlier = error.get();
         is_alive = session.replies().read(link);
         own.is_at_work = false;
+        // Do not wait for the close: the loss of another link meanwhile would clear the error.
+        if (error && error.get() != earlier && !error->sqlstate.starts_with("57P0")) return false;
     }
     return is_alive;
 }
