@@ -88,6 +88,20 @@ def test_a_function_that_ends_read_only_invalidates_results(cluster):
                        "WITH u AS (UPDATE t SET v = v + 1) SELECT")})
 
 
+def test_unknown_code_in_read_only_keeps_results_from_postgresql_16(cluster):
+    def story(stage: Stage) -> None:
+        stage.define(COUNTER + """CREATE FUNCTION executes(text) RETURNS void LANGUAGE plpgsql AS
+            $$ BEGIN EXECUTE $1; END $$""")
+        reader, caller = stage.client(), stage.client()
+        for _ in range(3):  # the first read on a new server connection is a miss
+            stage.caches(reader, READ)
+            for request in ("BEGIN READ ONLY", "SELECT executes('SELECT')", "COMMIT"):
+                run(caller, request)
+        assert stage.is_hit(reader, READ) == (cluster.major >= 16)
+
+    play(cluster, story, CACHED)
+
+
 def test_a_write_invalidates_results_when_read_only_has_ended(cluster):
     function = "CREATE FUNCTION adds() RETURNS void LANGUAGE sql AS 'UPDATE t SET v = v + 1';"
     read_only = "SET TRANSACTION READ ONLY"
