@@ -3,6 +3,7 @@
 #include "ha/failover/failover_machine.hpp"
 
 #include "ha/record/replication.hpp"
+#include "ha/record/synchronous.hpp"
 
 #include <algorithm>
 
@@ -148,6 +149,7 @@ void failover_machine::report_loss(const server_evidence& successor)
     event.detail =
         fmt::format("{}{} bytes of WAL are known to be lost. {}",
                     is_safe || event.lost_bytes == 0 ? "" : "At least ", event.lost_bytes, verdict);
+    if (is_safe && !is_clean) event.detail += synchronous_assumptions(record_, seen_);
     const int slots = record_.failover_slot_count - successor.facts.failover_slot_count;
     if (slots > 0)
         event.detail +=

@@ -251,6 +251,20 @@ std::string synchronous_risk(const cluster_record& record, const cluster_evidenc
         fmt::join(missing, ", "));
 }
 
+std::string synchronous_assumptions(const cluster_record& record, const cluster_evidence& seen)
+{
+    std::string text;
+    for (const auto& each : seen.servers) {
+        if (record.node(each.id()).sync == sync_role::left && each.is_absent)
+            text += fmt::format(" This assumes that node {} did not run between two probes.",
+                                each.id());
+    }
+    const auto* const primary = seen.find(record.primary);
+    if (const auto name = primary ? assumed_name_of(record, seen, *primary) : ""; !name.empty())
+        text += fmt::format(" This assumes that \"{}\" is the old primary's name.", name);
+    return text;
+}
+
 bool lacks_synchronous_standbys(const server_facts& primary)
 {
     if (primary.commits_locally) return false;

@@ -30,6 +30,9 @@ std::uint64_t confirmed_position(const cluster_record& record, const cluster_evi
 std::string synchronous_risk(const cluster_record& record, const cluster_evidence& seen, int node,
                              std::uint64_t position);
 
+/// Returns sentences, each after a space, for what synchronous_risk() assumes and cannot check.
+std::string synchronous_assumptions(const cluster_record& record, const cluster_evidence& seen);
+
 /// Whether the primary has fewer synchronous standbys than its commits wait for.
 bool lacks_synchronous_standbys(const server_facts& primary);
 

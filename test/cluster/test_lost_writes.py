@@ -121,6 +121,15 @@ def test_a_standby_that_has_long_been_down_blocks_no_failover():
             kill(servers[0])
             gate.until_primary(2)
             assert "No synchronous commit is lost" in gate.log.since()
+            assert "This assumes that node 1 did not run between two probes" in gate.log.since()
+
+
+def test_a_failover_reports_the_name_that_it_assumes_for_the_primary():
+    with scenario(synchronous="ANY 1 (original, standby1, standby2)", backend_application_name0=None) as (servers, gate):
+        gate.write()
+        gate.until_probed(servers[0])
+        kill(servers[0])
+        gate.log.wait_for('This assumes that "original" is the old primary')
 
 
 def test_a_standby_that_missed_a_failover_is_not_promoted_after_a_restart():
