@@ -190,7 +190,8 @@ public:
         newest_sharer_ = session_began;
         ++sharer_count;
     }
-    clock::time_point returned_at{};  ///< When it was parked.
+    clock::time_point last_request_at{};  ///< Of a client, or the last keepalive.
+    clock::time_point returned_at{};      ///< When it was parked.
     /// As the server has reported it last.
     std::string application_name;
     /// For SHOW: the beginning of what its session ran last, if that keeps the link afterwards.

@@ -17,6 +17,7 @@
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/local/deferred_begin.hpp"
 #include "core/session/local/local.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/relay.hpp"
 #include "core/session/route/route.hpp"
@@ -100,9 +101,9 @@ task<bool> serve_request(session_state& session, unit what)
     }
 
     // Send and relay. The watch counts the route, and measures the time on the server.
-    bool bypasses_primary = result.was_in_transaction;
+    bool bypasses_primary = result.was_in_transaction || is_bound(session.lease, session.pinning);
     if (result.is_pending()) {
-        bypasses_primary &= link->node() != session.transaction.node();
+        bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
         result.watch.emplace(client.home.figures, link->node(), route.choice,
                              client.home.loop.now());
         send_request(session, *link, what);

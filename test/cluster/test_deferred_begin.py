@@ -10,8 +10,9 @@ import stage as stages
 import wire
 from gate import Gate
 from relay import Relay
+from run import Skip
 from scenario import DONE, scenario
-from stage import CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, play, run
+from stage import CACHED, CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, play, run
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -195,6 +196,26 @@ def test_only_a_pause_counts_towards_the_idle_timeout_of_the_servers(cluster):
         "deferred": (WARM_UP, [("SELECT nap(2)",)]),
         "short reads and hits": ((), [READ] * 85 + ["SELECT v FROM t"] * 85),
         "the standby waits": ((), [READ, ON_PRIMARY + "SELECT nap(1.7)"])})
+
+
+def test_a_busy_client_outlasts_idle_session_timeout(cluster):
+    def story(stage: Stage, start: tuple[str, ...], repeated: tuple[str, ...]) -> None:
+        stage.define(TABLE)
+        client = stage.client(user="member", options="-c idle_session_timeout=2000")
+        run(client, *start)
+        pid = ask(client, ON_PRIMARY + "SELECT pid FROM pg_stat_activity WHERE query LIKE '%this one%'").one
+        until = time.monotonic() + 3
+        while time.monotonic() < until:
+            for request in repeated:
+                time.sleep(0 if request == "BEGIN" else 0.02)
+                run(client, request)
+        harness.wait_until(lambda: not cluster.primary.count_backends(f"pid = {pid}"), "the timeout applies")
+
+    if cluster.major < 14:
+        raise Skip("idle_session_timeout needs PostgreSQL 14")
+    play(cluster, story, CACHED, variants={
+        "deferred transactions": ((), ("BEGIN", READ, "COMMIT")),
+        "cache hits with a lock": (("SELECT pg_advisory_lock(1)",), ("SELECT v FROM t",))})
 
 
 def test_no_statement_runs_if_its_begin_fails(cluster):

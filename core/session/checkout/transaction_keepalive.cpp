@@ -3,7 +3,6 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/parts/internal_messages.hpp"
 
-#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -12,6 +11,11 @@ namespace pgtorii::core {
 namespace {
 
 constexpr std::chrono::milliseconds keepalive_interval{200};
+
+bool needs_keepalive(const session_home& home, const server_link& link)
+{
+    return home.loop.now() - link.last_request_at >= keepalive_interval;
+}
 
 /// Returns null unless the primary has begun the transaction and can take a message.
 server_link* waiting_primary(connection_parts session)
@@ -40,18 +44,24 @@ void suspend_idle_timeout(connection_parts session)
     send_built(home, *primary);
 }
 
+void suspend_session_timeout(session_home& home, server_link& primary)
+{
+    if (!needs_keepalive(home, primary)) return;
+    home.replies.flush();
+    send_built(home, primary);
+}
+
 void restart_idle_timeout(connection_parts session)
 {
-    auto& work = session.work();
-    const auto now = session.home().loop.now();
-    const bool is_due =
-        work.is_timeout_suspended ||
-        now - std::max(work.transaction_began, work.timeout_restarted) >= keepalive_interval;
-    if (!is_due || session.transaction().is_in_unit()) return;
-    work.is_timeout_suspended = false;
-    work.timeout_restarted = now;
-    if (auto* const primary = waiting_primary(session))
-        send_internal_sync(session.home(), *primary);
+    if (session.transaction().is_in_unit()) return;
+    auto& home = session.home();
+    auto* const primary = session.lease().main_link();
+    const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);
+    if (!primary || (!was_suspended && !needs_keepalive(home, *primary))) return;
+    const bool is_idle = session.transaction().status() == 'I' && primary->is_at_rest();
+    if (!is_idle && !waiting_primary(session)) return;
+    primary->last_request_at = home.loop.now();
+    send_internal_sync(home, *primary);
 }
 
 }  // namespace pgtorii::core

@@ -4,11 +4,15 @@
 
 namespace pgtorii::core {
 
-// While a standby or the cache serves a transaction, the primary sees it as idle. PostgreSQL stops
-// idle_in_transaction_session_timeout at any message, and starts it again at ReadyForQuery.
+// While a standby or the cache serves a session, the primary sees it as idle. PostgreSQL stops
+// idle_session_timeout and idle_in_transaction_session_timeout at any message, and starts them
+// again at ReadyForQuery.
 
 /// Stops the primary's timeout with a Flush if a standby's request takes long. Arms a timer.
 void suspend_idle_timeout(connection_parts session);
+
+/// Stops the timeout for a deferred BEGIN: a connection that has been idle may have little left.
+void suspend_session_timeout(session_home& home, server_link& primary);
 
 /// Restarts the timeout with a Sync, at a bounded rate, after a request that was served elsewhere.
 void restart_idle_timeout(connection_parts session);

@@ -4,6 +4,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
+#include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
 #include "protocol/byte_reader.hpp"
@@ -164,6 +165,7 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     const bool is_start = equals_ignoring_case(routing::lexer{statement->sql}.next().text, "start");
     session.transaction().reader_has_queried = false;
+    suspend_session_timeout(session.home(), link);
     answer_control(session, link, what, *statement, is_start ? "START TRANSACTION" : "BEGIN");
     session.transaction().is_deferred = true;
     return true;

@@ -103,6 +103,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
     if (what.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
     work.now.send_to(link.node());
+    link.last_request_at = session.home().loop.now();
     if (begins) queue_begin(session, link);
     if (what.type != unit::kind::query && work.way.is_single_statement)
         keep_portal(transaction, work, link.node());
