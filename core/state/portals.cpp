@@ -32,6 +32,12 @@ std::vector<prepared_ptr> portals::statements_away(int main) const
     return found;
 }
 
+bool portals::has_named_on(int node) const
+{
+    return std::ranges::any_of(named_,
+                               [node](const auto& each) { return each.second.node == node; });
+}
+
 void portals::open(std::string_view name, prepared_ptr statement)
 {
     auto& opened = name.empty() ? unnamed_ : named_[std::string{name}];

@@ -8,6 +8,7 @@ import time
 import harness
 import stage as stages
 import wire
+from application_forms import converse
 from gate import Gate
 from relay import Relay
 from run import Skip
@@ -93,6 +94,25 @@ def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
 
     play(cluster, story, UNCACHED, {"a user": ("member",), "a superuser, whose role is reported": ("postgres",)})
     play(cluster, story, TRANSACTIONS, {"no balancing": ("member",)}, load_balance_mode="off")
+
+
+def test_a_setting_on_the_standby_does_not_keep_the_names_of_others(cluster):
+    read = "SELECT current_setting('app.other', true), count(*) FROM t"
+
+    def story(stage: Stage, request: bytes) -> None:
+        stage.define(TABLE)
+        client, other = stage.client(user="member"), stage.client(user="member")
+        for _ in range(3):
+            read_only(client)
+            run(other, "BEGIN", "SET LOCAL app.other = 1", READ, "COMMIT")
+            run(client, "BEGIN", (SET_TENANT, "seller", "1"))
+            assert converse(client, request).rows == [(None, "0")]
+            run(client, "COMMIT")
+
+    described = wire.parse(read) + wire.describe_statement() + wire.FLUSH + wire.bind() + wire.execute() + wire.SYNC
+    play(cluster, story, TRANSACTIONS,
+         {"simple": (wire.query(read),), "extended": (wire.ask(read),), "described": (described,)},
+         num_init_children=1, max_pool=1, worker_threads=1)
 
 
 def test_no_write_runs_without_its_role(cluster):

@@ -164,7 +164,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
     // A reader has nothing of a transaction but the portals that were opened there.
     const bool is_spare =
         node != lease.main_node()
-            ? link.status == 'I' || !session.work().portals.has_away(lease.main_node())
+            ? link.status == 'I' || !needs_portal_on(session.work(), node)
             : link.status == 'I' && session.transaction().status() == 'I' &&
                   !may_have_state(session.record(), lease, session.pinning(), link);
     if (is_spare) {

@@ -127,6 +127,11 @@ bool is_bare_transaction(inspect_parts session, const server_link& link)
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
+bool needs_portal_on(const unit_at_work& work, int node)
+{
+    return work.portals.has_named_on(node) || needs_portal_of_before(work);
+}
+
 bool shows_foreign_names(inspect_parts session, const server_link& link)
 {
     if (session.lease().is_exclusive || link.ledger.awaits_sync() ||

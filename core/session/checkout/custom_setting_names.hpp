@@ -18,6 +18,9 @@ bool may_have_state(const session_record& record, const lease& lease, const pinn
 /// Returns true if only recorded settings have run on the primary since BEGIN, and no portal is
 /// still needed. Any other statement would have been checked for names first.
 bool is_bare_transaction(inspect_parts session, const server_link& link);
+/// Returns true if the client may use a portal on a standby that has run only settings. The unnamed
+/// portal of such a statement has run to its end.
+bool needs_portal_on(const unit_at_work& work, int node);
 /// Returns true if the current request can go to `link` without any work on names.
 bool suits_names(inspect_parts session, const server_link& link);
 /// Defines the session's names on a server that is outside a transaction. A server that rejects a
