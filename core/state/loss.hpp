@@ -58,4 +58,12 @@ inline protocol::pg_error error_of_loss(const loss_situation& now, int node)
     return told;
 }
 
+/// Returns PostgreSQL's error for a statement in a failed transaction.
+inline protocol::pg_error failed_transaction_error()
+{
+    return {.sqlstate = "25P02",
+            .message =
+                "current transaction is aborted, commands ignored until end of transaction block"};
+}
+
 }  // namespace pgtorii::core

@@ -242,3 +242,29 @@ def test_an_open_transaction_ends_with_its_client(cluster):
             getattr(client, leaves)()
             # Waits for the lock, so that the answer is the one after the end.
             assert not is_kept(cluster, number)
+
+
+def test_a_portal_on_a_standby_shares_a_failure_on_the_primary(cluster):
+    def unsynced(sql: str) -> bytes:
+        return parse(sql) + bind() + execute()
+
+    next_row = execute("p", 1) + SYNC
+    uses = [next_row, wire.describe_portal("p") + SYNC, wire.close_portal("p") + SYNC, wire.query("FETCH p"),
+            wire.query("CLOSE p"), unsynced("MOVE p") + SYNC, bind(statement="rows", portal="p") + SYNC,
+            wire.FLUSH + next_row, unsynced("ROLLBACK TO s") + next_row,
+            unsynced("ROLLBACK TO s") + unsynced("FETCH p") + SYNC]
+
+    def replies(client: wire.Wire, use: bytes) -> list:
+        requests = [wire.query("BEGIN"),
+                    parse("SELECT generate_series(1, 9)", "rows") + bind(statement="rows", portal="p") + next_row,
+                    wire.query("SAVEPOINT s"), wire.query("INSERT INTO kept VALUES (1 / 0)"), use,
+                    wire.query("ROLLBACK TO s"), next_row, wire.query("COMMIT")]
+        with client:
+            return [(each.kinds, each.rows, each.tags, each.error and each.error["C"], each.status)
+                    for each in map(client.ask, requests)]
+
+    with Gate(cluster, weights=(0, 1, 1)) as gate:
+        for use in uses:
+            direct = wire.Wire(cluster.primary.port).log_in(user="postgres", database="postgres")
+            found, wanted = replies(gate.wire(), use), replies(direct, use)
+            assert found == wanted, (use, found, wanted)

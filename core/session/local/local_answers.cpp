@@ -7,6 +7,7 @@
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/worker/session_census.hpp"
+#include "core/state/loss.hpp"
 
 namespace pgtorii::core {
 
@@ -60,10 +61,7 @@ void answer_locally(local_parts session, const unit& what, const census* everybo
     if (what.type == unit::kind::query) {
         end_unnamed(session.record(), work);
         if (session.transaction().status() == 'E') {
-            session.client().add_error(
-                {.sqlstate = "25P02",
-                 .message = "current transaction is aborted, commands ignored until "
-                            "end of transaction block"});
+            session.client().add_error(failed_transaction_error());
         } else if (work.facts->first().kind == statement_kind::explain_route) {
             out.row_description({"QUERY PLAN"});
             auto lines = explain_route(session);

@@ -29,7 +29,8 @@ place place_of(route_parts session, const prepared_ptr& statement)
         return {.what = place::kind::main, .why = {target::primary, reason::unparsed}};
     }
     if (statement == work.judged) return work.judged_place;
-    if (const int node = node_of_cursor(session.lease(), work, *statement->facts); node >= 0) {
+    if (const int node = node_of_cursor(session.lease(), work, *statement->facts);
+        node >= 0 && !is_still_failed(session.transaction(), work)) {
         return {.what = place::kind::at_node,
                 .node = node,
                 .why = {target::primary, reason::portal_place}};
@@ -54,7 +55,8 @@ place place_of(route_parts session, const unit_item& item)
     switch (item.type) {
     case 'H': return {};
     case 'S':
-        // The unit's Sync is answered where its writes are.
+        // The unit's Sync is answered where its writes are, or where its failure is known.
+        if (session.transaction().status() == 'E') return main;
         return has_begun_on_main(session.transaction(), session.lease()) ? main : place{};
     case 'P':
         // A server that has the statement of that name refuses another one: the primary, since what
@@ -71,7 +73,8 @@ place place_of(route_parts session, const unit_item& item)
     // A name that is taken: the server that has the portal refuses another one.
     const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
     if (item.type == 'B' && !is_taken) return place_of(session, item.statement);
-    if (!opened) return main;
+    if (!opened || (item.type != 'C' && is_still_failed(session.transaction(), session.work())))
+        return main;
     if (opened->node == portal::unplaced) return {};
     return {.what = place::kind::at_node,
             .node = opened->node,

@@ -243,6 +243,14 @@ bool must_answer_locally(const unit_at_work& work, const unit_route& route)
            route.choice.target != routing::target::local;
 }
 
+bool is_still_failed(const transaction& transaction, const unit_at_work& work)
+{
+    if (transaction.status() != 'E' || (transaction.is_in_unit() && work.now.may_end_refusal))
+        return false;
+    const auto execute = std::ranges::find(work.items, 'E', &unit_item::type);
+    return execute == work.items.end() || &*execute == &work.items.back();
+}
+
 int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts)
 {
     int node = -1;
@@ -324,7 +332,8 @@ unit_route route_query(route_parts session, std::string_view sql)
         const auto inner = resolve(session, judge(session, first.inner, first.value, false));
         if (must_wait(session, inner)) return inner;
     }
-    if (const int node = node_of_cursor(session.lease(), session.work(), *facts); node >= 0)
+    if (const int node = node_of_cursor(session.lease(), session.work(), *facts);
+        node >= 0 && !is_still_failed(session.transaction(), session.work()))
         return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
     return resolve(session, judge(session, facts, sql, false));
 }

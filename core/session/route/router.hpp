@@ -33,6 +33,9 @@ bool must_check_state(analysis_parts session, const unit_route& route);
 bool must_wait(route_parts session, const unit_route& route);
 /// Returns true for an EXPLAIN (ROUTE) that must be answered although facts are still missing.
 bool must_answer_locally(const unit_at_work& work, const unit_route& route);
+/// Returns true if the transaction has failed, and nothing before the message being routed may end
+/// that. Only the primary is sure to know: a standby would go on with its portals.
+bool is_still_failed(const transaction& transaction, const unit_at_work& work);
 /// Returns the standby that has the portals named by FETCH, MOVE or CLOSE, or by DECLARE, which
 /// fails there. Returns -1, meaning the primary, if one is not a protocol portal or not yet sent.
 int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts);
