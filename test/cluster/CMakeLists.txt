@@ -45,6 +45,7 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(tenants PGTORII_SCRIPTS=5000)
   pgtorii_long_test(atomicity PGTORII_STORIES=600)
   pgtorii_long_test(container PGTORII_IMAGE=1)
+  pgtorii_long_test(package PGTORII_INSTALL=1)
   pgtorii_long_test(watchdog_hosts PGTORII_STOP=60)
 endif()
 
