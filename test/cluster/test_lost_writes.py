@@ -125,7 +125,8 @@ def test_a_standby_that_has_long_been_down_blocks_no_failover():
 
 
 def test_a_failover_reports_the_name_that_it_assumes_for_the_primary():
-    with scenario(synchronous="ANY 1 (original, standby1, standby2)", backend_application_name0=None) as (servers, gate):
+    with scenario(synchronous="ANY 1 (original, standby1, standby2)",
+                  backend_application_name0=None) as (servers, gate):
         gate.write()
         gate.until_probed(servers[0])
         kill(servers[0])
