@@ -41,7 +41,14 @@ def open_deferred(client: wire.Wire, role: str = "seller") -> None:
     run(client, "BEGIN", (SET_TENANT, role, "7"), READ)
 
 
+def require_unreported_role(cluster: harness.Cluster) -> None:
+    if cluster.major < 14:
+        raise Skip("PostgreSQL 13 reports is_superuser at each change of role, so the primary is not spared")
+
+
 def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
+    require_unreported_role(cluster)
+
     def story(stage: Stage, count: int) -> None:
         stage.define(TABLE)
         client = stage.client(user="member")
@@ -116,6 +123,7 @@ def test_a_setting_on_the_standby_does_not_keep_the_names_of_others(cluster):
 
 
 def test_no_write_runs_without_its_role(cluster):
+    require_unreported_role(cluster)
     with Stage(cluster, {}) as stage:
         stage.define(TABLE + "CREATE ROLE former")
         client = stage.client(user="member")
