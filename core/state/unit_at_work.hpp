@@ -172,6 +172,8 @@ struct unit_at_work {
     clock::time_point transaction_began{};            ///< While there is one.
     std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, state check or keepalive.
     bool is_timeout_suspended = false;                ///< See suspend_idle_timeout().
+    /// A message for a standby's portal goes to the primary to be refused: see is_still_failed().
+    bool refuses_portal = false;
     /// For the query cache: the versions of the catalog and of the roles before the transaction.
     std::pair<std::uint64_t, std::uint64_t> versions_at_begin{};
     /// Likewise: the standby for its reads, and the causal ticket that the standby had replayed.

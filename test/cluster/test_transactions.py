@@ -251,6 +251,7 @@ def test_a_portal_on_a_standby_shares_a_failure_on_the_primary(cluster):
     next_row = execute("p", 1) + SYNC
     uses = [next_row, wire.describe_portal("p") + SYNC, wire.close_portal("p") + SYNC, wire.query("FETCH p"),
             wire.query("CLOSE p"), unsynced("MOVE p") + SYNC, bind(statement="rows", portal="p") + SYNC,
+            execute("p") + wire.close_portal("p") + SYNC, execute("p") + unsynced("ROLLBACK") + SYNC,
             wire.FLUSH + next_row, unsynced("ROLLBACK TO s") + next_row,
             unsynced("ROLLBACK TO s") + unsynced("FETCH p") + SYNC]
 

@@ -35,13 +35,12 @@ std::string with_own_name(std::span<const std::byte> error, const prepared_state
 void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
                               const server_link& link, const protocol::error_fields& said)
 {
-    const auto away = work.portals.statements_away(link.node());
-    if (!away.empty() && link.status == 'E' && !work.now.may_end_refusal) {
-        // The portal was sent here to be refused: see is_still_failed().
+    if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
         const auto refusal = failed_transaction_error();
         work.tell_instead(refusal);
         return client.note_error(refusal.sqlstate);
     }
+    const auto away = work.portals.statements_away(link.node());
     if (away.empty() || client.settings->repair_memory_size == 0) return;
     for (const auto& each : away) {
         if (each) remember_write(client, record, each->text);

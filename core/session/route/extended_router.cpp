@@ -47,6 +47,16 @@ place place_of(route_parts session, const prepared_ptr& statement)
     return work.judged_place;
 }
 
+/// A failed transaction accepts Close, and the Bind of a statement that ends the failure.
+bool is_allowed_after_failure(const unit_item& item)
+{
+    if (item.type != 'B' || !item.statement || !item.statement->facts) return item.type == 'C';
+    using enum routing::statement_kind;
+    const auto kind = item.statement->facts->first().kind;
+    return kind == commit || kind == rollback || kind == rollback_to_savepoint ||
+           kind == prepare_transaction;
+}
+
 /// Where one message of a unit has to be served.
 place place_of(route_parts session, const unit_item& item)
 {
@@ -73,9 +83,15 @@ place place_of(route_parts session, const unit_item& item)
     // A name that is taken: the server that has the portal refuses another one.
     const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
     if (item.type == 'B' && !is_taken) return place_of(session, item.statement);
-    if (!opened || (item.type != 'C' && is_still_failed(session.transaction(), session.work())))
-        return main;
+    if (!opened) return main;
     if (opened->node == portal::unplaced) return {};
+    if (is_still_failed(session.transaction(), session.work()) && !is_allowed_after_failure(item)) {
+        const auto* const owner = session.lease().link_to(opened->node);
+        if (owner && owner->status == 'T') {
+            session.work().refuses_portal = true;
+            return main;
+        }
+    }
     return {.what = place::kind::at_node,
             .node = opened->node,
             .why = {target::primary, reason::portal_place}};
@@ -137,6 +153,7 @@ unit_route route_extended(route_parts session, unit& what)
     auto& work = session.work();
     const bool is_first = !session.transaction().is_in_unit();
     work.way.is_pipeline = !is_first || !what.has_end || execute_count(session.client(), what) > 1;
+    work.refuses_portal &= !is_first;
     work.names.begin_segment();
     bool has_work = !what.is_whole || what.type == unit::kind::function_call;
     auto where = read_segment(session, what, has_work);
