@@ -35,11 +35,6 @@ std::string with_own_name(std::span<const std::byte> error, const prepared_state
 void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
                               const server_link& link, const protocol::error_fields& said)
 {
-    if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
-        const auto refusal = failed_transaction_error();
-        work.tell_instead(refusal);
-        return client.note_error(refusal.sqlstate);
-    }
     const auto away = work.portals.statements_away(link.node());
     if (away.empty() || client.settings->repair_memory_size == 0) return;
     for (const auto& each : away) {
@@ -106,7 +101,13 @@ void on_refusal_of_primary(client& client, const session_record& record, unit_at
     // It is in recovery, and so not what the view says; or the statement writes in a way that the
     // text does not show.
     if (said.sqlstate == "25006") client.cluster().report_trouble(link.node());
-    if (said.sqlstate == "34000") report_cursor_on_standby(client, record, work, link, said);
+    if (said.sqlstate != "34000") return;
+    if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
+        const auto refusal = failed_transaction_error();
+        work.tell_instead(refusal);
+        return client.note_error(refusal.sqlstate);
+    }
+    report_cursor_on_standby(client, record, work, link, said);
 }
 
 }  // namespace
