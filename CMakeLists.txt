@@ -152,8 +152,9 @@ target_precompile_headers(pgtorii REUSE_FROM pgtorii_core)
 target_link_libraries(pgtorii PRIVATE pgtorii_admin)
 # Called by these names it is that program of Pgpool-II's: admin/program_by_name.cpp knows them.
 set(PGTORII_PROGRAMS pgpool pg_enc pg_md5 pcp_attach_node pcp_detach_node pcp_failover_history pcp_health_check_stats
-  pcp_invalidate_query_cache pcp_log_rotate pcp_node_count pcp_node_info pcp_pool_status pcp_proc_count pcp_proc_info
-  pcp_promote_node pcp_recovery_node pcp_reload_config pcp_stop_pgpool pcp_watchdog_info)
+  pcp_invalidate_query_cache pcp_log_rotate pcp_node_count pcp_node_info pcp_pause_failover pcp_pool_status
+  pcp_proc_count pcp_proc_info pcp_promote_node pcp_recovery_node pcp_reload_config pcp_resume_failover pcp_stop_pgpool
+  pcp_watchdog_info)
 foreach(name IN LISTS PGTORII_PROGRAMS)
   list(APPEND program_links COMMAND ${CMAKE_COMMAND} -E create_symlink pgtorii ${CMAKE_BINARY_DIR}/${name})
 endforeach()

@@ -184,6 +184,7 @@ std::vector<command> commands_of(const config::settings& values)
         {"failback_command", values.failback_command},
         {"follow_primary_command", values.follow_primary_command},
         {"fence_command", values.fence_command},
+        {"restart_command", values.restart_command},
         {"replication_delay_source_cmd", values.replication_delay_source_cmd},
         {"ssl_passphrase_command", values.ssl_passphrase_command},
     };

@@ -1,8 +1,11 @@
 #include "admin/check/check_failover.hpp"
 
+#include "ha/consensus/agreed_record.hpp"
+#include "ha/consensus/consensus_file.hpp"
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
 #include "ha/record/synchronous.hpp"
+#include "ha/view/status_file_io.hpp"
 
 #include <fmt/format.h>
 
@@ -52,6 +55,39 @@ void check_candidate(const ha::cluster_evidence& seen, const ha::server_evidence
     }
 }
 
+void check_pause(const configuration& of, std::vector<config::diagnostic>& found)
+{
+    const auto path = ha::work_file(of.values, ha::failover_file::name);
+    const auto text = ha::read_work_file(path, ha::agreed_state::total_bytes_max * 2);
+    if (ha::record_of(ha::read_consensus_memory(text).state).is_paused)
+        found.push_back(finding(severity::warning, path, "automatic failover is paused",
+                                "Run pcp_resume_failover when the maintenance is over."));
+}
+
+void check_priorities(const configuration& of, const ha::cluster_evidence& seen,
+                      std::vector<config::diagnostic>& found)
+{
+    const auto may_be_promoted = [](const ha::server_evidence& each) {
+        return each.is_standby() && each.config.failover_priority > 0;
+    };
+    if (std::ranges::any_of(seen.servers, &ha::server_evidence::is_standby) &&
+        std::ranges::none_of(seen.servers, may_be_promoted))
+        found.push_back(finding(severity::warning, of.file,
+                                "no standby will be promoted automatically: all have priority 0",
+                                "Set backend_failover_priorityN above 0 for a standby."));
+}
+
+void check_restart(const ha::cluster_evidence& seen, std::vector<config::diagnostic>& found)
+{
+    for (const auto& each : seen.servers) {
+        if (each.answers && !each.facts.may_alter_system)
+            found.push_back(
+                finding(severity::error, place_of(each.config),
+                        "a switchover with restart_command cannot run ALTER SYSTEM on this node",
+                        "Make sr_check_user a superuser, and enable allow_alter_system."));
+    }
+}
+
 }  // namespace
 
 std::vector<config::diagnostic> check_failover(const configuration& of, const cluster_facts& facts)
@@ -63,7 +99,10 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
     const auto& rules = of.cluster.failover;
     const auto seen = evidence_of(of, facts);
     const auto primary = std::ranges::find_if(seen.servers, &ha::server_evidence::is_writable);
+    if (rules.is_managed) check_pause(of, found);
     if (!rules.promotes() || primary == seen.servers.end()) return found;
+    check_priorities(of, seen, found);
+    if (!rules.restart_command.empty()) check_restart(seen, found);
     for (const auto& each : facts.servers) {
         if (rules.moves_standbys() && each.rights && each.rights->is_alter_system_off) {
             found.push_back(
@@ -93,7 +132,8 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
                                 primary->id())));
     }
     for (const auto& each : seen.servers) {
-        if (each.is_standby()) check_candidate(seen, *primary, each, found);
+        if (each.is_standby() && each.config.failover_priority > 0)
+            check_candidate(seen, *primary, each, found);
     }
     return found;
 }

@@ -220,9 +220,12 @@ void add_checks(metrics_page& page, const core::operations& gate,
         return static_cast<std::uint64_t>(
             std::ranges::count(events, outcome, &ha::failover_record::outcome));
     };
+    const std::uint64_t pause_count = ha::is_failover_paused(events) ? 1 : 0;
+    page.begin("pgtorii_failover_paused", "gauge", "1 while automatic failover is paused.");
+    page.add({}, pause_count);
     page.begin("pgtorii_failover_in_progress", "gauge",
                "Failovers, switchovers and their scripts in progress.");
-    page.add({}, count_of(ha::failover_record::in_progress));
+    page.add({}, count_of(ha::failover_record::in_progress) - pause_count);
     page.begin(
         "pgtorii_failover_blocked", "gauge",
         "Failover events waiting for a server or an administrator. See SHOW POOL_FAILOVERS.");

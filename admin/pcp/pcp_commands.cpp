@@ -160,7 +160,7 @@ awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& ask
 awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, std::string& out)
 {
     auto* const cluster = gate.cluster();
-    if (!cluster && std::string_view{"CDdO"}.find(asked.letter) != std::string_view::npos)
+    if (!cluster && std::string_view{"CDdOUu"}.find(asked.letter) != std::string_view::npos)
         co_return core::witness_refusal();
     switch (asked.letter) {
     case 'N':
@@ -177,6 +177,9 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
         protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});
         co_return std::nullopt;
     }
+    case 'U':
+    case 'u':
+        co_return succeed(out, 'u', co_await cluster->set_failover_paused(asked.letter == 'U'));
     case 'O': {
         auto how = co_await cluster->recover(asked.number);
         co_return succeed(out, 'c', std::move(how));
@@ -212,6 +215,8 @@ std::string deed_of(const pcp_request& asked)
     case 'O': return fmt::format("recover node {}", asked.number);
     case 'T': return "stop";
     case 't': return "stop" + everywhere;
+    case 'U': return "pause automatic failover";
+    case 'u': return "resume automatic failover";
     case 'V': return "rotate the log" + (asked.option == 'c' ? everywhere : "");
     case 'Z': return "reload the configuration" + (asked.option == 'c' ? everywhere : "");
     default: return {};

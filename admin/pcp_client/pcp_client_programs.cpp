@@ -66,6 +66,8 @@ constexpr program programs[] = {
      'L', 0, 'l', nothing, print_node_count},
     {"pcp_node_info", "show information about one or all backend nodes", "na", &node, false,  //
      'I', 0, 'i', number<-1>, print_nodes},
+    {"pcp_pause_failover", "pause automatic failover", "", nullptr, false,  //
+     'U', 0, 'u', nothing, print_done},
     {"pcp_pool_status", "show the configuration", "", nullptr, false,  //
      'B', 0, 'b', nothing, print_settings},
     {"pcp_proc_count", "list the processes that serve clients", "", nullptr, false,  //
@@ -78,6 +80,8 @@ constexpr program programs[] = {
      'O', 0, 'c', number<0>, print_done},
     {"pcp_reload_config", "reload the configuration", "s", nullptr, false,  //
      'Z', 0, 'z', scope, print_done},
+    {"pcp_resume_failover", "resume automatic failover", "", nullptr, false,  //
+     'u', 0, 'u', nothing, print_done},
     {"pcp_stop_pgpool", "stop the server", "ms", nullptr, false,  //
      'T', 't', 't', mode, print_done},
     {"pcp_watchdog_info", "show the watchdog nodes", "N", &watchdog, false,  //

@@ -39,6 +39,8 @@ constexpr web_route routes[] = {
     {"POST", "/api/servers/{id}/detach", act, &detach_server, "detach node"},
     {"POST", "/api/servers/{id}/promote", act, &promote_server, "promote node"},
     {"POST", "/api/servers/{id}/recover", act, &recover_server, "recover node"},
+    {"POST", "/api/failover/pause", act, &pause_failover, "pause automatic failover"},
+    {"POST", "/api/failover/resume", act, &resume_failover, "resume automatic failover"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
     {"POST", "/api/cache/forget", act, &forget_cache, "invalidate the query cache"},
     {"POST", "/api/drain", act, &drain, "drain"},

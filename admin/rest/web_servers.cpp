@@ -119,7 +119,9 @@ awaitable<web_answer> get_servers(web_call& call)
             server_of(node, source, links, gate.cluster()->figures().busy_count(node.id)));
     }
     co_return json_answer(
-        json::object{{"primary", id_or_null(view->primary)}, {"servers", std::move(servers)}});
+        json::object{{"primary", id_or_null(view->primary)},
+                     {"failover_paused", ha::is_failover_paused(gate.cluster()->failovers())},
+                     {"servers", std::move(servers)}});
 }
 
 awaitable<web_answer> get_events(web_call& call)
@@ -152,6 +154,16 @@ awaitable<web_answer> promote_server(web_call& call)
 awaitable<web_answer> recover_server(web_call& call)
 {
     co_return answer_of(co_await call.house.gate.cluster()->recover(call.node));
+}
+
+awaitable<web_answer> pause_failover(web_call& call)
+{
+    co_return answer_of(co_await call.house.gate.cluster()->set_failover_paused(true));
+}
+
+awaitable<web_answer> resume_failover(web_call& call)
+{
+    co_return answer_of(co_await call.house.gate.cluster()->set_failover_paused(false));
 }
 
 }  // namespace pgtorii::admin

@@ -179,6 +179,12 @@ constexpr parameter pgtorii_rows[] = {
         .range(0, 86400)
         .at_reload()
         .ours(),
+    row<&settings::restart_command>(
+        "restart_command", "",
+        "Shell command that restarts node %d; takes the failover placeholders. If it is set, a "
+        "switchover restarts the old primary as a standby of the new one.")
+        .at_reload()
+        .ours(),
     row<&settings::fence_command>(
         "fence_command", "",
         "Shell command that fences a failed primary, so that it accepts no more writes; takes the "

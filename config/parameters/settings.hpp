@@ -139,6 +139,7 @@ struct backend {
     std::string backend_data_directory;
     std::string backend_application_name;
     backend_flags backend_flag;
+    int backend_failover_priority = 1;
 
     std::chrono::seconds health_check_period{};   ///< Zero: no health check.
     std::chrono::seconds health_check_timeout{};  ///< Zero: no limit.
@@ -394,6 +395,7 @@ struct settings {
     candidate_rule failover_candidate{};
     failover_manager cluster_manager{};
     std::string fence_command;
+    std::string restart_command;
     std::int64_t failover_max_lag{};
     std::chrono::seconds failover_startup_grace{};
     string_list patroni_urls;

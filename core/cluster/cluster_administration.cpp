@@ -122,6 +122,12 @@ awaitable<ha::outcome> cluster::attach(int node)
     co_return refused;
 }
 
+awaitable<ha::outcome> cluster::set_failover_paused(bool is_paused)
+{
+    using kind = ha::proposal::kind;
+    return decide({.what = is_paused ? kind::pause : kind::resume});
+}
+
 awaitable<ha::outcome> cluster::decide(ha::proposal wanted)
 {
     if (!process_.watchdog) co_return co_await decide_here(wanted);
@@ -136,6 +142,8 @@ awaitable<ha::outcome> cluster::decide_here(ha::proposal wanted)
     return failover_->request(
         {.what = wanted.what == ha::proposal::kind::promote  ? kind::promote
                  : wanted.what == ha::proposal::kind::detach ? kind::detach
+                 : wanted.what == ha::proposal::kind::pause  ? kind::pause
+                 : wanted.what == ha::proposal::kind::resume ? kind::resume
                                                              : kind::attach,
          .node = wanted.node,
          .until_left = wanted.is_forced ? forced_promotion_limit : settings_->recovery_timeout});

@@ -55,6 +55,8 @@ public:
     /// error, or nothing changes. `until_left` is the time that open transactions may take.
     virtual runtime::awaitable<ha::outcome> promote(int node,
                                                     std::chrono::milliseconds until_left) = 0;
+    /// Pauses or resumes automatic failover; in a watchdog, on all nodes.
+    virtual runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) = 0;
     /// Rebuilds a node that is down as a copy of the primary, which may take hours. The recovery
     /// continues if the awaiting task is cancelled.
     virtual runtime::awaitable<ha::outcome> recover(int node) = 0;

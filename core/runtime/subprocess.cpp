@@ -214,6 +214,11 @@ awaitable<shell_outcome> run_shell(executor home, shell_command command)
     }
     const auto& shell = *started;
     shell->watch(command.time_limit);
+    if (command.kill) {
+        *command.kill = [weak = std::weak_ptr{shell}] {
+            if (const auto running = weak.lock(); running && !running->has_ended()) running->kill();
+        };
+    }
     co_await read_output(*shell, outcome, command.output_bytes_max);
     const auto cancelled = co_await asio::this_coro::cancellation_state;
     for (;;) {

@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <string>
 
 namespace pgtorii::runtime {
@@ -14,6 +15,8 @@ struct shell_command {
     std::string text;
     std::chrono::milliseconds time_limit{10'000};
     std::size_t output_bytes_max = 64 * 1024;  ///< Of standard output; what is above is dropped.
+    /// If not null, receives a function that kills the command, and does nothing once it has ended.
+    std::function<void()>* kill = nullptr;
 };
 
 /// How a command has ended.

@@ -42,7 +42,7 @@ struct server_report {
 
 /// What an administrator, or a member by itself, wants to be decided.
 struct proposal {
-    enum class kind : std::uint8_t { detach, attach, promote, fail_back };
+    enum class kind : std::uint8_t { detach, attach, promote, fail_back, pause, resume };
 
     kind what = kind::detach;
     int node = -1;

@@ -1,8 +1,11 @@
-// pcp_detach_node, pcp_attach_node and pcp_promote_node.
+// pcp_detach_node, pcp_attach_node, pcp_promote_node, and the pause of automatic failover.
 
 #include "ha/failover/failover_machine.hpp"
 
 #include "ha/record/replication.hpp"
+
+#include <algorithm>
+#include <utility>
 
 namespace pgtorii::ha {
 
@@ -19,7 +22,9 @@ bool failover_machine::take_request(const admin_request& asked, clock::time_poin
 {
     const auto* const server = seen_.find(asked.node);
     std::optional<outcome> result;
-    if (!server) {
+    if (asked.what == admin_request::kind::pause || asked.what == admin_request::kind::resume) {
+        result.emplace(set_paused(asked.what == admin_request::kind::pause));
+    } else if (!server) {
         result.emplace(not_promotable(fmt::format("node id {} is not valid", asked.node)));
     } else if (asked.what == admin_request::kind::detach) {
         detach(asked.node);
@@ -40,6 +45,29 @@ bool failover_machine::take_request(const admin_request& asked, clock::time_poin
     }
     if (result) out_.answers.emplace_back(asked.id, std::move(*result));
     return result.has_value();
+}
+
+outcome failover_machine::set_paused(bool is_paused)
+{
+    if (is_paused && !rules().is_managed)
+        return refusal{.message = "could not pause automatic failover",
+                       .detail = "This requires streaming replication mode with cluster_manager = "
+                                 "builtin and without ALWAYS_PRIMARY."};
+    if (std::exchange(record_.is_paused, is_paused) != is_paused)
+        say(config::message_level::log,
+            is_paused ? "automatic failover is paused" : "automatic failover is resumed");
+    return std::nullopt;
+}
+
+/// Keeps one event open while the pause lasts, so that every node of a watchdog shows it.
+void failover_machine::show_pause()
+{
+    if (!rules().is_managed) set_paused(false);
+    if (!record_.is_paused) return clear_alert("pause");
+    if (is_failover_paused(record_.events)) return;
+    auto& event = add_event("pause", -1, "An administrator has paused automatic failover.");
+    event.detail = "No standby is promoted automatically.";
+    event.hint = "Run pcp_resume_failover to resume it.";
 }
 
 void failover_machine::detach(int node)
@@ -147,15 +175,20 @@ void failover_machine::name_candidate(const admin_request& asked)
     auto& plan = record_.plan;
     const auto& server = *seen_.find(asked.node);
     const bool is_blocked = plan.is_active() && !is_at_work();
+    // A pause alone has not warned the administrator of any loss.
+    const bool is_only_paused = record_.is_paused && plan.step == plan_step::choosing &&
+                                choose_candidate(record_, seen_, rules(), true).node >= 0;
     answer(not_promotable("another promote request has replaced it"));
     named_ = {.asked = asked,
-              .is_forced = is_blocked || !record_.has_history || server.is_writable()};
+              .is_forced =
+                  (is_blocked && !is_only_paused) || !record_.has_history || server.is_writable()};
     if (!plan.is_active()) {
         const bool is_switchover =
             record_.has_history && !server.is_writable() && !primary()->is_closed;
         begin(is_switchover ? plan_step::checking : plan_step::closing, is_switchover,
               fmt::format("An administrator requested the promotion of node {}.", asked.node));
         plan.candidate = asked.node;
+        plan.restarts = is_switchover && !rules().restart_command.empty();
         return;
     }
     if (!is_blocked) return;
@@ -167,7 +200,7 @@ void failover_machine::name_candidate(const admin_request& asked)
         abandoned.was_abandoned = true;
     }
     if (server.is_standby()) std::erase(plan.commands_run, asked.node);
-    plan.is_switchover = false;
+    plan.is_switchover = plan.restarts = false;
     enter(plan_step::choosing);
 }
 

@@ -54,6 +54,8 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
     if (state == node_state::detached) return fmt::format("Node {} is detached.", id);
     if (standby.config.disallow_failover)
         return fmt::format("Node {} has DISALLOW_TO_FAILOVER.", id);
+    if (standby.config.failover_priority == 0)
+        return fmt::format("Node {} has backend_failover_priority 0.", id);
     if (standby.is_lost) return fmt::format("Node {} fails its health check.", id);
     if (const auto* const old = seen.find(record.primary); old && would_shut_down(standby, *old))
         return fmt::format("Node {} would shut down if it were promoted: max_connections or a "
@@ -232,13 +234,15 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
         return record.node(each->id()).state == node_state::serving;
     };
     std::ranges::sort(standbys, std::greater<>{}, [&](const server_evidence* each) {
-        return std::tuple(each->facts.received_lsn, serves(each), each->facts.failover_slot_count,
+        return std::tuple(each->facts.received_lsn, serves(each), each->config.failover_priority,
+                          each->facts.failover_slot_count,
                           each->facts.replay != replay_activity::paused, -each->id());
     });
     const auto& newest = *standbys.front();
     if (config.is_by_id)
-        std::ranges::sort(standbys, {},
-                          [&](auto* each) { return std::tuple(!serves(each), each->id()); });
+        std::ranges::sort(standbys, {}, [&](auto* each) {
+            return std::tuple(!serves(each), -each->config.failover_priority, each->id());
+        });
     std::string reasons;
     for (const auto* each : standbys) {
         auto reason = objection_to_standby(record, seen, config, *each);
@@ -271,6 +275,28 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
     const auto* const old = seen.find(record.primary);
     const bool is_doomed = old && would_shut_down(newest, *old);
     return {.reason = reasons, .next_best = is_doomed ? -1 : newest.id()};
+}
+
+wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
+                                 const failover_config& config)
+{
+    const auto standbys =
+        servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
+    if (standbys.empty()) return {};
+    const auto& newest = **std::ranges::max_element(standbys, {}, [](const server_evidence* each) {
+        return std::tuple(each->facts.received_lsn, each->config.failover_priority);
+    });
+    if (newest.config.failover_priority != 0) return {};
+    auto afterwards = seen;
+    for (auto& each : afterwards.servers) {
+        if (is_current_standby(record, each) && each.facts.may_alter_system &&
+            each.facts.replay != replay_activity::paused)
+            each.facts.received_lsn = newest.facts.received_lsn;
+    }
+    const auto* const next =
+        afterwards.find(choose_candidate(record, afterwards, config, false).node);
+    if (!next || next->facts.received_lsn < newest.facts.received_lsn) return {};
+    return {.from = newest.id(), .to = next->id()};
 }
 
 candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,

@@ -27,10 +27,19 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
                    const server_evidence& successor);
 
 /// Chooses the standby that replaces a lost primary: of those that lose no synchronous commit and
-/// keep within failover_max_lag, the one with the most WAL. With `needs_replay`, a standby whose
-/// replay is held up is passed over.
+/// keep within failover_max_lag, the one with the most WAL, then the highest priority. With
+/// `needs_replay`, a standby whose replay is held up is passed over.
 candidate choose_candidate(const cluster_record& record, const cluster_evidence& seen,
                            const failover_config& config, bool needs_replay);
+
+struct wal_transfer {
+    int from = -1;
+    int to = -1;  ///< -1: no transfer is needed, or none would help.
+};
+
+/// If only standbys with priority 0 have the most WAL, chooses one that is to fetch it from them.
+wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
+                                 const failover_config& config);
 
 /// Chooses among the servers that were promoted by others. The recorded primary has been lost since
 /// `lost_at`. Returns no reason if there is no such server.

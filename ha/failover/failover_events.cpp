@@ -23,7 +23,8 @@ failover_record& failover_machine::add_event(std::string kind, int node, std::st
     auto& events = record_.events;
     if (events.size() >= cluster_record::event_count_max) {
         const auto oldest = std::ranges::find_if(events, [this](const failover_record& each) {
-            return each.number != record_.plan.event && each.outcome != failover_record::blocked;
+            return each.number != record_.plan.event && each.outcome != failover_record::blocked &&
+                   !each.is_open_pause();
         });
         events.erase(oldest == events.end() ? events.begin() : oldest);
     }
@@ -128,8 +129,9 @@ void failover_machine::report_loss(const server_evidence& successor)
         successor.facts.timeline > record_.timeline)
         loss.synchronous_risk.clear();
     safe_in_plan = loss.synchronous_risk.empty() ? plan.event : 0;
-    const bool is_clean = plan.is_switchover && plan.candidate == successor.id() &&
-                          (successor.facts.in_recovery || (loss.is_known && loss.bytes == 0));
+    const bool is_clean = (is_demoted(successor) && has_all_wal(successor)) ||
+                          (plan.is_switchover && plan.candidate == successor.id() &&
+                           (successor.facts.in_recovery || (loss.is_known && loss.bytes == 0)));
     const bool is_synchronous =
         record_.sync.count > 0 && record_.lsn != 0 && !record_.sync.is_optional;
     const bool is_safe = is_clean || (is_synchronous && loss.synchronous_risk.empty());
@@ -155,7 +157,8 @@ void failover_machine::report_loss(const server_evidence& successor)
         event.detail +=
             fmt::format(" The new primary lacks {} of the logical failover slots.", slots);
     say(is_safe && slots <= 0 ? message_level::log : message_level::warning,
-        record_.primary < 0
+        is_demoted(successor) ? fmt::format("node {} is promoted again", successor.id())
+        : record_.primary < 0
             ? fmt::format("node {} replaces an unknown server as the primary", successor.id())
             : fmt::format("node {} replaces node {} as the primary", successor.id(),
                           record_.primary),

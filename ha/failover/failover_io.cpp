@@ -140,6 +140,7 @@ cluster_record failover::merged_with(const agreed_state& agreed)
         version > version_ || (role_ == role::deciding && needs_leader(config.failover));
     const bool differs = record.plan.is_active() || own.plan.is_active() ||
                          (record.primary >= 0 && record.primary != own.primary);
+    if (version >= version_) own.is_paused = record.is_paused;
     version_ = std::max(version_, version);
     if (is_whole ? is_binding : differs) {
         if (!is_whole) record.nodes.resize(config.nodes.size());
@@ -277,10 +278,14 @@ awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
 awaitable<order_result> failover::result_of(failover_order order)
 {
     using enum failover_order::kind;
-    if (order.what == command) co_return co_await run_script(home_, order.text);
+    if (order.what == command)
+        co_return co_await run_script(home_, order.text,
+                                      order.is_restart ? &kill_restart_ : nullptr);
     std::string failure;
     if (order.what == close) {
         co_await clients_.synchronize();
+    } else if (order.what == stop_restart) {
+        if (kill_restart_) kill_restart_();
     } else if (order.what == delegate) {
         failure = co_await patroni_.switch_over(order.node);
     } else if (order.what == leave) {

@@ -101,6 +101,7 @@ private:
     record_file file_;
     patroni patroni_;
     std::shared_ptr<idle_connections> idle_;  // while a switchover lasts
+    std::function<void()> kill_restart_;      // of the last restart_command
 
     role role_ = role::deciding;
     std::uint64_t term_ = 0;  // in which this node leads

@@ -43,14 +43,17 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
     }
     track_nodes();
     take_requests();
+    if (!is_observer_) show_pause();
     if (!config_.compares_histories()) {
         choose_fixed_primary();
     } else if (!is_observer_) {
         while (advance()) {
         }
+        undo_demotions();
         undo_changes();
         move_standbys();
         run_follow_commands();
+        drop_slots();
         watch_commits();
     }
     return std::exchange(out_, {});
@@ -60,12 +63,16 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
 void failover_machine::resume()
 {
     const auto& plan = record_.plan;
+    if (record_.is_paused)
+        say(config::message_level::warning, "automatic failover is paused", {},
+            "Run pcp_resume_failover to resume it.");
     for (auto& event : record_.events) {
+        if (event.is_open_pause()) continue;
         if (event.outcome == failover_record::in_progress && event.number != plan.event)
             event.outcome = "interrupted";
         if (event.is_open()) event.hint.clear();  // so that this log gets the warning, too
     }
-    if (!plan.is_active() || plan.step == plan_step::promoting) return;
+    if (!plan.is_active() || plan.step == plan_step::promoting || plan.is_restarting()) return;
     if (plan.is_switchover)
         call_off("pgtorii was restarted, or the watchdog leader has changed");
     else
@@ -95,6 +102,7 @@ void failover_machine::take_results()
         const auto ended = std::move(at->second);
         at = running_.erase(at);
         if (!ended.result->conninfo.empty()) conninfos_[ended.order.node] = ended.result->conninfo;
+        note_slots(ended);
         if (std::erase(step_.awaited, ended.order.id) == 0) {
             end_order(ended);
             continue;
@@ -147,7 +155,8 @@ std::uint64_t failover_machine::run_command(std::string parameter, const std::st
                           .node = node,
                           .other = successor,
                           .text = fill_in(command, servers),
-                          .is_queued = is_queued});
+                          .is_queued = is_queued,
+                          .is_restart = parameter == "restart_command"});
     running_[id].parameter = std::move(parameter);
     return id;
 }

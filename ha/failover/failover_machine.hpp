@@ -90,12 +90,17 @@ private:
         clock::time_point ended{};             // when the last of them ended
         std::uint64_t target_lsn = 0;
         int attempt_count = 0;
+        std::optional<clock::time_point> demoted_at{};  // the old primary was seen as a standby
     };
     /// cluster_record::lsn, synchronous_set::confirmed_lsn and cluster_record::replicated_lsn
     struct wal_positions {
         std::uint64_t written;
         std::uint64_t confirmed;
         std::uint64_t replicated;
+    };
+    struct slot_check {
+        clock::time_point due{};
+        bool was_obsolete = false;
     };
     /// pcp_promote_node
     struct named_candidate {
@@ -169,6 +174,8 @@ private:
     void take_requests();
     bool take_request(const admin_request& asked, clock::time_point since);
     void detach(int node);
+    outcome set_paused(bool is_paused);
+    void show_pause();
     std::optional<outcome> attach(const server_evidence& server, clock::time_point since);
     outcome refuses_promotion(const server_evidence& server) const;
     void name_candidate(const admin_request& asked);
@@ -186,6 +193,7 @@ private:
     bool is_server_returning();
     bool choose();
     bool choose_named();
+    bool is_fetching_wal();
     std::string reason_to_wait(int node);
     bool wait_for_candidate(const candidate& standby, const candidate& promoted);
     bool adopt(const server_evidence& server);
@@ -205,6 +213,7 @@ private:
     // switchover_steps.cpp
     std::vector<const server_evidence*> standbys_to_move() const;
     std::string objection_to_switchover() const;
+    std::string synchronous_objection(bool counts_old_primary) const;
     bool check();
     bool leave();
     bool delegate();
@@ -212,6 +221,24 @@ private:
     bool gather();
     bool has_replayed_target();
     bool call_off_if_late();
+
+    // demotion_steps.cpp
+    std::string name_after_demotion() const;
+    std::string objection_to_demotion() const;
+    bool begin_demotion();
+    bool restart();
+    bool await_restart(const server_evidence& old);
+    bool await_shutdown_checkpoint(const server_evidence& old);
+    bool is_candidate_ready() const;
+    bool is_demoted(const server_evidence& server) const;
+    bool has_all_wal(const server_evidence& demoted) const;
+    void undo_demotions();
+
+    // slot_upkeep.cpp
+    void note_slots(const running_order& ended);
+    std::vector<std::string> slots_of(int standby, int node) const;
+    bool is_obsolete(const created_slot& slot) const;
+    void drop_slots();
 
     // standby_upkeep.cpp
     void undo_changes();
@@ -239,7 +266,8 @@ private:
     std::map<std::uint64_t, running_order> running_;
     std::uint64_t order_count_ = 0;
     std::map<int, node_timers> timers_;
-    std::map<int, std::string> conninfos_;  // of moved standbys; not stored, for their passwords
+    std::map<int, std::string> conninfos_;  // of a switchover; not stored, for their passwords
+    std::map<std::pair<int, std::string>, slot_check> slot_checks_;  // by node and name
     step_progress step_;
     clock::time_point plan_begun_{};
     bool has_run_fence_command_ = false;  // in this plan

@@ -61,7 +61,7 @@ bool failover_machine::advance()
     case plan_step::catching_up: return catch_up();
     case plan_step::gathering: return gather();
     case plan_step::choosing: return end_if_primary_is_back() || choose();
-    case plan_step::fencing: return fence();
+    case plan_step::fencing: return plan.restarts ? restart() : fence();
     case plan_step::promoting: break;
     }
     return promote();
@@ -88,7 +88,8 @@ void failover_machine::begin(plan_step first, bool is_switchover, std::string ca
 void failover_machine::enter(plan_step next)
 {
     auto& event = plan_event();
-    const std::string name = name_of(record_.plan.step);
+    const std::string name =
+        record_.plan.is_restarting() ? "restarting" : name_of(record_.plan.step);
     auto phase = std::ranges::find(event.phases, name, &failover_record::phase::name);
     if (phase == event.phases.end()) phase = event.phases.insert(phase, {.name = name});
     phase->length += std::chrono::duration_cast<std::chrono::milliseconds>(when_.now - step_.begun);
@@ -129,7 +130,7 @@ bool failover_machine::begin_if_lost()
 /// In the other conditions, an administrator or a manager may be in the middle of a switchover.
 bool failover_machine::may_replace_primary() const
 {
-    if (!rules().promotes() || !record_.has_history || !primary() ||
+    if (!rules().promotes() || record_.is_paused || !record_.has_history || !primary() ||
         primary()->config.disallow_failover)
         return false;
     const auto found = condition();
@@ -226,10 +227,16 @@ bool failover_machine::choose()
     else if (seen_.manager)
         promoted = {.reason = "Patroni has no leader that is a writable backend."};
     if (promoted.node >= 0) return adopt(*seen_.find(promoted.node));
+    // This undoes a switchover, so neither a pause nor a priority applies.
+    if (const auto* const old = primary(); old && is_demoted(*old) && !old->is_lost &&
+                                           has_all_wal(*old) &&
+                                           has_passed(timers(old->id()).retry_at))
+        return take_candidate(*old);
 
     for (auto& each : seen_.servers) {
         if (is_busy(each.id(), "follow_primary_command")) each.answers = false;
     }
+    if (is_fetching_wal()) return false;
     auto standby =
         choose_candidate(record_, seen_, rules(), has_passed(step_.begun + replay_patience));
     if (const auto reason = standby.node < 0 ? "" : reason_to_wait(standby.node); !reason.empty())
@@ -251,10 +258,39 @@ bool failover_machine::choose()
     return take_candidate(next);
 }
 
+/// Lets a candidate stream from a standby with priority 0 that has more WAL. Each one gets one
+/// attempt. The usual rules apply afterwards, whether it has worked or not.
+bool failover_machine::is_fetching_wal()
+{
+    if (!step_.awaited.empty()) return true;
+    if (!rules().auto_promote) return false;
+    const auto transfer = choose_wal_transfer(record_, seen_, rules());
+    if (transfer.to < 0 || !reason_to_wait(transfer.to).empty()) return false;
+    const auto& next = *seen_.find(transfer.to);
+    if (std::ranges::count(record_.moved, transfer.to, &moved_standby::node) > 0) {
+        const auto since = std::max(step_.begun, step_.ended);
+        poll(next, since);
+        if (step_.result && !step_.result->is_done) return false;
+        return !has_passed(std::max(since, next.progress.replayed_at) + probe_patience);
+    }
+    say(message_level::log,
+        fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
+        fmt::format("Node {} has the most WAL, but its backend_failover_priority is 0.",
+                    transfer.from));
+    conninfos_.erase(transfer.to);
+    record_.moved.push_back({.node = transfer.to,
+                             .candidate = transfer.from,
+                             .host = primary()->config.hostname,
+                             .port = primary()->config.port});
+    await({.what = order_kind::follow, .node = transfer.to, .other = transfer.from});
+    return true;
+}
+
 /// Returns why a safe candidate is not promoted yet; empty if it is.
 std::string failover_machine::reason_to_wait(int node)
 {
     if (!rules().promotes()) return "pgtorii is not configured to promote a standby.";
+    if (record_.is_paused) return "Automatic failover is paused.";
     if (!may_replace_primary())
         return fmt::format("Node {} has not failed. {}", record_.primary,
                            cause_of(condition(), *primary()));
@@ -345,6 +381,7 @@ bool failover_machine::wait_for_candidate(const candidate& standby, const candid
             fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(), refusing->cause);
         hint = "Correct the login of sr_check_user, and reload. " + hint;
     }
+    if (record_.is_paused) hint += " To allow automatic failover again, run pcp_resume_failover.";
     block(plan_event(), "no standby can be promoted", detail, hint);
     return false;
 }
@@ -365,6 +402,7 @@ bool failover_machine::adopt(const server_evidence& server)
 bool failover_machine::finish(const server_evidence& server)
 {
     const int old = record_.primary;
+    const bool follows = record_.plan.restarts && record_.plan.candidate == server.id();
     enter(plan_step::none);
     auto& event = plan_event();
     event.outcome = "done";
@@ -372,6 +410,7 @@ bool failover_machine::finish(const server_evidence& server)
     event.detail = std::exchange(record_.plan, {}).loss;
     promotion_failure_.clear();
     set_primary(server);
+    if (follows && old >= 0) record_.edit(old).must_follow = false;
     if (named_ && named_->asked.node != server.id())
         answer(not_promotable(fmt::format("node {} has become the primary", server.id())));
     answer(std::nullopt);
@@ -380,7 +419,7 @@ bool failover_machine::finish(const server_evidence& server)
     say(message_level::log, fmt::format("failover: set new primary node: {}", server.id()));
     say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
     say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
-    if (rules().follow_primary_command.empty() && old >= 0 && old != server.id()) {
+    if (rules().follow_primary_command.empty() && old >= 0 && old != server.id() && !follows) {
         say(message_level::log, fmt::format("node {} stays down until it is a standby", old), {},
             fmt::format(
                 "Stop it, and run pcp_recovery_node {}; or use pg_rewind and standby.signal.",

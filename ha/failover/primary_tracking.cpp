@@ -94,6 +94,7 @@ void failover_machine::forget_other_cluster()
     record_.system_identifier = record_.lsn = record_.timeline = 0;
     record_.sync = {};
     record_.moved.clear();
+    if (is_remade) record_.slots.clear();
     for (auto& node : record_.nodes) {
         auto state = node.state == node_state::detached ? node.state : node_state::serving;
         // That the primary was removed from the configuration is no reason to trust these.
@@ -201,7 +202,10 @@ void failover_machine::set_primary(const server_evidence& server)
     }
     std::erase_if(record_.moved,
                   [&](const moved_standby& each) { return each.candidate == server.id(); });
-    for (auto& each : record_.moved) each.host.clear();
+    // The standbys of a canceled switchover return to the same primary.
+    for (auto& each : record_.moved) {
+        if (old != server.id()) each.host.clear();
+    }
     record_.is_fenced = server.facts.fenced_timeline != 0;
     record_.edit(server.id()).state = node_state::serving;
     // A timeline number that is used twice no longer shows which history a server has.
@@ -270,6 +274,8 @@ void failover_machine::track_primary()
         (found == primary_condition::detached && !is_foreign(record_, primary()->facts) &&
          primary()->facts.timeline == record_.timeline);
     if (!is_own || !primary()->is_writable()) return;
+    if (record_.plan.step == plan_step::promoting && record_.plan.candidate == record_.primary)
+        return;  // finish() takes its new timeline
     const auto& server = *primary();
     if (server.facts.lsn != 0 && server.facts.start_time != record_.start_time)
         return;  // see check_restart()

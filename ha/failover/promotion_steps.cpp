@@ -24,13 +24,15 @@ bool failover_machine::take_candidate(const server_evidence& next)
     auto& plan = record_.plan;
     plan.candidate = next.id();
     enter(plan_step::fencing);
-    if (!rules().fence_command.empty() && primary() && !has_run_fence_command_) return true;
+    if (!rules().fence_command.empty() && primary() && !has_run_fence_command_ &&
+        !is_demoted(*primary()))
+        return true;
     enter(plan_step::promoting);
     ++record_.epoch;
     plan.candidate_start = next.facts.start_time;
     report_loss(next);
     if (const auto* const sender = sender_of(record_, seen_, next);
-        sender && sender->is_standby()) {
+        sender && sender->is_standby() && sender != primary() && &next != primary()) {
         say(message_level::warning,
             fmt::format("node {} stops streaming from the standby node {}", next.id(),
                         sender->id()),
@@ -69,8 +71,10 @@ bool failover_machine::fence()
         const int promoted = choose_promoted(record_, seen_, rules(), lost_at()).node;
         if (promoted >= 0) return adopt(*seen_.find(promoted));
         block(plan_event(), "fence_command has failed: no standby is promoted",
-              cause + ". It will be retried.", hint);
-        if (!has_passed(step_.ended + retry_pause)) return false;
+              cause +
+                  (record_.is_paused ? ". Automatic failover is paused." : ". It will be retried."),
+              hint);
+        if (record_.is_paused || !has_passed(step_.ended + retry_pause)) return false;
     }
     return await_command("fence_command", rules().fence_command);
 }
@@ -102,7 +106,9 @@ bool failover_machine::promote()
     }
     if (next->is_writable() && !is_foreign(record_, next->facts)) return finish(*next);
     poll(*next, std::max(step_.begun, step_.ended));
-    const bool is_by_script = !rules().failover_command.empty();
+    // A script does not expect to promote the node that has failed.
+    const bool is_by_script = !rules().failover_command.empty() &&
+                              !(next == primary() && record_.node(next->id()).has_standby_signal);
     const bool is_running = !step_.awaited.empty();
     const bool is_lost =
         (next->is_lost && next->has_failed && !next->answers) || next->is_writable();

@@ -65,12 +65,13 @@ private:
 
 }  // namespace
 
-runtime::awaitable<order_result> run_script(runtime::executor home, std::string command)
+runtime::awaitable<order_result> run_script(runtime::executor home, std::string command,
+                                            std::function<void()>* kill)
 {
     log(message_level::log, fmt::format("execute command: {}", command));
     const long_run reports{home, command};
-    const auto how =
-        co_await runtime::run_shell(home, {.text = command, .time_limit = script_limit});
+    const auto how = co_await runtime::run_shell(
+        home, {.text = command, .time_limit = script_limit, .kill = kill});
     log_output(how.output);
     if (how.succeeded()) co_return order_result{.is_done = true};
     log(message_level::warning, "script failed", how.text_of_failure(),

@@ -1,10 +1,11 @@
 #include "ha/failover/server_actions_io.hpp"
 
+#include "core/runtime/log.hpp"
 #include "ha/client/conninfo.hpp"
+#include "ha/failover/demotion_actions_io.hpp"
+#include "ha/failover/sql_action_io.hpp"
 
 #include <fmt/format.h>
-
-#include <algorithm>
 
 namespace pgtorii::ha {
 namespace {
@@ -12,90 +13,14 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-constexpr std::chrono::milliseconds action_limit = 10s;
-/// A connection that was idle for longer may have been closed by its server.
-constexpr clock::duration idle_limit = 1s;
 /// A standby retries every wal_retrieve_retry_interval, 5 s by default.
 constexpr clock::duration stream_limit = 7s;
 /// Transactions of direct clients get this long to end on an old primary.
 constexpr clock::duration transaction_limit = 1s;
 
-/// A sequence of statements on one server, which stops at the first failure.
-class action {
-public:
-    action(const order_target& target, const node_config& node)
-        : id_(node.id),
-          address_(node.hostname, node.port),
-          idle_(target.idle),
-          pause_(target.home)
-    {
-        auto found = idle_ ? std::move((*idle_)[address_]) : idle_connection{};
-        is_prepared_ = found.server && clock::now() < found.since + idle_limit;
-        server_ = is_prepared_ ? std::move(found.server)
-                               : std::make_unique<sql_connection>(target.home, node, target.tls,
-                                                                  action_limit);
-        if (is_prepared_) server_->renew(action_limit);
-    }
-    ~action()
-    {
-        if (idle_ && is_prepared_ && !has_failed())
-            (*idle_)[address_] = {std::move(server_), clock::now()};
-    }
-    action(const action&) = delete;
-    action& operator=(const action&) = delete;
-
-    /// Returns the first column of the answer; empty if there is none, or after a failure.
-    awaitable<std::string> ask(std::string sql)
-    {
-        // The database's search_path is not ours, and no commit of ours may wait for a standby.
-        if (!std::exchange(is_prepared_, true))
-            co_await run("SET search_path = pg_catalog; SET synchronous_commit = local");
-        if (has_failed()) co_return std::string{};
-        auto answer = co_await server_->ask(std::move(sql));
-        failure_ = server_->cause();
-        co_return answer;
-    }
-    awaitable<void> run(std::string sql) { static_cast<void>(co_await ask(std::move(sql))); }
-    /// Returns whether the condition has become true within `limit`.
-    awaitable<bool> wait_for(std::string condition, clock::duration limit)
-    {
-        const auto begun = clock::now();
-        while (!has_failed() && clock::now() < begun + limit) {
-            const auto answer = co_await ask("SELECT " + condition);
-            if (answer == "t") co_return true;
-            pause_.expires_after(
-                std::clamp<clock::duration>((clock::now() - begun) / 4, 2ms, 100ms));
-            static_cast<void>(co_await pause_.async_wait(runtime::tuple_token));
-        }
-        co_return false;
-    }
-
-    void fail(std::string why)
-    {
-        if (!has_failed()) failure_ = std::move(why);
-    }
-    bool has_failed() const { return !failure_.empty(); }
-    bool is_broken() const { return server_->is_broken(); }
-    order_result result() const
-    {
-        if (!has_failed()) return {.is_done = true};
-        return {.is_done = false,
-                .cause = fmt::format("node {}: {}", id_, failure_.substr(0, 300))};
-    }
-
-private:
-    int id_;
-    idle_connections::key_type address_;
-    std::shared_ptr<idle_connections> idle_;
-    std::unique_ptr<sql_connection> server_;
-    runtime::timer pause_;
-    bool is_prepared_ = false;
-    std::string failure_;
-};
-
 awaitable<order_result> promote_server(const order_target& target)
 {
-    action standby{target, target.node};
+    sql_action standby{target, target.node};
     const auto is_standby = co_await standby.ask("SELECT pg_is_in_recovery()");
     const bool is_sent = is_standby == "t";
     // The server's own wait polls every 100 ms.
@@ -105,20 +30,6 @@ awaitable<order_result> promote_server(const order_target& target)
     auto result = standby.result();
     result.had_no_effect = had_no_effect;
     co_return result;
-}
-
-/// Gives a standby another sender without a restart (PostgreSQL 13 and later).
-awaitable<void> set_conninfo(action& standby, std::string conninfo)
-{
-    // The value may hold a password, which must reach neither the log nor pg_stat_statements.
-    co_await standby.run("SELECT set_config(name, quiet, false) FROM pg_settings JOIN (VALUES"
-                         " ('log_statement', 'none'), ('log_min_duration_statement', '-1'),"
-                         " ('log_min_duration_sample', '-1'), ('log_transaction_sample_rate', '0'),"
-                         " ('log_min_error_statement', 'panic'), ('log_min_messages', 'panic'),"
-                         " ('track_activities', 'off'), ('pg_stat_statements.track', 'none')) q "
-                         "(name, quiet) USING (name)");
-    co_await standby.run("ALTER SYSTEM SET primary_conninfo = " + sql_text(conninfo));
-    co_await standby.run("SELECT pg_reload_conf()");
 }
 
 /// An SQL condition: the standby streams from this server, on this timeline or a later one.
@@ -131,7 +42,8 @@ std::string streams_from_server(const node_config& sender, std::uint32_t timelin
 
 /// Waits until the standby can't get ahead of the candidate of a switchover. One whose replay is
 /// paused or delayed, or that connects only to a primary, streams later.
-awaitable<void> await_candidate(const order_target& target, action& standby, action& candidate)
+awaitable<void> await_candidate(const order_target& target, sql_action& standby,
+                                sql_action& candidate)
 {
     const auto condition =
         streams_from_server(target.other, 0) +
@@ -154,7 +66,7 @@ awaitable<bool> drop_unused_slot(const order_target& target, std::string slot_ro
 {
     constexpr int attempt_count_max = 10;
     for (int i = 0; i < attempt_count_max; ++i) {
-        action sender{target, target.other};
+        sql_action sender{target, target.other};
         if (!co_await sender.wait_for("NOT EXISTS (SELECT " + slot_row + " AND active)",
                                       stream_limit))
             break;
@@ -167,25 +79,20 @@ awaitable<bool> drop_unused_slot(const order_target& target, std::string slot_ro
 awaitable<order_result> follow_server(const order_target& target, const failover_order& order)
 {
     const auto& to = target.other;
-    action standby{target, target.node};
-    action sender{target, to};
+    sql_action standby{target, target.node};
+    sql_action sender{target, to};
     const auto before = co_await standby.ask("SELECT current_setting('primary_conninfo')");
     if (before.empty()) standby.fail("primary_conninfo is empty");
     const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
     const auto slot_row = "FROM pg_replication_slots WHERE slot_name = " + sql_text(slot);
-    std::string created;
-    if (!slot.empty()) {
-        created = co_await sender.ask(fmt::format(
-            "SELECT pg_create_physical_replication_slot({}, true) WHERE NOT EXISTS (SELECT {})",
-            sql_text(slot), slot_row));
-    }
     const auto file = co_await sender.ask(
         "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()");
+    auto created = co_await sender.create_slot(slot);
     if (sender.has_failed()) co_return sender.result();
-    co_await set_conninfo(standby, conninfo_to(before, to.hostname, to.port));
+    co_await standby.set_conninfo(conninfo_to(before, to.hostname, to.port));
     if (order.sender >= 0 && !standby.has_failed()) {
         // Until it has replayed all it has, a standby keeps its WAL receiver on the old sender.
-        action old{target, target.sender};
+        sql_action old{target, target.sender};
         co_await old.run("SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE "
                          "lower(application_name) = " +
                          sql_text(order.names.at(0)));
@@ -200,39 +107,69 @@ awaitable<order_result> follow_server(const order_target& target, const failover
             standby.has_failed() || (order.fork_lsn != 0 && lsn_from(replayed) > order.fork_lsn);
         bool stays = !slot.empty();
         if (is_useless && !created.empty()) stays = !co_await drop_unused_slot(target, slot_row);
+        if (!stays) created.clear();
         standby.fail(
             fmt::format("it does not stream from node {}{}", to.id,
                         stays ? fmt::format(", where its slot \"{}\" retains WAL", slot) : ""));
     }
     auto result = standby.has_failed() ? standby.result() : sender.result();
     if (!timeline) result.conninfo = before;
+    result.created_slot = created;
     co_return result;
 }
 
 awaitable<order_result> restore_sender(const order_target& target, const failover_order& order)
 {
-    action standby{target, target.node};
-    const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
+    sql_action standby{target, target.node};
     const auto present = co_await standby.ask("SELECT current_setting('primary_conninfo')");
     const auto previous =
         order.conninfo.empty() ? conninfo_to(present, order.text, order.port) : order.conninfo;
-    if (!order.text.empty() && !present.empty()) co_await set_conninfo(standby, previous);
-    if (standby.has_failed() || slot.empty()) co_return standby.result();
-    action candidate{target, target.other};
-    const auto rows = "FROM pg_replication_slots WHERE slot_name = " + sql_text(slot);
-    static_cast<void>(
-        co_await candidate.wait_for("NOT EXISTS (SELECT " + rows + " AND active)", stream_limit));
-    co_await candidate.run("SELECT pg_drop_replication_slot(slot_name) " + rows +
-                           " AND pg_is_in_recovery()");
+    if (!order.text.empty() && !present.empty()) co_await standby.set_conninfo(previous);
+    if (standby.has_failed()) co_return standby.result();
+    sql_action candidate{target, target.other};
+    for (const auto& slot : order.names) {
+        const auto rows =
+            "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
+            sql_text(slot);
+        static_cast<void>(co_await candidate.wait_for("NOT EXISTS (SELECT " + rows + " AND active)",
+                                                      stream_limit));
+        co_await candidate.run("SELECT pg_drop_replication_slot(slot_name) " + rows +
+                               " AND pg_is_in_recovery()");
+    }
     co_return candidate.result();
+}
+
+/// Carries out check_slot and drop_slot.
+awaitable<order_result> review_slot(const order_target& target, const failover_order& order)
+{
+    sql_action server{target, target.node};
+    const auto row = "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
+                     sql_text(order.text);
+    const auto is_active = co_await server.ask("SELECT active " + row);
+    bool drops = is_active == "f" && order.what == failover_order::kind::drop_slot;
+    if (is_active == "f" && !drops && order.other >= 0) {
+        sql_action standby{target, target.other};
+        const auto names_other = co_await standby.ask(
+            "SELECT current_setting('primary_slot_name') <> " + sql_text(order.text));
+        drops = names_other == "t";
+    }
+    if (drops) co_await server.run("SELECT pg_drop_replication_slot(slot_name) " + row);
+    auto result = server.result();
+    result.is_slot_gone = result.is_done && (drops || is_active.empty());
+    if (drops && result.is_done)
+        runtime::log::write(config::message_level::log, {},
+                            {.message = fmt::format("dropped replication slot \"{}\" on node {}",
+                                                    order.text, order.node),
+                             .detail = "pgtorii created it, and no standby needs it any more."});
+    co_return result;
 }
 
 /// Evaluates the candidate's pg_hba.conf for each standby. A rule that can't be evaluated in SQL
 /// (a host name, a group, a pattern) is taken to admit it: the move itself is the final check.
 awaitable<order_result> check_replication(const order_target& target, const failover_order& order)
 {
-    action primary{target, target.node};
-    action candidate{target, target.other};
+    sql_action primary{target, target.node};
+    sql_action candidate{target, target.other};
     for (const auto& name : order.names) {
         const auto row =
             "FROM pg_stat_replication WHERE lower(application_name) = " + sql_text(name) +
@@ -260,7 +197,7 @@ awaitable<order_result> check_replication(const order_target& target, const fail
 /// pgtorii.fenced marks the setting as ours. It is set first and reset last.
 awaitable<order_result> fence_server(const order_target& target, int timeline)
 {
-    action primary{target, target.node};
+    sql_action primary{target, target.node};
     const auto is_read_only =
         co_await primary.ask("SELECT setting = 'on' AND source = 'configuration file' FROM "
                              "pg_settings WHERE name = 'default_transaction_read_only'");
@@ -283,7 +220,7 @@ awaitable<order_result> fence_server(const order_target& target, int timeline)
 
 awaitable<order_result> unfence_server(const order_target& target)
 {
-    action server{target, target.node};
+    sql_action server{target, target.node};
     const auto is_ours = co_await server.ask(
         "SELECT EXISTS (SELECT FROM pg_file_settings WHERE name = 'pgtorii.fenced')");
     if (is_ours == "t") {
@@ -302,7 +239,7 @@ awaitable<order_result> unfence_server(const order_target& target)
 /// The commit flushes all earlier WAL, also that of transactions with synchronous_commit = off.
 awaitable<order_result> flush_position(const order_target& target)
 {
-    action primary{target, target.node};
+    sql_action primary{target, target.node};
     co_await primary.run("SET default_transaction_read_only = off");
     const auto text =
         co_await primary.ask("SELECT pg_logical_emit_message(true, 'pgtorii', 'switchover')");
@@ -326,6 +263,12 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
     case promote: co_return co_await promote_server(target);
     case follow: co_return co_await follow_server(target, order);
     case restore: co_return co_await restore_sender(target, order);
+    case check_demotion: co_return co_await prepare_demotion(target, order.text);
+    case demote: co_return co_await demote_server(target, order.conninfo);
+    case undo_demotion: co_return co_await remove_standby_signal(target);
+    case check_slot:
+    case drop_slot: co_return co_await review_slot(target, order);
+    case stop_restart:
     case command:
     case leave:
     case close:

@@ -51,10 +51,12 @@ void failover_machine::undo_changes()
                   .other = each.candidate,
                   .text = each.host,
                   .port = each.port,
+                  .names = slots_of(each.node, each.candidate),
                   .conninfo = conninfos_[each.node]});
     }
     const bool is_undoing = std::ranges::any_of(running_, [](const auto& each) {
-        return each.second.order.what == unfence || each.second.order.what == restore;
+        const auto what = each.second.order.what;
+        return what == unfence || what == restore || what == undo_demotion;
     });
     if (!is_undoing)
         std::ranges::move(std::exchange(answers_after_undo_, {}), std::back_inserter(out_.answers));
@@ -128,12 +130,16 @@ void failover_machine::end_order(const running_order& ended)
     const auto& order = ended.order;
     const auto& result = *ended.result;
     if (order.what == command) return end_command(ended);
-    if (order.what != follow && order.what != restore && order.what != unfence) return;
+    if (order.what != follow && order.what != restore && order.what != unfence &&
+        order.what != undo_demotion)
+        return;
     if (order.what == follow && order.other != record_.primary) return;  // its plan was called off
     auto& times = timers(order.node);
     times.failure_count = result.is_done ? 0 : times.failure_count + 1;
     times.retry_at =
         when_.now + (result.is_done ? 0s : 1s * (1 << std::min(times.failure_count - 1, 5)));
+    if (order.what == undo_demotion && result.is_done)
+        record_.edit(order.node).has_standby_signal = false;
     if (order.what == unfence) times.is_unfenced = result.is_done && order.node == record_.primary;
     if (order.what == restore && (result.is_done || times.failure_count >= restore_count_max))
         std::erase_if(record_.moved, [&](const auto& each) { return each.node == order.node; });
@@ -148,7 +154,9 @@ void failover_machine::end_order(const running_order& ended)
                              : fmt::format("could not undo a change on node {}", order.node);
     auto& event = add_event(order.what == follow ? "follow" : "undo", order.node, result.cause);
     event.outcome = message;
-    event.hint = order.what == unfence
+    event.hint = order.what == undo_demotion
+                     ? "If it is not in recovery, remove standby.signal from its data directory."
+                 : order.what == unfence
                      ? "Run ALTER SYSTEM RESET default_transaction_read_only there, and reload."
                      : fmt::format("Point its primary_conninfo at node {}. If its WAL has "
                                    "diverged, use pg_rewind or pcp_recovery_node.",

@@ -54,9 +54,21 @@ std::string failover_machine::objection_to_switchover() const
                                "superuser and allow_alter_system",
                                each->id());
     }
+    if (auto why = record_.plan.restarts ? objection_to_demotion() : ""; !why.empty()) return why;
+    return synchronous_objection(record_.plan.restarts);
+}
+
+/// Returns why the candidate would lack synchronous standbys; empty if it would not.
+std::string failover_machine::synchronous_objection(bool counts_old_primary) const
+{
+    const auto& next = *planned();
+    const auto moved = standbys_to_move();
     const auto setting = next.facts.synchronous_names.value_or("");
     const auto listed = parse_standby_names(setting);
     const auto count = std::ranges::count_if(seen_.servers, [&](const server_evidence& each) {
+        if (&each == primary() && record_.plan.restarts)
+            return counts_old_primary && !replays_late(each) &&
+                   listed.matches(name_after_demotion());
         const auto name = standby_name_of(record_, each);
         const bool will_follow =
             rules().follow_primary_command.empty()
@@ -66,12 +78,14 @@ std::string failover_machine::objection_to_switchover() const
         return will_follow && !replays_late(each) && (name.empty() || listed.matches(name));
     });
     if (count >= listed.count || next.facts.commits_locally) return {};
+    const bool is_nameless = record_.plan.restarts && name_after_demotion().empty();
     const bool is_unmoved = !rules().moves_standbys() && rules().follow_primary_command.empty();
     return fmt::format("node {} could not commit: its synchronous_standby_names is '{}', and only "
                        "{} of those standbys would stream from it{}",
                        next.id(), setting, count,
-                       is_unmoved ? "; set follow_primary_command or auto_promote to repoint them"
-                                  : "");
+                       is_nameless  ? "; set backend_application_name for the old primary"
+                       : is_unmoved ? "; set follow_primary_command or auto_promote to repoint them"
+                                    : "");
 }
 
 bool failover_machine::has_replayed_target()
@@ -97,7 +111,7 @@ bool failover_machine::check()
 {
     if (!are_all_fresh(step_.begun) || !step_.awaited.empty()) return false;
     // What an earlier plan has changed is being undone.
-    if (record_.is_fenced || is_busy(-1))
+    if (record_.is_fenced || record_.node(record_.primary).has_standby_signal || is_busy(-1))
         return has_passed(step_.begun + catch_up_limit) &&
                call_off(
                    "servers are still being reconfigured after the previous change of primary");
@@ -124,6 +138,13 @@ bool failover_machine::check()
         return false;
     }
     if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});
+    if (record_.plan.restarts && step_.attempt_count++ == 0) {
+        await({.what = failover_order::kind::check_demotion,
+               .node = record_.primary,
+               .other = record_.plan.candidate,
+               .text = name_after_demotion()});
+        return false;
+    }
     enter(plan_step::leaving);
     await({.what = failover_order::kind::leave,
            .node = record_.primary,
@@ -162,6 +183,7 @@ bool failover_machine::catch_up()
     if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
     step_.target_lsn = step_.result->lsn;
     if (!has_replayed_target()) return call_off_if_late();
+    record_.plan.end_lsn = step_.target_lsn;
     enter(plan_step::gathering);
     if (!rules().moves_standbys()) return true;
     for (const auto& each : seen_.servers) {
@@ -171,7 +193,7 @@ bool failover_machine::catch_up()
             "It diverges if it streams from the old primary again.",
             fmt::format("Stop node {} before you start it.", record_.primary));
     }
-    conninfos_.clear();
+    std::erase_if(conninfos_, [this](const auto& each) { return each.first != record_.primary; });
     for (const auto* each : standbys_to_move()) {
         record_.moved.push_back({.node = each->id(),
                                  .candidate = planned()->id(),
@@ -192,7 +214,7 @@ bool failover_machine::gather()
 {
     if (!step_.awaited.empty()) return false;
     if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});
-    return take_candidate(*planned());
+    return record_.plan.restarts ? begin_demotion() : take_candidate(*planned());
 }
 
 }  // namespace pgtorii::ha

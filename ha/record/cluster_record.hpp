@@ -48,6 +48,8 @@ struct node_record {
     /// It was told to promote, and no plan waits for the outcome any more.
     bool was_abandoned = false;
     std::string identity{};  ///< See node_config and renumber_nodes().
+    /// A switchover may have created standby.signal there while it was the primary.
+    bool has_standby_signal = false;
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 
@@ -78,7 +80,7 @@ enum class plan_step : std::uint8_t {
     catching_up,  ///< Switchover: the candidate replays the last WAL.
     gathering,    ///< Switchover: the other standbys move to the candidate.
     choosing,     ///< Failover: waits for a safe candidate.
-    fencing,      ///< fence_command runs.
+    fencing,      ///< fence_command or restart_command runs.
     promoting,    ///< The candidate may be a primary already.
 };
 
@@ -90,12 +92,15 @@ struct change_plan {
     std::string candidate_start{};  ///< Its start time: a restart cancels a pending promotion.
     /// The values of %m for which failover_command has finished.
     std::vector<int> commands_run{};
-    std::string loss{};       ///< What the promotion of the candidate costs, in words.
-    std::uint64_t event = 0;  ///< failover_record::number
+    std::string loss{};         ///< What the promotion of the candidate costs, in words.
+    std::uint64_t event = 0;    ///< failover_record::number
+    bool restarts = false;      ///< The old primary becomes a standby before the promotion.
+    std::uint64_t end_lsn = 0;  ///< Switchover: the end of the old primary's last commit.
 
     bool is_active() const { return step != plan_step::none; }
     bool holds_clients() const { return step >= plan_step::leaving; }
     bool forbids_writes() const { return step >= plan_step::closing; }
+    bool is_restarting() const { return restarts && step == plan_step::fencing; }
     friend bool operator==(const change_plan&, const change_plan&) = default;
 };
 
@@ -108,10 +113,19 @@ struct moved_standby {
     friend bool operator==(const moved_standby&, const moved_standby&) = default;
 };
 
+/// A physical replication slot that pgtorii has created, and may therefore drop.
+struct created_slot {
+    int node = -1;     ///< The server that has it.
+    int standby = -1;  ///< The server that it was created for.
+    std::string name{};
+    friend bool operator==(const created_slot&, const created_slot&) = default;
+};
+
 /// What has been decided about the cluster. It is stored before it is acted on: in pgtorii_ha by
 /// one pgtorii, by the quorum in a watchdog. Only failover_machine changes it.
 struct cluster_record {
     static constexpr std::size_t event_count_max = 16;
+    static constexpr std::size_t slot_count_max = 128;
 
     std::uint64_t term = 0;    ///< Of the watchdog's leader that wrote it.
     std::uint64_t serial = 0;  ///< Grows with each write.
@@ -136,6 +150,8 @@ struct cluster_record {
     std::uint64_t replicated_lsn = 0;  ///< A recent position that some standby has replayed.
     std::string start_time{};  ///< Of the primary, when its WAL was last checked after a restart.
     bool is_restored = false;  ///< That check found WAL missing, as after a restore from a backup.
+    bool is_paused = false;    ///< An administrator has paused automatic failover.
+    std::vector<created_slot> slots{};
 
     /// A node that the record does not know yet is `rejoining`.
     const node_record& node(int id) const;

@@ -51,6 +51,10 @@ void move_nodes(cluster_record& record, const std::vector<int>& ids)
         move(each.node);
         move(each.candidate);
     }
+    for (auto& each : record.slots) {
+        move(each.node);
+        move(each.standby);
+    }
     record.has_history = record.has_history && record.primary >= 0;
 }
 

@@ -22,11 +22,11 @@ constexpr std::size_t list_length_max = config::backend_index_max + 2;
 auto fields_of(const node_record&)
 {
     using T = node_record;
-    return std::tuple{pair{"state", &T::state},      pair{"history", &T::history},
-                      pair{"sync", &T::sync},        pair{"gone", &T::gone_lsn},
-                      pair{"name", &T::name},        pair{"follow", &T::must_follow},
-                      pair{"move", &T::must_move},   pair{"abandoned", &T::was_abandoned},
-                      pair{"identity", &T::identity}};
+    return std::tuple{pair{"state", &T::state},       pair{"history", &T::history},
+                      pair{"sync", &T::sync},         pair{"gone", &T::gone_lsn},
+                      pair{"name", &T::name},         pair{"follow", &T::must_follow},
+                      pair{"move", &T::must_move},    pair{"abandoned", &T::was_abandoned},
+                      pair{"identity", &T::identity}, pair{"signal", &T::has_standby_signal}};
 }
 
 auto fields_of(const external_standby&)
@@ -52,7 +52,9 @@ auto fields_of(const change_plan&)
                       pair{"start", &T::candidate_start},
                       pair{"commands", &T::commands_run},
                       pair{"loss", &T::loss},
-                      pair{"event", &T::event}};
+                      pair{"event", &T::event},
+                      pair{"restarts", &T::restarts},
+                      pair{"end", &T::end_lsn}};
 }
 
 auto fields_of(const moved_standby&)
@@ -60,6 +62,12 @@ auto fields_of(const moved_standby&)
     using T = moved_standby;
     return std::tuple{pair{"node", &T::node}, pair{"candidate", &T::candidate},
                       pair{"host", &T::host}, pair{"port", &T::port}};
+}
+
+auto fields_of(const created_slot&)
+{
+    using T = created_slot;
+    return std::tuple{pair{"node", &T::node}, pair{"standby", &T::standby}, pair{"name", &T::name}};
 }
 
 auto fields_of(const failover_record::phase&)
@@ -110,7 +118,9 @@ auto fields_of(const cluster_record&)
                       pair{"event_count", &T::event_count},
                       pair{"replicated", &T::replicated_lsn},
                       pair{"start", &T::start_time},
-                      pair{"restored", &T::is_restored}};
+                      pair{"restored", &T::is_restored},
+                      pair{"paused", &T::is_paused},
+                      pair{"created_slots", &T::slots}};
 }
 
 template <class T>
@@ -191,7 +201,9 @@ void shorten(cluster_record& record)
         events.erase(ended == events.end() ? events.begin() : ended);
         return;
     }
+    if (!record.slots.empty()) return record.slots.pop_back();
     for (auto& node : record.nodes) {
+        if (&node != &record.node(record.primary)) node.has_standby_signal = false;
         node.name.clear();
         node.identity.clear();
         node.gone_lsn = 0;

@@ -42,6 +42,7 @@ node_config node_of(const config::settings& settings, const config::backend& bac
     node.application_name = backend.backend_application_name;
     node.always_primary = backend.backend_flag.always_primary;
     node.disallow_failover = !backend.backend_flag.allow_to_failover;
+    node.failover_priority = backend.backend_failover_priority;
     const auto of_role = role_login_of(settings);
     const auto of_health = health_login_of(backend);
     const bool has_role_user = !of_role.user.empty();
@@ -98,6 +99,7 @@ failover_config failover_of(const config::settings& settings)
     failover.failback_command = settings.failback_command;
     failover.follow_primary_command = settings.follow_primary_command;
     failover.fence_command = settings.fence_command;
+    failover.restart_command = settings.restart_command;
     return failover;
 }
 

@@ -36,6 +36,7 @@ struct node_config {
     std::string application_name;
     bool always_primary = false;
     bool disallow_failover = false;
+    int failover_priority = 1;  ///< Zero: it is never promoted automatically.
     check_login login;  ///< Of looks at its role, and of all questions but the health check.
     check_login health_login;
     std::chrono::milliseconds connect_timeout{10'000};  ///< Zero: no limit.
@@ -71,6 +72,7 @@ struct failover_config {
     std::string failback_command{};
     std::string follow_primary_command{};
     std::string fence_command{};
+    std::string restart_command{};
     bool has_manager = false;   ///< cluster_manager is not builtin: no script runs.
     bool asks_patroni = false;  ///< Patroni's REST API names the primary.
     bool detaches_false_primary = false;

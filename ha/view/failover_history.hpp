@@ -41,6 +41,7 @@ struct failover_record {
     std::uint64_t number = 0;      ///< Among the events of the cluster.
 
     bool is_open() const { return outcome == in_progress || outcome == blocked; }
+    bool is_open_pause() const { return kind == "pause" && is_open(); }
     friend bool operator==(const failover_record&, const failover_record&) = default;
 };
 
@@ -48,7 +49,13 @@ struct failover_record {
 inline constexpr std::string_view failover_kinds[] = {
     "failover",         "switchover",    "primary lost", "standby lost", "standby detached",
     "standby diverged", "false primary", "new timeline", "no primary",   "no quorum",
-    "commits wait",     "script",        "follow",       "undo"};
+    "commits wait",     "script",        "follow",       "undo",         "pause"};
+
+/// Whether automatic failover is paused: an event stays open for as long as that lasts.
+inline bool is_failover_paused(const std::vector<failover_record>& events)
+{
+    return std::ranges::any_of(events, &failover_record::is_open_pause);
+}
 
 /// The same of all since the start, summed up.
 struct failover_totals {

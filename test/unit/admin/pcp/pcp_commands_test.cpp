@@ -86,6 +86,10 @@ max_pool = 1
     std::vector<core::pin_board::pin> pins() const override { return {}; }
     ha::failover_totals failover_totals() const override { return {}; }
     ha::watchdog_report watchdog() const override { return watchdog_report; }
+    runtime::awaitable<ha::outcome> set_failover_paused(bool /*is_paused*/) override
+    {
+        co_return std::nullopt;
+    }
     void pause(const std::string& /*database*/) override {}
     void resume(const std::string& /*database*/) override {}
     runtime::awaitable<bool> wait_until_unused(std::string /*database*/,

@@ -1,4 +1,4 @@
-#include "test/unit/ha/failover/failover_world.hpp"
+#include "test/unit/ha/failover/running_world.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -7,25 +7,6 @@
 using namespace pgtorii;
 using namespace pgtorii::ha;
 using namespace pgtorii::ha::test;
-
-namespace {
-
-struct running_world : failover_world {
-    running_world()
-    {
-        start();
-        run_for(3s);
-    }
-    void run_until(plan_step step)
-    {
-        for (int i = 0; i < 200 && record().plan.step != step; ++i) run_for(1ms);
-        REQUIRE(record().plan.step == step);
-    }
-    bool has_succeeded() const { return answer && !*answer; }
-    bool was_refused() const { return answer && *answer; }
-};
-
-}  // namespace
 
 TEST_CASE_METHOD(running_world, "A lost primary is replaced by the standby with the most WAL")
 {

@@ -39,6 +39,16 @@ public:
         script_hang_rate = rate(0.2);
     }
 
+    /// Adds restart_command, priorities, pauses and frequent switchovers.
+    void add_maintenance()
+    {
+        has_maintenance_ = db.is_privileged = uses_slots = true;
+        config.failover.auto_promote = config.failover.failover_command.empty();
+        config.failover.restart_command = "restart %d";
+        start_failure_rate = rate(0.5);
+        for (auto& node : config.nodes) node.failover_priority = pick(4);
+    }
+
     void run()
     {
         start();
@@ -51,6 +61,7 @@ public:
             for (std::size_t kind = 0; kind < rates.size(); ++kind) {
                 if (draw() < rates[kind]) disturb(kind, pick(db.size()));
             }
+            if (has_maintenance_) maintain();
             if (draw() < heal_rate) heal(pick(db.size()));
             run_for(100ms);
         }
@@ -99,6 +110,14 @@ private:
         }
     }
 
+    void maintain()
+    {
+        using enum admin_request::kind;
+        if (draw() < 0.03 && !record().plan.is_active()) ask(promote, pick(db.size()));
+        if (draw() < 0.005) ask(draw() < 0.4 ? pause : resume, -1);
+        if (record().plan.restarts && draw() < 0.02) disturb(draw() < 0.5 ? 0 : 6, pick(db.size()));
+    }
+
     void promote_by_hand(int id)
     {
         db[id].is_promoting = db[id].works() && db[id].in_recovery;
@@ -122,7 +141,7 @@ private:
     /// Once the faults are over, writes go on: by themselves, or after the command in the hint.
     void recover()
     {
-        script_failure_rate = script_hang_rate = 0;
+        start_failure_rate = script_failure_rate = script_hang_rate = 0;
         for (int id = 0; id < db.size(); ++id) heal(id);
         run_for(25s);
         if (view().primary < 0) run_for(15s);
@@ -136,6 +155,7 @@ private:
                 view().is_valid(id) && !view().nodes[static_cast<std::size_t>(id)].is_astray;
             demand(!gets_reads || db[primary].extends(db[id]), "reads go to another history");
             demand(!db[id].in_recovery || db[id].fenced == 0, "a standby is still fenced");
+            demand(!db[id].has_standby_signal, "a running primary has standby.signal");
             if (id != primary) db.rebuild(id, primary);
         }
         const int before = commit_count;
@@ -158,6 +178,8 @@ private:
             promote_by_hand(promoted);
         run_for(15s);
     }
+
+    bool has_maintenance_ = false;
 };
 
 }  // namespace
@@ -182,11 +204,16 @@ TEST_CASE(
     const char* const first = std::getenv("PGTORII_SEED");
     const unsigned begin = first ? static_cast<unsigned>(std::atoi(first)) : 1;
     const unsigned count = wanted ? static_cast<unsigned>(std::atoi(wanted)) : default_count;
+    const bool has_maintenance = GENERATE(false, true);
+    CAPTURE(has_maintenance);
     std::string failures;
     int failure_count = 0;
-    for (unsigned seed = begin; seed < begin + count; ++seed) {
+    for (unsigned seed = begin; seed < begin + (has_maintenance && !wanted ? count / 2 : count);
+         ++seed) {
         try {
-            fault_schedule{seed}.run();
+            fault_schedule schedule{seed};
+            if (has_maintenance) schedule.add_maintenance();
+            schedule.run();
         } catch (const std::runtime_error& wrong) {
             if (++failure_count <= 25)
                 failures += "seed " + std::to_string(seed) + ": " + wrong.what() + "\n";

@@ -43,6 +43,8 @@ public:
     std::mt19937 chance;
     double script_failure_rate = 0;
     double script_hang_rate = 0;
+    double start_failure_rate = 0;  ///< restart_command only stops the server.
+    bool uses_slots = false;
     bool was_promoted_by_hand = false;
     std::string orders;             ///< Those that change a server, as "promote1 follow2 ".
     std::optional<outcome> answer;  ///< To the last request.
@@ -228,6 +230,7 @@ private:
     void give(const failover_order& order)
     {
         const bool hangs = order.what == failover_order::kind::command && draw() < script_hang_rate;
+        if (order.is_restart) restart_order_ = order.id;
         events_.emplace(now_ + (hangs ? 20s : 200ms),
                         [this, order, epoch = record().epoch, life = life_] {
                             if (life != life_ && order.what != failover_order::kind::promote)
@@ -242,6 +245,8 @@ private:
     order_result carry_out(const failover_order& order, std::uint64_t epoch)
     {
         using enum failover_order::kind;
+        if (order.what == stop_restart) restart_order_ = 0;
+        if (order.is_restart && order.id != restart_order_) return {.cause = "killed"};
         if (order.what == command) return run_script(order.text, epoch);
         if (order.what == close) return {.is_done = true};
         if (order.what == leave) return {.is_done = !pending_, .cause = "a session"};
@@ -257,11 +262,23 @@ private:
             server.sender = order.text.back() - '0';
             note("restore", order.node);
         }
+        if (order.what == demote || order.what == undo_demotion) {
+            if (server.in_recovery) return {.cause = "it is in recovery"};
+            server.has_standby_signal = order.what == demote;
+            if (order.what == demote) server.sender = order.other;
+            note(order.what == demote ? "demote" : "undemote", order.node);
+        }
+        if (order.what == drop_slot) {
+            note("drop_" + order.text + "_on", order.node);
+            return {.is_done = true, .is_slot_gone = true};
+        }
         if (order.what == follow) {
             db.advance(order.other);
             server.sender = order.other;
             note("follow", order.node);
-            return {.is_done = db.streams(order.node), .cause = "it does not stream"};
+            return {.is_done = db.streams(order.node),
+                    .cause = "it does not stream",
+                    .created_slot = uses_slots ? model_cluster::name_of(order.node) : ""};
         }
         return {.is_done = true, .lsn = model_cluster::lsn_of(server.wal.size())};
     }
@@ -276,6 +293,7 @@ private:
         int next = -1;
         int old = -1;
         std::istringstream{text} >> name >> node >> next >> old;
+        if (name == "restart") return restart(node);
         if (next < 0 || !db[next].works()) return {.is_done = true};
         if (name == "failover" && node == old) begin_promotion(next, epoch);
         if (name == "follow" && db[node].works() && next == record().primary &&
@@ -283,6 +301,17 @@ private:
             db.rebuild(node, next);
             ask(admin_request::kind::attach, node);
         }
+        return {.is_done = true};
+    }
+
+    order_result restart(int node)
+    {
+        if (!db[node].works()) return {.cause = "exit code 255"};
+        note("restart", node);
+        if (!db[node].in_recovery) db.append(node, false);  // the shutdown checkpoint
+        db[node].runs = false;
+        if (draw() < start_failure_rate) return {.cause = "exit code 1"};
+        events_.emplace(now_ + 500ms, [this, node] { db.start(node); });
         return {.is_done = true};
     }
 
@@ -305,6 +334,7 @@ private:
     clock::time_point wake_at_{};
     std::multimap<clock::time_point, std::function<void()>> events_;
     std::uint64_t life_ = 0;
+    std::uint64_t restart_order_ = 0;
     std::optional<cluster_state> state_;
     std::optional<failover_machine> machine_;
     std::vector<prober> probes_;

@@ -24,6 +24,7 @@ struct model_server {
     bool is_replay_blocked = false;
     bool in_recovery = true;
     bool is_promoting = false;
+    bool has_standby_signal = false;  ///< Of a primary.
     int sender = 0;
     int start_count = 0;
     std::vector<wal_record> wal{{}};
@@ -91,6 +92,10 @@ struct model_cluster {
         auto& server = (*this)[id];
         if (std::exchange(server.runs, true)) return;
         ++server.start_count;
+        if (std::exchange(server.has_standby_signal, false)) {
+            server.in_recovery = true;
+            server.control_timeline = server.timeline();
+        }
         server.fork = 0;
         server.is_promoting = server.is_replay_blocked = false;
     }

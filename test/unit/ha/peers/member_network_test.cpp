@@ -221,11 +221,11 @@ TEST_CASE("Three members talk, also after a restart; one with another key stays 
 
 TEST_CASE("Members that show each other good certificates talk by TLS, and others stay out")
 {
-    test::tls_files files;
-    test::tls_files foreign;
+    pgtorii::test::tls_files files;
+    pgtorii::test::tls_files foreign;
     for (auto* const each : {&files, &foreign}) each->issue("good", "/CN=any", "IP:127.0.0.1");
     files.issue("other", "/CN=127.0.0.1", "IP:10.0.0.1");
-    const auto tls_of = [](const test::tls_files& from, const std::string& name) {
+    const auto tls_of = [](const pgtorii::test::tls_files& from, const std::string& name) {
         config::settings values;
         values.config_directory = from.directory();
         values.use_watchdog = values.wd_ssl = true;

@@ -39,15 +39,17 @@ cluster_record full_record()
             1,
             {"ANY 1 (*)", 1, {{"far away", 8}}, 9, true},
             {{node_state::false_primary, node_history::diverged, sync_role::left, 10, "name", true,
-              true, true, "db0:5432"}},
-            {plan_step::promoting, true, 2, "11.5", {-1, 2}, "a loss", 5},
+              true, true, "db0:5432", true}},
+            {plan_step::promoting, true, 2, "11.5", {-1, 2}, "a loss", 5, true, 14},
             true,
             {{1, 2, "db0", 5432}},
             {event},
             5,
             12,
             "13.5",
-            true};
+            true,
+            true,
+            {{1, 2, "slot"}}};
 }
 
 }  // namespace
@@ -72,11 +74,13 @@ TEST_CASE("The largest record keeps all that safety depends on")
     record.nodes.resize(128, record.nodes.front());
     record.sync.externals.resize(32, {std::string(63, 'x'), ~0ULL});
     record.sync.setting = record.events.front().detail = std::string(60'000, 'x');
+    record.slots.resize(128, {1, 2, std::string(63, 'x')});
     record.moved.resize(128, record.moved.front());
     const auto read = record_of(with_record({}, record));
     CHECK(read.nodes.at(127).state == node_state::false_primary);
     CHECK(read.sync.externals.size() == 32);
     CHECK(read.plan.candidate == 2);
+    CHECK((read.is_paused && read.nodes.at(0).has_standby_signal));
 }
 
 TEST_CASE("A malformed record is refused")

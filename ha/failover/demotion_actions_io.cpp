@@ -1,0 +1,142 @@
+#include "ha/failover/demotion_actions_io.hpp"
+
+#include "core/runtime/log.hpp"
+#include "ha/client/conninfo.hpp"
+#include "ha/failover/demotion_conninfo.hpp"
+#include "ha/failover/sql_action_io.hpp"
+#include "ha/view/shell_word.hpp"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+using runtime::awaitable;
+
+/// Lists the settings with which a standby would not accept connections, or would not follow.
+/// The files count, since the restart applies them.
+constexpr const char* unfit_settings_query =
+    "SELECT string_agg(name || ' = ' || quote_literal(setting), ', ') FROM"
+    " (SELECT name, COALESCE((SELECT f.setting FROM pg_file_settings f WHERE lower(f.name) = s.name"
+    " ORDER BY seqno DESC LIMIT 1), setting) AS setting FROM pg_settings s"
+    " WHERE name ~ '^(hot_standby$|recovery_target|promote_)') s WHERE CASE"
+    " WHEN name = 'hot_standby' THEN NOT setting::boolean"
+    " WHEN name = 'recovery_target_timeline' THEN setting <> 'latest'"
+    " WHEN name ~ '^recovery_target(_lsn|_name|_time|_xid)?$' THEN setting <> ''"
+    " WHEN name = 'promote_trigger_file' AND setting <> '' THEN (pg_stat_file(setting, true)).size "
+    "IS NOT NULL END";
+
+/// Password files, certificates and pg_hba.conf depend on the host, so the server's own psql tries
+/// the connection. It reads the options from a pipe, where no other user sees a password. Only its
+/// exit status 2 is a failure: a host without psql cannot tell.
+awaitable<order_result> try_replication(const order_target& target, std::string conninfo)
+{
+    sql_action server{target, target.node};
+    const auto lines = service_file_of(conninfo);
+    if (lines.empty()) co_return server.result();
+    const auto directory =
+        co_await server.ask("SELECT setting FROM pg_config WHERE name = 'BINDIR'");
+    const auto program =
+        "PGSERVICEFILE=/dev/stdin " + shell_word(directory + "/psql") +
+        " -Xw -d 'service=pgtorii replication=true dbname=replication connect_timeout=4'"
+        " -c IDENTIFY_SYSTEM >/dev/null; status=$?; cat >/dev/null; test $status != 2";
+    co_await server.hide_statements();
+    co_await server.run(
+        fmt::format("COPY (SELECT unnest(string_to_array({}, chr(10)))) TO PROGRAM {}"
+                    " (FORMAT csv, QUOTE E'\\x01', DELIMITER E'\\x02')",
+                    sql_text(lines), sql_text(program)));
+    co_return server.result();
+}
+
+/// Returns the slot for the old primary; empty if it is to have none. Its primary_slot_name may be
+/// a copy of another standby's.
+awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int node)
+{
+    const std::string query = "SELECT current_setting('primary_slot_name')";
+    const auto own = co_await old.ask(query);
+    const auto candidates = co_await candidate.ask(query);
+    if (own.empty() && candidates.empty()) co_return own;
+    const auto is_taken = co_await candidate.ask(
+        "SELECT active OR slot_type <> 'physical' FROM pg_replication_slots WHERE slot_name = " +
+        sql_text(own));
+    co_return own.empty() || own == candidates || is_taken == "t"
+        ? fmt::format("pgtorii_node{}", node)
+        : own;
+}
+
+}  // namespace
+
+awaitable<order_result> prepare_demotion(order_target target, std::string name)
+{
+    // The file is not created unless it can be removed again.
+    if (auto removed = co_await remove_standby_signal(target); !removed.is_done) co_return removed;
+    std::string own;
+    std::string candidates;
+    {
+        sql_action old{target, target.node};
+        sql_action candidate{target, target.other};
+        const auto unfit = co_await old.ask(unfit_settings_query);
+        if (!unfit.empty()) old.fail("it could not be a standby with " + unfit);
+        own = co_await old.ask("SELECT current_setting('primary_conninfo')");
+        candidates = co_await candidate.ask("SELECT current_setting('primary_conninfo')");
+        if (old.has_failed()) co_return old.result();
+        if (candidate.has_failed()) co_return candidate.result();
+    }
+    for (auto& conninfo : conninfos_for_demotion(own, candidates, target.other, name)) {
+        auto result = co_await try_replication(target, conninfo);
+        if (!result.is_done) continue;
+        // Clients wait for the shutdown checkpoint, but not for this one.
+        sql_action old{target, target.node};
+        co_await old.run("CHECKPOINT");
+        result.conninfo = std::move(conninfo);
+        co_return result;
+    }
+    co_return order_result{
+        .cause = fmt::format("node {0} cannot open a replication connection to node {1}; see the "
+                             "server log of node {0}, and set a working primary_conninfo there",
+                             target.node.id, target.other.id)};
+}
+
+awaitable<order_result> demote_server(order_target target, std::string conninfo)
+{
+    sql_action old{target, target.node};
+    sql_action candidate{target, target.other};
+    const auto slot = co_await choose_slot(old, candidate, target.node.id);
+    if (old.has_failed()) co_return old.result();
+    const auto created = co_await candidate.create_slot(slot);
+    if (candidate.has_failed()) co_return candidate.result();
+    if (!slot.empty()) co_await old.run("ALTER SYSTEM SET primary_slot_name = " + sql_text(slot));
+    // Without a reload, which would write the password to the server's log.
+    co_await old.hide_statements();
+    co_await old.run("ALTER SYSTEM SET primary_conninfo = " + sql_text(conninfo));
+    const auto path =
+        co_await old.ask("SELECT current_setting('data_directory') || '/standby.signal'");
+    const auto slots = co_await old.ask(
+        "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots WHERE NOT temporary");
+    co_await old.run("COPY (SELECT WHERE false) TO " + sql_text(path));
+    if (!slots.empty() && !old.has_failed())
+        runtime::log::write(
+            config::message_level::log, {},
+            {.message = fmt::format("node {} keeps its replication slots as a standby: {}",
+                                    target.node.id, slots),
+             .hint = "pgtorii drops those that it has created. Drop the others if they stay "
+                     "inactive: they retain WAL."});
+    auto result = old.result();
+    result.created_slot = created;
+    co_return result;
+}
+
+awaitable<order_result> remove_standby_signal(order_target target)
+{
+    // A server does not enter recovery while a session lasts. Programs run in the data directory.
+    sql_action server{target, target.node};
+    const auto is_standby = co_await server.ask("SELECT pg_is_in_recovery()");
+    if (is_standby != "f") server.fail("it is in recovery");
+    co_await server.run(
+        "COPY (SELECT WHERE false) TO PROGRAM 'rm -f standby.signal && { sync . || true; }'");
+    co_return server.result();
+}
+
+}  // namespace pgtorii::ha

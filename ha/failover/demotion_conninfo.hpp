@@ -1,0 +1,22 @@
+#pragma once
+
+#include "ha/view/cluster_config.hpp"
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// Returns the values of primary_conninfo to try for an old primary that is to follow `candidate`:
+/// its own from an earlier time as a standby, then the candidate's. `name` is its application_name;
+/// if that is empty, it never gets the candidate's.
+std::vector<std::string> conninfos_for_demotion(std::string_view own, std::string_view candidates,
+                                                const node_config& candidate,
+                                                const std::string& name);
+
+/// Returns a libpq service file that defines the service "pgtorii", without the last newline; empty
+/// if that format cannot hold the options.
+std::string service_file_of(std::string_view conninfo);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,182 @@
+// A switchover with restart_command: the old primary becomes a standby before the promotion.
+//
+// Its shutdown checkpoint is then part of the new primary's history, so it needs no pg_rewind. From
+// the restart on, the only way back is to promote the old primary again.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+#include "ha/record/standby_names.hpp"
+#include "ha/record/synchronous.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+
+namespace pgtorii::ha {
+namespace {
+
+// All three count from the start of restart_command.
+/// For the old primary to stop accepting connections.
+constexpr std::chrono::seconds shutdown_begin_limit{10};
+/// For it to run again. Clients wait 30 s by default.
+constexpr std::chrono::seconds restart_limit{20};
+/// The same while it reports that it is shutting down or starting up.
+constexpr std::chrono::seconds slow_restart_limit{60};
+
+/// A standby reconnects within wal_retrieve_retry_interval, 5 s by default.
+constexpr std::chrono::seconds reconnect_limit{12};
+
+}  // namespace
+
+/// Returns the application_name that the primary will have as a standby; empty if it is not known.
+std::string failover_machine::name_after_demotion() const
+{
+    const auto& configured = primary()->config.application_name;
+    const auto name = standby_name_of(record_, *primary());
+    if (name.empty()) return assumed_name_of(record_, seen_, *primary());
+    return name == normalized_name(configured) ? configured : name;
+}
+
+/// Returns why the primary could not follow the candidate; empty if the probes show no reason.
+std::string failover_machine::objection_to_demotion() const
+{
+    for (const auto* each : {primary(), planned()}) {
+        if (!each->facts.may_alter_system)
+            return fmt::format("restart_command requires a superuser as sr_check_user, and "
+                               "allow_alter_system, on node {}",
+                               each->id());
+    }
+    if (!std::ranges::equal(primary()->facts.hot_standby_settings,
+                            planned()->facts.hot_standby_settings, std::greater_equal<>{}))
+        return fmt::format("node {} could not be a standby of node {}: its max_connections or a "
+                           "similar setting is lower",
+                           record_.primary, record_.plan.candidate);
+    return {};
+}
+
+bool failover_machine::begin_demotion()
+{
+    enter(plan_step::fencing);
+    record_.edit(record_.primary).has_standby_signal = true;
+    say(config::message_level::log, fmt::format("restarting node {} as a standby of node {}",
+                                                record_.primary, record_.plan.candidate));
+    await({.what = failover_order::kind::demote,
+           .node = record_.primary,
+           .other = record_.plan.candidate,
+           .conninfo = conninfos_[record_.primary]});
+    return true;
+}
+
+/// The server's own answer shows whether it was restarted, not the result of the command. A machine
+/// that has taken over this step does not run the command, which may still be running elsewhere.
+bool failover_machine::restart()
+{
+    if (!primary()) return call_off("the primary is no longer configured");
+    const auto& old = *primary();
+    if (step_.attempt_count == 0 && !step_.awaited.empty()) return false;
+    if (step_.attempt_count == 0 && step_.result) {
+        if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+        if (!planned() || !planned()->is_standby())
+            return call_off(fmt::format("node {} went down", record_.plan.candidate));
+        enter(plan_step::fencing);
+        step_.attempt_count = 1;
+        await_command("restart_command", rules().restart_command);
+    }
+    poll(old, std::max(step_.begun, step_.ended));
+    if (is_demoted(old) && is_position_known(old)) return await_shutdown_checkpoint(old);
+    return await_restart(old);
+}
+
+bool failover_machine::await_restart(const server_evidence& old)
+{
+    const bool has_failed = step_.result && !step_.result->is_done && is_fresh(old, step_.ended);
+    const auto cause =
+        has_failed ? "restart_command has failed: " + step_.result->cause
+                   : fmt::format("restart_command has not restarted node {} as a standby in time",
+                                 old.id());
+    if (old.is_writable()) {
+        if (!has_failed && !has_passed(step_.begun + shutdown_begin_limit)) return false;
+        give({.what = failover_order::kind::stop_restart, .node = old.id()});
+        return call_off(cause);
+    }
+    const auto limit = old.is_closed || old.is_standby() ? slow_restart_limit : restart_limit;
+    if (!(has_failed && old.is_absent) && !has_passed(step_.begun + limit)) return false;
+    if (planned() && !is_fresh(*planned(), when_.now - probe_patience) &&
+        !has_passed(step_.begun + limit + probe_patience))
+        return false;
+    if (!is_candidate_ready()) return call_off(cause);
+    // The candidate has every commit, so this goes on as a switchover without restart_command.
+    auto& event = add_event("script", old.id(), "restart_command was run.");
+    event.outcome = cause;
+    event.hint = fmt::format(
+        "Start node {}. If it does not stream then, stop it and run pgtorii rejoin.", old.id());
+    say(config::message_level::warning,
+        fmt::format("the switchover continues without node {}", old.id()), cause, event.hint);
+    enter(plan_step::fencing);
+    record_.plan.restarts = false;
+    return take_candidate(*planned());
+}
+
+/// The old primary is a standby, and has replayed all its WAL.
+bool failover_machine::await_shutdown_checkpoint(const server_evidence& old)
+{
+    if (!step_.demoted_at) step_.demoted_at = when_.now;
+    const auto since = *step_.demoted_at;
+    const auto* const next = planned();
+    if (!next || (next->is_lost && !next->answers) || next->is_writable())
+        return call_off(
+            fmt::format("node {} is no longer available as a standby", record_.plan.candidate));
+    poll(*next, since);
+    std::string lack;
+    if (!is_fresh(*next, since) || !is_candidate_ready() ||
+        next->facts.received_lsn < old.facts.lsn)
+        lack = fmt::format("node {} did not receive the shutdown checkpoint of node {}", next->id(),
+                           old.id());
+    else if (!old.facts.is_receiving && !synchronous_objection(false).empty())
+        lack =
+            fmt::format("node {} does not stream from node {}, which could not commit without it",
+                        old.id(), next->id());
+    if (!lack.empty()) return has_passed(since + reconnect_limit) && call_off(lack);
+    return take_candidate(*next);
+}
+
+bool failover_machine::is_candidate_ready() const
+{
+    const auto* const next = planned();
+    return next && is_current_standby(record_, *next) && !next->is_lost &&
+           next->facts.received_lsn >= record_.plan.end_lsn;
+}
+
+/// Whether this is the recorded primary, in recovery because of a switchover.
+bool failover_machine::is_demoted(const server_evidence& server) const
+{
+    return server.id() == record_.primary && record_.node(server.id()).has_standby_signal &&
+           server.is_standby() && !is_foreign(record_, server.facts);
+}
+
+/// False while it replays its own WAL, or if its data directory was replaced.
+bool failover_machine::has_all_wal(const server_evidence& demoted) const
+{
+    auto needed = std::max(record_.replicated_lsn, record_.sync.confirmed_lsn);
+    for (const auto& each : seen_.servers) {
+        if (is_current_standby(record_, each)) needed = std::max(needed, each.facts.lsn);
+    }
+    return is_position_known(demoted) && demoted.facts.received_lsn >= needed;
+}
+
+/// With standby.signal, one crashed backend would turn a primary into a standby.
+void failover_machine::undo_demotions()
+{
+    if (record_.plan.is_restarting()) return;
+    for (const auto& each : seen_.servers) {
+        if (!record_.node(each.id()).has_standby_signal) continue;
+        if (each.is_standby() && each.id() != record_.primary)
+            record_.edit(each.id()).has_standby_signal = false;
+        else if (each.is_writable() && may_retry(each))
+            give({.what = failover_order::kind::undo_demotion, .node = each.id()});
+    }
+}
+
+}  // namespace pgtorii::ha

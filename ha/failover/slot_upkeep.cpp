@@ -1,0 +1,96 @@
+// The replication slots that pgtorii has created. A slot enters the record only after its creation
+// has succeeded: a crash may leave a slot behind, but never leads to the loss of someone else's.
+
+#include "ha/failover/failover_machine.hpp"
+
+#include "ha/record/replication.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::chrono::seconds slot_check_period{60};
+constexpr std::chrono::seconds slot_retry_pause{5};
+
+}  // namespace
+
+void failover_machine::note_slots(const running_order& ended)
+{
+    const auto& order = ended.order;
+    const auto& result = *ended.result;
+    const auto forget = [this](int node, const std::string& name) {
+        slot_checks_.erase({node, name});
+        std::erase_if(record_.slots, [&](const created_slot& each) {
+            return each.node == node && each.name == name;
+        });
+    };
+    // A standby that is no longer a backend keeps the slot that it is using.
+    const bool is_released =
+        order.what == failover_order::kind::drop_slot && result.is_done && !seen_.find(order.other);
+    if (result.is_slot_gone || is_released) forget(order.node, order.text);
+    if (order.what == failover_order::kind::restore && result.is_done) {
+        for (const auto& name : order.names) forget(order.other, name);
+    }
+    if (result.created_slot.empty()) return;
+    forget(order.other, result.created_slot);
+    if (record_.slots.size() < cluster_record::slot_count_max)
+        record_.slots.push_back(
+            {.node = order.other, .standby = order.node, .name = result.created_slot});
+    say(config::message_level::log,
+        fmt::format("created replication slot \"{}\" on node {} for node {}", result.created_slot,
+                    order.other, order.node));
+}
+
+std::vector<std::string> failover_machine::slots_of(int standby, int node) const
+{
+    std::vector<std::string> names;
+    for (const auto& each : record_.slots) {
+        if (each.standby == standby && each.node == node) names.push_back(each.name);
+    }
+    return names;
+}
+
+/// A standby that is down, or a former primary, needs its slot when it comes back.
+bool failover_machine::is_obsolete(const created_slot& slot) const
+{
+    const auto* const standby = seen_.find(slot.standby);
+    if (!standby || standby == primary()) return true;
+    const auto& node = record_.node(slot.standby);
+    if (node.must_move) return slot.node != record_.primary && !standby->answers;
+    const auto* const sender = sender_of(record_, seen_, *standby);
+    return sender && sender->id() != slot.node && standby->progress.is_steady &&
+           !node.must_follow && is_current_standby(record_, *standby);
+}
+
+void failover_machine::drop_slots()
+{
+    using enum failover_order::kind;
+    if (!rules().is_managed || record_.is_paused || record_.plan.is_active() ||
+        condition() != primary_condition::fit)
+        return;
+    std::erase_if(record_.slots, [this](const created_slot& each) {
+        const auto* const server = seen_.find(each.node);
+        return !server || (server->answers && is_foreign(record_, server->facts));
+    });
+    for (const auto& slot : record_.slots) {
+        const bool is_moving =
+            is_busy(slot.standby) ||
+            std::ranges::count(record_.moved, slot.standby, &moved_standby::node) > 0;
+        if (!seen_.find(slot.node)->answers || is_busy(slot.node) || is_moving) continue;
+        auto& timer = slot_checks_[{slot.node, slot.name}];
+        const bool drops = is_obsolete(slot);
+        if (std::exchange(timer.was_obsolete, drops) == drops && !has_passed(timer.due)) continue;
+        timer.due = when_.now + (drops ? slot_retry_pause : slot_check_period);
+        give({.what = drops ? drop_slot : check_slot,
+              .node = slot.node,
+              .other =
+                  drops || sender_of(record_, seen_, *seen_.find(slot.standby)) ? slot.standby : -1,
+              .text = slot.name});
+    }
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,125 @@
+#pragma once
+
+#include "ha/client/conninfo.hpp"
+#include "ha/failover/server_actions_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <string>
+#include <utility>
+
+namespace pgtorii::ha {
+
+/// A sequence of statements on one server, which stops at the first failure.
+class sql_action {
+public:
+    sql_action(const order_target& target, const node_config& node)
+        : id_(node.id),
+          address_(node.hostname, node.port),
+          idle_(target.idle),
+          pause_(target.home)
+    {
+        auto found = idle_ ? std::move((*idle_)[address_]) : idle_connection{};
+        is_prepared_ = found.server && clock::now() < found.since + idle_limit;
+        server_ = is_prepared_ ? std::move(found.server)
+                               : std::make_unique<sql_connection>(target.home, node, target.tls,
+                                                                  action_limit);
+        if (is_prepared_) server_->renew(action_limit);
+    }
+    ~sql_action()
+    {
+        if (idle_ && is_prepared_ && !has_failed())
+            (*idle_)[address_] = {std::move(server_), clock::now()};
+    }
+    sql_action(const sql_action&) = delete;
+    sql_action& operator=(const sql_action&) = delete;
+
+    /// Returns the first column of the answer; empty if there is none, or after a failure.
+    runtime::awaitable<std::string> ask(std::string sql)
+    {
+        // The database's search_path is not ours, and no commit of ours may wait for a standby.
+        if (!std::exchange(is_prepared_, true))
+            co_await run("SET search_path = pg_catalog; SET synchronous_commit = local");
+        if (has_failed()) co_return std::string{};
+        auto answer = co_await server_->ask(std::move(sql));
+        failure_ = server_->cause();
+        co_return answer;
+    }
+    runtime::awaitable<void> run(std::string sql)
+    {
+        static_cast<void>(co_await ask(std::move(sql)));
+    }
+    /// Returns whether the condition has become true within `limit`.
+    runtime::awaitable<bool> wait_for(std::string condition, clock::duration limit)
+    {
+        using namespace std::chrono_literals;
+        const auto begun = clock::now();
+        while (!has_failed() && clock::now() < begun + limit) {
+            const auto answer = co_await ask("SELECT " + condition);
+            if (answer == "t") co_return true;
+            pause_.expires_after(
+                std::clamp<clock::duration>((clock::now() - begun) / 4, 2ms, 100ms));
+            static_cast<void>(co_await pause_.async_wait(runtime::tuple_token));
+        }
+        co_return false;
+    }
+
+    /// Keeps the following statements, which may hold a password, out of the log and statistics.
+    runtime::awaitable<void> hide_statements()
+    {
+        return run("SELECT set_config(name, quiet, false) FROM pg_settings JOIN (VALUES"
+                   " ('log_statement', 'none'), ('log_min_duration_statement', '-1'),"
+                   " ('log_min_duration_sample', '-1'), ('log_transaction_sample_rate', '0'),"
+                   " ('log_min_error_statement', 'panic'), ('log_min_messages', 'panic'),"
+                   " ('track_activities', 'off'), ('pg_stat_statements.track', 'none')) q "
+                   "(name, quiet) USING (name)");
+    }
+    /// Gives a standby another sender without a restart (PostgreSQL 13 and later).
+    runtime::awaitable<void> set_conninfo(std::string conninfo)
+    {
+        co_await hide_statements();
+        co_await run("ALTER SYSTEM SET primary_conninfo = " + sql_text(conninfo));
+        co_await run("SELECT pg_reload_conf()");
+    }
+    /// Returns the name if the slot was created; empty if it existed, or if the name is empty.
+    runtime::awaitable<std::string> create_slot(std::string name)
+    {
+        if (name.empty()) co_return name;
+        const auto created = co_await ask(
+            fmt::format("SELECT pg_create_physical_replication_slot({0}, true) WHERE NOT EXISTS"
+                        " (SELECT FROM pg_replication_slots WHERE slot_name = {0})",
+                        sql_text(name)));
+        co_return created.empty() ? created : name;
+    }
+
+    void fail(std::string why)
+    {
+        if (!has_failed()) failure_ = std::move(why);
+    }
+    bool has_failed() const { return !failure_.empty(); }
+    bool is_broken() const { return server_->is_broken(); }
+    order_result result() const
+    {
+        if (!has_failed()) return {.is_done = true};
+        return {.is_done = false,
+                .cause = fmt::format("node {}: {}", id_, failure_.substr(0, 300))};
+    }
+
+private:
+    static constexpr std::chrono::seconds action_limit{10};
+    /// A connection that was idle for longer may have been closed by its server.
+    static constexpr std::chrono::seconds idle_limit{1};
+
+    int id_;
+    idle_connections::key_type address_;
+    std::shared_ptr<idle_connections> idle_;
+    std::unique_ptr<sql_connection> server_;
+    runtime::timer pause_;
+    bool is_prepared_ = false;
+    std::string failure_;
+};
+
+}  // namespace pgtorii::ha

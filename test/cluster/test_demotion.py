@@ -1,0 +1,149 @@
+"""With restart_command, a switchover leaves the old primary as a standby of the new one."""
+
+import contextlib
+import threading
+
+import harness
+from restarts import Restarts
+from scenario import DONE, PROMOTES, Operated, is_standby, kill, prepared, row_count, wait_for_sender
+from test_switchover import give_slot
+from test_watchdog import writes
+from test_watchdog_record import OperatedTrio
+
+
+@contextlib.contextmanager
+def restartable(standbys: int = 2, synchronous: str = "", **settings):
+    with prepared(harness.Cluster(standbys), synchronous) as cluster, Restarts(cluster) as restarts, \
+            Operated(cluster, restart_command=restarts.command, **settings) as gate:
+        yield cluster.servers, gate, restarts
+
+
+def until_healed(gate: Operated, primary: int, *standbys: int) -> None:
+    servers = gate.cluster.servers
+    gate.until_primary(primary)
+    assert gate.write() == servers[primary].port
+    assert not (servers[primary].directory / "standby.signal").exists()
+    for node in standbys:
+        wait_for_sender(servers[node], servers[primary].port)
+        gate.until_down(node, False)
+        gate.until(lambda s=servers[node]: row_count(s) == row_count(servers[primary])
+                   and s.one("SHOW default_transaction_read_only") == "off", f"node {node} follows, unfenced")
+
+
+def slots(server: harness.Server) -> set[str]:
+    return set(server.one("SELECT ARRAY(SELECT slot_name::text FROM pg_replication_slots)"))
+
+
+def test_two_synchronous_nodes_switch_there_and_back_under_load():
+    with restartable(1, "primary, standby1", fence_command="false", pool_mode="transaction") as (servers, gate, _), \
+            gate.session() as listener:
+        listener.run("LISTEN news")
+        done, written = threading.Event(), []
+
+        def write():
+            with gate.session() as own:
+                while not done.wait(0.01):
+                    written.append(own.run("INSERT INTO t VALUES (2)"))
+                    own.run("SELECT count(*) FROM t")
+
+        def switch():
+            try:
+                for node in (1, 0):
+                    assert gate.ask("J", node) == DONE
+                    gate.until_down(1 - node, False)
+            finally:
+                done.set()
+        harness.run_in_parallel(write, switch)
+        until_healed(gate, 0, 1)
+        assert row_count(servers[0]) == len(written) + 1
+        assert listener.one("SELECT pg_listening_channels()") == "news"
+        assert [(each["kind"], each["outcome"]) for each in gate.events()] == [("switchover", "done")] * 2
+
+
+def test_slots_are_created_and_only_those_are_dropped():
+    with restartable() as (servers, gate, _):
+        for standby in servers[1:]:
+            give_slot(standby, servers[0])
+        assert gate.ask("J", 1) == DONE
+        until_healed(gate, 1, 0, 2)
+        assert slots(servers[1]) == {"pgtorii_node0", "standby2"}
+        gate.restart("-D")
+        gate.until_primary(1)
+        assert gate.ask("J", 2) == DONE
+        until_healed(gate, 2, 0, 1)
+        gate.until(lambda: not slots(servers[1]), "the slots on node 1 are dropped")
+        assert slots(servers[2]) == {"pgtorii_node0", "standby1"} and slots(servers[0]) == {"standby1", "standby2"}
+
+
+def test_the_replication_login_is_tried_first():
+    with restartable(1) as ((old, new), gate, _):
+        gate.cluster.run("SET password_encryption = 'scram-sha-256'; CREATE ROLE r LOGIN REPLICATION PASSWORD 'hunter2'")
+        new.write_hba("host replication all 127.0.0.1/32 scram-sha-256")
+        if (gate.cluster.programs / "psql").exists():
+            old.set("primary_conninfo", "user=r password=outdated")
+            assert "cannot open a replication connection" in gate.refusal("J", 1)
+        new.set("primary_conninfo", f"host=127.0.0.1 port={old.port} user=r password=hunter2")
+        mark = old.log.mark()
+        assert gate.ask("J", 1) == DONE
+        until_healed(gate, 1, 0)
+        assert "hunter2" not in old.log.since(mark) + gate.log.since()
+
+
+def test_a_failing_command_is_undone():
+    with restartable() as (servers, gate, _):
+        give_slot(servers[2], servers[0])
+        servers[1].run("SELECT pg_create_physical_replication_slot('standby2', true)")
+        give_slot(servers[1], servers[0])
+        gate.reload(restart_command="exit 3")
+        assert "restart_command has failed: exit code 3" in gate.refusal("J", 1)
+        until_healed(gate, 0, 1, 2)
+        gate.until(lambda: slots(servers[1]) == {"standby2"}, "only the slot of the old primary is dropped")
+        servers[0].run("ALTER SYSTEM SET hot_standby = off")
+        assert "hot_standby = 'off'" in gate.refusal("J", 1)
+
+
+def test_an_old_primary_that_does_not_start_is_replaced():
+    with restartable() as (servers, gate, restarts):
+        restarts.starts = False
+        assert gate.ask("J", 1) == DONE
+        assert "the switchover continues without node 0" in gate.log.since()
+        gate.write()
+        servers[0].start()
+        until_healed(gate, 1, 0, 2)
+
+
+def test_the_old_primary_is_promoted_again_if_the_candidate_dies():
+    with restartable(synchronous="ANY 1 (*)") as (servers, gate, restarts):
+        restarts.while_stopped = lambda: kill(servers[1])
+        assert "node 1 is no longer available" in gate.refusal("J", 1)
+        until_healed(gate, 0, 2)
+        servers[1].start()
+        until_healed(gate, 0, 1, 2)
+
+
+def test_scripts_promote_and_repoint_only_the_other_standbys():
+    with restartable(auto_promote="off", failover_command=PROMOTES, follow_primary_command="echo follow-%d") as (
+            _, gate, _):
+        assert gate.ask("J", 1) == DONE
+        until_healed(gate, 1, 0)
+        gate.log.wait_for("follow-2")
+        assert "follow-0" not in gate.log.since()
+
+
+def test_the_next_watchdog_leader_completes_the_switchover():
+    with prepared(harness.Cluster(1)) as cluster, Restarts(cluster) as restarts, \
+            OperatedTrio(cluster, restart_command=restarts.command) as trio:
+        leader = trio.wait_for_leader()
+        writes(leader, 1)
+        restarts.while_stopped = leader.crash
+        leader.ask("J", 1)
+        until_healed(trio.others(leader)[0], 1, 0)
+        assert is_standby(cluster.servers[0])
+
+
+def test_a_command_that_hangs_is_killed():
+    with restartable(1) as (_, gate, _):
+        gate.reload(restart_command="sleep 600")
+        assert "has not restarted node 0" in gate.refusal("J", 1)
+        gate.log.wait_for("terminated by signal 9")
+        until_healed(gate, 0, 1)
