@@ -50,6 +50,7 @@ stop_mode stop_mode_of(const std::string& text)
 std::optional<verb> verb_with_arguments(std::string_view word)
 {
     if (word == "init") return verb::init;
+    if (word == "rejoin") return verb::rejoin;
     if (word == "route") return verb::route;
     if (word == "passwd") return verb::passwd;
     if (word == "upgrade-config") return verb::upgrade_config;

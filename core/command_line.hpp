@@ -21,6 +21,7 @@ enum class verb : std::uint8_t {
     print_sample_config,  // on standard output
     print_manual,         // a page of it, on standard output
     init,                 // writes the files for a running cluster
+    rejoin,               // makes a stopped server a standby
     route,                // off line: where statements would go
     passwd,               // makes password fields
     upgrade_config,       // writes an old pgpool.conf anew
@@ -82,8 +83,8 @@ surroundings read_surroundings();
 
 /// Reads the arguments, the program's name first. Options may stand before or behind the verb, be
 /// abbreviated and be joined, as getopt_long does it for Pgpool-II. Throws bad_usage. Not for
-/// several threads at once. Only as the first word "init", "route", "passwd", "upgrade-config" and
-/// "import-pgbouncer" are verbs, with options of their own.
+/// several threads at once. Only as the first word "init", "rejoin", "route", "passwd",
+/// "upgrade-config" and "import-pgbouncer" are verbs, with options of their own.
 command_line parse_command_line(std::span<const char* const> arguments, const surroundings& around);
 
 /// The key file without -k: $PGPOOLKEYFILE, pool_key beside pgpool.conf, or ~/.pgpoolkey.

@@ -10,6 +10,7 @@
 #include "admin/manual.hpp"
 #include "admin/pcp/pcp_server.hpp"
 #include "admin/program_by_name.hpp"
+#include "admin/rejoin/rejoin_subcommand.hpp"
 #include "admin/rest/web_server.hpp"
 #include "admin/route/route_verb.hpp"
 #include "admin/show/console.hpp"
@@ -279,6 +280,8 @@ int run(const core::command_line& call, const std::string& program)
     case core::verb::init:
         return pgtorii::admin::run_init(call.verb_arguments, pgtorii::admin::ask_on_terminal,
                                         std::cout, std::cerr);
+    case core::verb::rejoin:
+        return pgtorii::admin::run_rejoin(call.verb_arguments, std::cout, std::cerr);
     case core::verb::route:
         return pgtorii::admin::run_route(call.verb_arguments, std::cin, std::cout, std::cerr);
     case core::verb::passwd:

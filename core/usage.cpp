@@ -18,6 +18,8 @@ constexpr call_form forms[] = {
      "check the configuration against the running servers"},
     {"init", "", "[OPTION]... CONNINFO",
      "create configuration files for a running cluster (init --help)"},
+    {"rejoin", "", "-D DATADIR [OPTION]...",
+     "make a stopped server a standby of the primary (rejoin --help)"},
     {"route", "", "--config FILE [OPTION]... [INPUT]...",
      "show how statements would be routed (route --help)"},
     {"passwd", "", "[OPTION]... [PASSWORD]",

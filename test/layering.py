@@ -18,7 +18,7 @@ HA = stack("ha", "view record client monitor causal recovery vip consensus peers
 SESSION = [*stack("core/session", "worker parts startup read analyze route cache replies failure checkout local send "
                                   "relay finish"), "core/session"]
 CORE = [*stack("core", "state login links notify catalog cache"), *SESSION, "core/cluster", "core"]
-ADMIN = [*stack("admin", "server show metrics pcp rest cli pcp_client route check init"), "admin"]
+ADMIN = [*stack("admin", "server show metrics pcp rest cli pcp_client route check init rejoin"), "admin"]
 BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, "routing"]
 # Each group, and what it may include besides core/base. Within a group a folder may include those before it.
 GROUPS = [

@@ -43,12 +43,20 @@ struct user_rights {
     bool is_alter_system_off = false;
 };
 
+/// What pg_rewind needs of a server. Nothing: the server does not tell.
+struct rewind_facts {
+    std::optional<bool> logs_hints;  ///< By data checksums or wal_log_hints.
+    std::optional<bool> writes_full_pages;
+    std::optional<bool> keeps_wal;  ///< By wal_keep_size, or in an archive.
+};
+
 /// One configured server.
 struct server_facts {
     int node = 0;
     attempt look;                       ///< At its role.
     std::optional<user_rights> rights;  ///< Nothing: the server does not tell.
     std::vector<attempt> others;        ///< With other users or databases than that of the look.
+    rewind_facts rewind{};
 };
 
 /// What an online recovery needs of the primary. Nothing: the server does not tell.

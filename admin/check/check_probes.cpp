@@ -36,6 +36,11 @@ constexpr std::chrono::seconds usual_limit{10};    // where the configuration ha
 constexpr std::chrono::seconds secrets_limit{20};  // for all of them
 constexpr std::chrono::seconds memcached_limit{2};
 constexpr std::size_t secret_count_max = 200;
+constexpr const char* rewind_question =
+    "SELECT pg_catalog.bool_or(name IN ('data_checksums', 'wal_log_hints')),"
+    " pg_catalog.bool_or(name = 'full_page_writes'),"
+    " pg_catalog.bool_or(name IN ('wal_keep_size', 'wal_keep_segments', 'restore_command'))"
+    " FROM pg_catalog.pg_settings WHERE setting NOT IN ('off', '0', '')";
 
 std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column)
 {
@@ -202,6 +207,8 @@ private:
         if (is_superuser && sees_statistics)
             server.rights = user_rights{*is_superuser, *sees_statistics,
                                         *is_superuser && !server.look.seen.facts.may_alter_system};
+        co_await visit.ask(rewind_question);
+        server.rewind = {truth_in(visit, 0), truth_in(visit, 1), truth_in(visit, 2)};
     }
 
     void choose_server()

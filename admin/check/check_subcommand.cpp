@@ -5,6 +5,7 @@
 #include "admin/check/check_failover.hpp"
 #include "admin/check/check_logins.hpp"
 #include "admin/check/check_probes.hpp"
+#include "admin/check/check_rejoin.hpp"
 #include "admin/check/check_start.hpp"
 #include "admin/check/check_watchdog.hpp"
 #include "admin/cli/check_config.hpp"
@@ -67,6 +68,7 @@ int run_check(const core::command_line& call, std::ostream& out)
         add(check::check_pooling(of, facts));
         add(check::check_unknown_passwords(of, facts, *read.login));
         add(check::check_failover(of, facts));
+        add(check::check_rejoin(of, facts));
         add(check::check_logins(of, facts));
         add(check::check_recovery(of, facts));
         config::sort_by_place(outcome.diagnostics, call.config_file);

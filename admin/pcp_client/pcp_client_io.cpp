@@ -27,13 +27,17 @@ constexpr std::size_t read_bytes = 64 << 10;
 constexpr std::array usual_directories{config::socket_directory, "/tmp"};
 
 /// Returns a closed one, and errno, if that fails.
-descriptor connected(int family, const sockaddr* address, socklen_t size)
+descriptor connected(int family, const sockaddr* address, socklen_t size,
+                     std::chrono::seconds limit)
 {
     descriptor made{::socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0)};
     if (!made.is_open()) return made;
+    const timeval timeout{.tv_sec = limit.count(), .tv_usec = 0};
+    for (const int option : {SO_SNDTIMEO, SO_RCVTIMEO})
+        ::setsockopt(made.get(), SOL_SOCKET, option, &timeout, sizeof timeout);
     while (::connect(made.get(), address, size) != 0) {
         if (errno == EINTR) continue;
-        const int cause = errno;
+        const int cause = errno == EINPROGRESS ? ETIMEDOUT : errno;
         made.close();
         errno = cause;
         break;
@@ -41,7 +45,7 @@ descriptor connected(int family, const sockaddr* address, socklen_t size)
     return made;
 }
 
-descriptor connect_in(const std::string& path)
+descriptor connect_in(const std::string& path, std::chrono::seconds limit)
 {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
@@ -50,7 +54,7 @@ descriptor connect_in(const std::string& path)
         return {};
     }
     path.copy(address.sun_path, path.size());
-    return connected(AF_UNIX, reinterpret_cast<const sockaddr*>(&address), sizeof address);
+    return connected(AF_UNIX, reinterpret_cast<const sockaddr*>(&address), sizeof address, limit);
 }
 
 std::string socket_path(std::string_view directory, int port)
@@ -64,11 +68,12 @@ std::string socket_path(std::string_view directory, int port)
                               config::printable(name), why)};
 }
 
-connection connect_locally(int port)
+connection connect_locally(int port, std::chrono::seconds limit)
 {
     int cause = 0;
     for (const auto* const directory : usual_directories) {
-        connection made{.socket = connect_in(socket_path(directory, port)), .host = "localhost"};
+        connection made{.socket = connect_in(socket_path(directory, port), limit),
+                        .host = "localhost"};
         if (made.socket.is_open()) return made;
         if (cause == 0) cause = errno;
     }
@@ -76,7 +81,7 @@ connection connect_locally(int port)
 }
 
 /// The first address that answers.
-connection connect_by_tcp(const std::string& host, int port)
+connection connect_by_tcp(const std::string& host, int port, std::chrono::seconds limit)
 {
     addrinfo wanted{};
     wanted.ai_socktype = SOCK_STREAM;
@@ -86,7 +91,8 @@ connection connect_by_tcp(const std::string& host, int port)
     const std::unique_ptr<addrinfo, void (*)(addrinfo*)> addresses{found, &::freeaddrinfo};
     int cause = 0;
     for (const auto* each = found; each != nullptr; each = each->ai_next) {
-        connection made{.socket = connected(each->ai_family, each->ai_addr, each->ai_addrlen),
+        connection made{.socket =
+                            connected(each->ai_family, each->ai_addr, each->ai_addrlen, limit),
                         .host = host};
         if (made.socket.is_open()) return made;
         cause = errno;
@@ -107,14 +113,14 @@ void send_all(const descriptor& socket, std::string_view bytes)
 
 }  // namespace
 
-connection connect_to(const std::string& host, int port)
+connection connect_to(const std::string& host, int port, std::chrono::seconds limit)
 {
-    if (host.empty()) return connect_locally(port);
-    if (!host.starts_with('/')) return connect_by_tcp(host, port);
+    if (host.empty()) return connect_locally(port, limit);
+    if (!host.starts_with('/')) return connect_by_tcp(host, port, limit);
     const auto path = socket_path(host, port);
     const bool is_usual =
         std::ranges::find(usual_directories, std::string_view{host}) != usual_directories.end();
-    connection made{.socket = connect_in(path), .host = is_usual ? "localhost" : host};
+    connection made{.socket = connect_in(path, limit), .host = is_usual ? "localhost" : host};
     if (!made.socket.is_open()) refuse("socket", path, std::strerror(errno));
     return made;
 }

@@ -3,6 +3,7 @@
 #include "admin/pcp_client/pcp_client_conversation.hpp"
 #include "core/runtime/descriptor.hpp"
 
+#include <chrono>
 #include <iosfwd>
 #include <string>
 
@@ -16,8 +17,9 @@ struct connection {
 };
 
 /// Waits until a server takes the connection. `host` may be a directory, or empty: then a Unix
-/// socket is looked for where Pgpool-II has it. Throws refused.
-connection connect_to(const std::string& host, int port);
+/// socket is looked for where Pgpool-II has it. Throws refused. A `limit` other than zero applies
+/// to the connection attempt and to each later read and write.
+connection connect_to(const std::string& host, int port, std::chrono::seconds limit = {});
 
 /// Runs the conversation to its end. Writes the output of --debug to `trace`, unless that is null.
 /// Throws refused if the connection ends before.

@@ -6,7 +6,7 @@ if(PGTORII_SANITIZE)
     test_transparency.py test_route.py test_route_agrees.py test_passwd.py test_auth_rules.py test_postgres18.py
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
     test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
-    test_script_calls.py test_watchdog_service.py)
+    test_script_calls.py test_watchdog_service.py test_rejoin.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()
@@ -44,6 +44,7 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(notifications PGTORII_SCRIPTS=300)
   pgtorii_long_test(tenants PGTORII_SCRIPTS=5000)
   pgtorii_long_test(atomicity PGTORII_STORIES=600)
+  pgtorii_long_test(rejoin PGTORII_EVERY_STEP=1)
   pgtorii_long_test(container PGTORII_IMAGE=1)
   pgtorii_long_test(package PGTORII_INSTALL=1)
   pgtorii_long_test(watchdog_hosts PGTORII_STOP=60)

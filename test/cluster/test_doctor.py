@@ -23,6 +23,10 @@ def prepare(cluster):
     for server in cluster.servers:
         server.write_hba("host all salted,other,kept,nobody 127.0.0.1/32 scram-sha-256",
                          "host all plain,watcher 127.0.0.1/32 trust")
+        server.run("ALTER SYSTEM SET wal_log_hints = on")
+        server.stop()
+        server.start()
+    cluster.run("CHECKPOINT")
 
 
 class Doctor:
@@ -122,6 +126,17 @@ def test_a_name_that_no_standby_has(cluster):
 def test_rights_of_the_check(cluster):
     Doctor(*cluster.servers, sr_check_user="plain").has_one('GRANT pg_monitor TO "plain"')
     Doctor(*cluster.servers, sr_check_user="watcher", auto_promote="on").has_one("ALTER ROLE \"watcher\" SUPERUSER")
+
+
+def test_settings_that_pg_rewind_needs():
+    with harness.Cluster(standbys=1) as own:
+        own.standbys[0].set("full_page_writes", "off")
+        own.primary.set("wal_keep_size", "0")
+        assert not Doctor(*own.servers).lines
+        found = "\n".join(Doctor(*own.servers, auto_promote="on").lines)
+        assert re.findall(r"^node (\d).*Enable full_page_writes", found, re.MULTILINE) == ["1"], found
+        assert re.findall(r"^node (\d).*Set wal_keep_size", found, re.MULTILINE) == ["0"], found
+        assert found.count("Enable wal_log_hints") == (2 if own.primary.one("SHOW data_checksums") == "off" else 0)
 
 
 def test_commands_that_can_not_run(cluster):

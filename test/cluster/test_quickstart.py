@@ -86,6 +86,13 @@ def test_its_primary_may_be_killed():
             assert own.one("SELECT count(*) FROM kept") == 1
             harness.wait_until(lambda: [row[11] for row in own.rows("SHOW POOL_NODES")].count("streaming") == 2,
                                "all three serve")
+            assert "Action: pg_rewind" in log.since(mark) or "Action: follow" in log.since(mark)
+            pid_file = root / ".demo/primary/postmaster.pid"
+            os.kill(int(pid_file.read_text().split()[0]), signal.SIGINT)
+            harness.wait_until(lambda: not pid_file.exists(), "the server has stopped")
+            subprocess.run([root / "quickstart", "rejoin"], check=True, stdout=subprocess.DEVNULL,
+                           timeout=harness.WAIT_LIMIT)
+            assert pid_file.exists()
         again.send_signal(signal.SIGTERM)
         harness.wait_for_end(again)
 

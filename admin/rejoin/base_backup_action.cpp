@@ -1,0 +1,168 @@
+// The backup is taken beside the old data, on the same file systems, and replaces it when complete.
+
+#include "admin/rejoin/rejoin_actions.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+fs::path staging_in(const fs::path& directory)
+{
+    return directory / fmt::format("{}.new", temporary_prefix);
+}
+
+/// Returns the local place of each tablespace of the primary, by OID.
+std::map<std::string, fs::path> tablespace_locations(const action_context& context)
+{
+    std::map<std::string, fs::path> locations;
+    for (const auto& [oid, location] : context.primary.tablespaces) {
+        const auto link = context.server.directory() / "pg_tblspc" / oid;
+        locations[oid] =
+            fs::is_symlink(link) ? link.parent_path() / fs::read_symlink(link) : fs::path{location};
+    }
+    return locations;
+}
+
+/// Clusters of different major versions can share the location of a tablespace.
+bool is_version_directory(const fs::path& entry, int major)
+{
+    return entry.filename().string().starts_with(fmt::format("PG_{}_", major));
+}
+
+std::string escape_mapping(std::string_view path)
+{
+    std::string escaped;
+    for (const char each : path) escaped += each == '=' ? "\\=" : std::string{each};
+    return escaped;
+}
+
+command pg_basebackup(const action_context& context)
+{
+    const auto& server = context.server;
+    auto made =
+        with_connection({server.program("pg_basebackup"), "-D", staging_in(server.directory()),
+                         "--waldir", staging_in(server.directory() / "pg_wal"), "--checkpoint=fast",
+                         "--progress", "--no-password", "--no-manifest", "-d"},
+                        context.standby.conninfo);
+    made.environment.try_emplace("PGPASSWORD");  // as in check_replication()
+    for (const auto& [oid, location] : tablespace_locations(context)) {
+        made.words.push_back(fmt::format("--tablespace-mapping={}={}",
+                                         escape_mapping(context.primary.tablespaces.at(oid)),
+                                         escape_mapping(staging_in(location).string())));
+    }
+    if (server.setting("fsync") == "off") made.words.emplace_back("--no-sync");
+    made.progress = &context.terminal;
+    return made;
+}
+
+/// Keeps `to` itself, which may be a link or a mount point.
+void replace_contents(const fs::path& from, const fs::path& to)
+{
+    fs::create_directories(to);
+    for (const auto& each : entries_of(to)) {
+        if (each != from) fs::remove_all(each);
+    }
+    for (const auto& each : entries_of(from)) fs::rename(each, to / each.filename());
+    flush_path(to);
+}
+
+void install_tablespaces(const action_context& context)
+{
+    const auto links = context.server.directory() / "pg_tblspc";
+    const auto locations = tablespace_locations(context);
+    for (const auto& link : entries_of(links)) {
+        for (const auto& each : entries_of(link)) {
+            if (is_version_directory(each, context.server.major())) fs::remove_all(each);
+        }
+        if (!locations.contains(link.filename())) fs::remove_all(link);
+    }
+    for (const auto& staged : entries_of(staging_in(context.server.directory()) / "pg_tblspc")) {
+        const auto link = links / staged.filename();
+        const auto location = locations.find(staged.filename());
+        if (location == locations.end()) {  // in place, or created during the backup
+            fs::rename(staged, link);
+            continue;
+        }
+        if (!fs::is_symlink(link)) fs::create_directory_symlink(location->second, link);
+        for (const auto& each : entries_of(staged)) fs::rename(each, link / each.filename());
+        flush_path(link);
+    }
+    flush_path(links);
+}
+
+void install_backup(const action_context& context)
+{
+    const auto& directory = context.server.directory();
+    install_tablespaces(context);
+    replace_contents(staging_in(directory / "pg_wal"), directory / "pg_wal");
+    for (const auto* const name : {"tablespace_map", "backup_manifest", "postmaster.pid"})
+        fs::remove(directory / name);
+    for (const auto& each : entries_of(staging_in(directory))) {
+        const auto name = each.filename().string();
+        if (name == "backup_label")
+            fs::rename(each, directory / name);
+        else if (fs::is_directory(each) && is_cluster_entry(name, true) && name != "pg_wal" &&
+                 name != "pg_tblspc")
+            replace_contents(each, directory / name);
+    }
+    flush_path(directory);
+}
+
+}  // namespace
+
+void check_tablespaces(const action_context& context)
+{
+    const auto links = context.server.directory() / "pg_tblspc";
+    const auto is_free = [](const fs::path& location) {
+        return std::ranges::all_of(entries_of(location), [&](const fs::path& each) {
+            return each == staging_in(location);
+        });
+    };
+    for (const auto& [oid, location] : tablespace_locations(context)) {
+        if (fs::is_directory(location) && (fs::is_symlink(links / oid) || is_free(location)))
+            continue;
+        throw failure{
+            fmt::format("location \"{}\" of tablespace {} is missing on this host, or is in use",
+                        location.c_str(), oid),
+            fmt::format("Create an empty directory there, or link \"{}/{}\" to one.", links.c_str(),
+                        oid)};
+    }
+}
+
+void remove_partial_backup(const action_context& context)
+{
+    const auto& directory = context.server.directory();
+    if (!fs::exists(staging_in(directory))) return;
+    for (const auto& each : tablespace_locations(context)) fs::remove_all(staging_in(each.second));
+    fs::remove_all(staging_in(directory / "pg_wal"));
+    fs::remove_all(staging_in(directory));
+}
+
+void take_base_backup(const action_context& context)
+{
+    directory_change change{context};
+    try {
+        fs::create_directory(staging_in(context.server.directory()));
+        run_checked(pg_basebackup(context));
+    } catch (const std::exception&) {
+        remove_partial_backup(context);
+        if (change.condition() == data_condition::intact) change.finish();
+        throw;
+    }
+    if (change.condition() == data_condition::intact) {
+        const auto fork = find_fork(context.local.history, context.primary.history);
+        const bool is_fork_known = fork && !context.local.differs_before_fork &&
+                                   (fork->end != no_end || !context.asked.allowed.discards_newer);
+        change.save_wal(is_fork_known ? fork->end : 0);
+    }
+    change.set_condition(data_condition::unusable);
+    install_backup(context);
+    remove_partial_backup(context);
+    change.finish();
+}
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,57 @@
+#pragma once
+
+#include "core/runtime/descriptor.hpp"
+
+#include <chrono>
+#include <iosfwd>
+#include <map>
+#include <string>
+#include <string_view>
+#include <sys/types.h>
+#include <vector>
+
+namespace pgtorii::admin::rejoin {
+
+struct command {
+    std::vector<std::string> words;                    ///< The first is the path of the program.
+    std::map<std::string, std::string> environment{};  ///< In addition to ours.
+    std::ostream* progress = nullptr;     ///< Gets the program's standard error as it arrives.
+    std::chrono::seconds silence_max{0};  ///< Zero: no limit.
+};
+
+struct command_result {
+    bool succeeded = false;
+    std::string output;
+    std::string errors;
+};
+
+/// A running program, with untranslated messages. It and its children are killed when this object
+/// is destroyed or this process dies, even by SIGKILL. Requires a process without other threads.
+class child_process {
+public:
+    explicit child_process(command what);
+    ~child_process();
+    child_process(const child_process&) = delete;
+    child_process& operator=(const child_process&) = delete;
+
+    /// Reads until standard output ends with `marker`; an empty one never matches. Returns false if
+    /// the program has exited first. Throws failure after command::silence_max.
+    bool read_until(std::string_view marker);
+    /// Closes the program's standard input, and waits for its exit.
+    command_result finish();
+
+private:
+    command command_;
+    runtime::descriptor lifeline_;
+    runtime::descriptor input_;
+    runtime::descriptor output_;
+    runtime::descriptor errors_;
+    pid_t supervisor_ = -1;
+    pid_t program_ = -1;
+    command_result result_;
+};
+
+/// Runs a program to its end. Throws failure unless it succeeds.
+command_result run_checked(const command& what);
+
+}  // namespace pgtorii::admin::rejoin

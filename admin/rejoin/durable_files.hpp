@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <string_view>
+#include <vector>
+
+/// File operations that survive a power failure. All throw std::runtime_error.
+namespace pgtorii::admin::rejoin {
+
+namespace fs = std::filesystem;
+
+/// The names of temporary files and directories begin with this.
+inline constexpr std::string_view temporary_prefix = "pgtorii_rejoin";
+
+/// Returns at most `size` bytes; none if the file does not exist.
+std::string read_bytes(const fs::path& file, std::uint64_t offset = 0, std::size_t size = 16 << 20);
+/// Creates or replaces a file atomically. It follows a symbolic link, and keeps the permissions.
+void replace_file(const fs::path& file, std::string_view contents);
+/// Flushes a file, or the entries of a directory.
+void flush_path(const fs::path& path);
+/// Returns the entries of a directory; none if it does not exist.
+std::vector<fs::path> entries_of(const fs::path& directory);
+/// Copies a file, which may exist already. The caller flushes the directory.
+void copy_flushed(const fs::path& from, const fs::path& to);
+/// Duplicates a file, link or tree, by hard links where possible. The caller flushes the directory.
+void link_or_copy(const fs::path& from, const fs::path& to);
+/// Whether `path` is `directory` or lies below it, after resolving symbolic links.
+bool is_within(const fs::path& path, const fs::path& directory);
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,75 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+/// The files of a data directory, and the output of PostgreSQL's programs. No I/O.
+namespace pgtorii::admin::rejoin {
+
+enum class server_state : std::uint8_t {
+    shut_down,   ///< A primary that was stopped cleanly.
+    crashed,     ///< A primary. Only its WAL shows how far it got.
+    in_recovery  ///< A standby, stopped cleanly or not.
+};
+
+struct control_data {
+    std::uint64_t system_identifier = 0;
+    server_state state = server_state::shut_down;
+    std::uint32_t timeline_id = 0;
+    /// The data files depend on the WAL up to here, or further if the state is `crashed`.
+    std::uint64_t position = 0;
+    std::uint64_t segment_bytes = 16 << 20;
+    std::uint64_t page_bytes = 8192;  ///< Of the WAL.
+    bool logs_hints = false;          ///< It has data checksums or wal_log_hints.
+    bool is_backup = false;  ///< It has not become consistent since a base backup or a rewind.
+    friend bool operator==(const control_data&, const control_data&) = default;
+};
+
+/// Parses the untranslated output of pg_controldata. Throws failure.
+control_data parse_control_data(std::string_view text);
+
+/// Returns the word that follows `label` in `text`, or an empty one.
+std::string_view word_after(std::string_view text, std::string_view label);
+
+/// The command line of the server's last start.
+struct start_options {
+    std::string program;
+    std::vector<std::string> arguments;  ///< -D and the settings, except those with a password.
+};
+
+start_options parse_postmaster_opts(std::string_view text);
+
+/// Returns a configuration file in which `settings` replace the lines with the same names.
+std::string with_settings(std::string_view text,
+                          const std::map<std::string, std::string>& settings);
+
+/// Whether an entry at the top of a data directory belongs to the database cluster. All others,
+/// such as configuration, keys and logs, belong to the individual server.
+bool is_cluster_entry(std::string_view name, bool is_directory);
+
+enum class data_condition : std::uint8_t {
+    intact,     ///< The data files are usable. The server's own files may be missing.
+    rewinding,  ///< pg_rewind may have changed some of them.
+    unusable,   ///< Only a base backup helps.
+};
+
+/// The record of an unfinished run. It replaces the contents of PG_VERSION: PostgreSQL then refuses
+/// to start, and that is the only file that pg_rewind neither overwrites nor removes.
+struct journal {
+    data_condition condition = data_condition::intact;
+    int major = 0;
+    std::string saved{};   ///< The directory with the saved files.
+    std::string source{};  ///< See primary_facts::identity.
+    std::string boot_id{};
+    friend bool operator==(const journal&, const journal&) = default;
+};
+
+std::string format_journal(const journal& entry);
+/// Returns nullopt for an ordinary PG_VERSION. Throws failure if the journal is damaged.
+std::optional<journal> parse_journal(std::string_view text);
+
+}  // namespace pgtorii::admin::rejoin

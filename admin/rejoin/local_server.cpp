@@ -1,0 +1,247 @@
+#include "admin/rejoin/local_server.hpp"
+
+#include "admin/rejoin/child_process.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "config/text/text.hpp"
+
+#include <fmt/format.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstdlib>
+#include <cstring>
+#include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
+#include <sstream>
+#include <sys/file.h>
+#include <sys/shm.h>
+#include <sys/stat.h>
+#include <thread>
+#include <unistd.h>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+constexpr int major_min = 13;
+constexpr const char* setting_names[] = {
+    "port",           "fsync", "primary_conninfo", "primary_slot_name", "recovery_target_timeline",
+    "restore_command"};
+
+/// Processes that have just been killed need a moment to exit.
+template <class Condition>
+bool becomes_true(Condition condition)
+{
+    for (int i = 0; i < 50; ++i) {
+        if (condition()) return true;
+        std::this_thread::sleep_for(std::chrono::milliseconds{20});
+    }
+    return false;
+}
+
+/// Returns the directories that contain a server, the most likely first.
+std::vector<fs::path> installations(const options& asked, const fs::path& last_program)
+{
+    if (!asked.bin_directory.empty()) return {asked.bin_directory};
+    std::vector<fs::path> candidates{last_program.parent_path()};
+    const char* const path = std::getenv("PATH");
+    for (const auto each : config::split_list(path ? path : "", ':')) candidates.emplace_back(each);
+    for (const auto& each : entries_of("/usr/lib/postgresql")) candidates.push_back(each / "bin");
+    for (const auto& each : entries_of("/usr")) {
+        if (each.filename().string().starts_with("pgsql-")) candidates.push_back(each / "bin");
+    }
+    std::vector<fs::path> found;
+    for (const auto& each : candidates) {
+        if (each.is_absolute() && ::access((each / "postgres").c_str(), X_OK) == 0)
+            found.push_back(fs::canonical(each / "postgres").parent_path());
+    }
+    return found;
+}
+
+command show_setting(const fs::path& bin, const std::vector<std::string>& arguments,
+                     const char* name)
+{
+    command show{{bin / "postgres", "-C", name}};
+    show.words.insert(show.words.end(), arguments.begin(), arguments.end());
+    return show;
+}
+
+fs::path find_data_directory(const options& asked)
+{
+    if (fs::exists(asked.directory / "PG_VERSION")) return fs::canonical(asked.directory);
+    std::string errors;
+    if (fs::exists(asked.directory / "postgresql.conf")) {
+        for (const auto& bin : installations(asked, {})) {
+            const auto shown =
+                child_process{show_setting(bin, {"-D", asked.directory}, "data_directory")}
+                    .finish();
+            if (shown.succeeded && fs::exists(fs::path{shown.output} / "PG_VERSION"))
+                return fs::canonical(shown.output);
+            errors = shown.errors;
+        }
+    }
+    throw failure{fmt::format("\"{}\" is not a data directory", asked.directory.c_str()), errors};
+}
+
+/// After a restart of the host, the IDs in postmaster.pid may belong to anything.
+bool has_processes(const fs::path& directory)
+{
+    std::istringstream file{read_bytes(directory / "postmaster.pid")};
+    long pid = 0;
+    file >> pid;
+    pid = std::labs(pid);  // negative in single-user mode
+    if (pid != 0 && ::kill(static_cast<pid_t>(pid), 0) == 0) {
+        std::error_code unknown;
+        const auto process = fs::path{"/proc"} / std::to_string(pid);
+        if (!fs::exists("/proc/self") || fs::equivalent(process / "cwd", directory, unknown))
+            return true;
+        if (unknown == std::errc::permission_denied &&
+            read_bytes(process / "comm").starts_with("post"))
+            return true;
+    }
+    // Backends can outlive a killed postmaster. The seventh line identifies their shared memory.
+    std::string skipped;
+    for (int i = 0; i < 6; ++i) std::getline(file, skipped);
+    unsigned long key = 0;
+    int id = 0;
+    shmid_ds memory{};
+    return file >> key >> id && ::shmctl(id, IPC_STAT, &memory) == 0 && memory.shm_nattch > 0 &&
+           memory.shm_perm.__key == static_cast<key_t>(key);
+}
+
+struct stat status_of(const fs::path& directory)
+{
+    struct stat status{};
+    if (::stat(directory.c_str(), &status) == 0) return status;
+    throw failure{
+        fmt::format("could not access \"{}\": {}", directory.c_str(), std::strerror(errno))};
+}
+
+}  // namespace
+
+void become_owner_of(const fs::path& directory)
+{
+    const auto id = status_of(directory).st_uid;
+    if (::geteuid() != 0) return;
+    const auto* const owner = id == 0 ? nullptr : ::getpwuid(id);
+    if (!owner) {
+        throw failure{
+            fmt::format("\"{}\" belongs to root or to an unknown user", directory.c_str()),
+            "Run the command as the user that runs PostgreSQL."};
+    }
+    const std::string name = owner->pw_name;
+    const auto group = owner->pw_gid;
+    ::setenv("HOME", owner->pw_dir, 1);
+    if (::initgroups(name.c_str(), group) != 0 || ::setgid(group) != 0 || ::setuid(id) != 0)
+        throw failure{fmt::format("could not become user \"{}\": {}", name, std::strerror(errno))};
+}
+
+local_server::local_server(const options& asked) : directory_(find_data_directory(asked))
+{
+    const auto status = status_of(directory_);
+    if (status.st_uid != ::geteuid())
+        throw failure{"the command must be run by the owner of the data directory, or by root"};
+    ::umask(~status.st_mode & 077);
+    lock();
+    reload(asked);
+}
+
+void local_server::reload(const options& asked)
+{
+    require_stopped();
+    const auto before = unfinished();
+    if (!before && fs::exists(directory_ / "recovery.signal") && !is_standby())
+        throw failure{"the server is set up for point-in-time recovery: recovery.signal exists"};
+    major_ = before ? before->major : std::atoi(read_bytes(directory_ / "PG_VERSION").c_str());
+    if (major_ < major_min)
+        throw failure{fmt::format("PostgreSQL {} or later is required", major_min)};
+    const auto own_files = before ? fs::path{before->saved} / "files" : directory_;
+    if (!fs::exists(own_files)) {
+        throw failure{fmt::format(
+            "the configuration that an unfinished run saved in \"{}\" is gone", own_files.c_str())};
+    }
+    const auto last_start = parse_postmaster_opts(read_bytes(own_files / "postmaster.opts"));
+    find_programs(asked, last_start);
+    read_settings(asked, last_start);
+}
+
+std::optional<journal> local_server::unfinished() const
+{
+    return parse_journal(read_bytes(directory_ / "PG_VERSION"));
+}
+
+control_data local_server::read_control(const fs::path& root) const
+{
+    const auto shown = run_checked({{program("pg_controldata"), "-D", root}});
+    auto control = parse_control_data(shown.output + '\n' + shown.errors);
+    control.is_backup = control.is_backup || fs::exists(root / "backup_label");
+    return control;
+}
+
+void local_server::require_stopped() const
+{
+    if (becomes_true([this] { return !has_processes(directory_); })) return;
+    throw failure{fmt::format("a server is running in \"{}\"", directory_.c_str()),
+                  "Stop it first, unless it is the current primary."};
+}
+
+void local_server::lock()
+{
+    // Without O_CLOEXEC: the lock lasts as long as any program that was started here.
+    lock_ = runtime::descriptor{::open(directory_.c_str(), O_RDONLY | O_DIRECTORY)};
+    int cause = 0;
+    const auto try_lock = [&] {
+        cause = ::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
+        return cause == 0;
+    };
+    if (becomes_true(try_lock)) return;
+    throw failure{fmt::format("could not lock \"{}\": {}", directory_.c_str(),
+                              cause == EWOULDBLOCK ? "another pgtorii rejoin is running"
+                                                   : std::strerror(cause))};
+}
+
+void local_server::find_programs(const options& asked, const start_options& last_start)
+{
+    for (const auto& bin : installations(asked, last_start.program)) {
+        const auto version = child_process{{{bin / "pg_controldata", "--version"}}}.finish().output;
+        if (std::atoi(std::string{word_after(version, "(PostgreSQL) ")}.c_str()) != major_)
+            continue;
+        bin_directory_ = bin;
+        return;
+    }
+    throw failure{fmt::format("could not find the programs of PostgreSQL {}", major_),
+                  "Specify their directory with --bindir."};
+}
+
+void local_server::read_settings(const options& asked, const start_options& last_start)
+{
+    if (const auto before = unfinished()) {
+        settings_ =
+            ha::read_conninfo(read_bytes(fs::path{before->saved} / "settings")).value_or(settings_);
+        for (const auto* const name : setting_names) {
+            if (!settings_.contains(name))
+                throw failure{fmt::format("\"{}/settings\" is missing or damaged", before->saved)};
+        }
+        return;
+    }
+    const auto leads_here = [this](const command_result& shown) {
+        std::error_code ignored;
+        return shown.succeeded && fs::equivalent(shown.output, directory_, ignored);
+    };
+    const auto show = [this](const char* name) {
+        return show_setting(bin_directory_, arguments_, name);
+    };
+    // As `pg_ctl restart` does. The file may have been copied from another server, though.
+    arguments_ = {"-D", asked.directory};
+    arguments_.insert(arguments_.end(), last_start.arguments.begin(), last_start.arguments.end());
+    if (!leads_here(child_process{show("data_directory")}.finish())) {
+        arguments_.resize(2);
+        if (!fs::exists(asked.directory / "postgresql.conf"))
+            throw failure{"could not find postgresql.conf", "Specify its directory with -D."};
+        if (!leads_here(run_checked(show("data_directory"))))
+            throw failure{"data_directory in postgresql.conf names another directory"};
+    }
+    for (const auto* const name : setting_names) settings_[name] = run_checked(show(name)).output;
+}
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,53 @@
+#pragma once
+
+#include "admin/rejoin/durable_files.hpp"
+#include "admin/rejoin/rejoin_options.hpp"
+#include "core/runtime/descriptor.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::rejoin {
+
+/// As root, continues as the owner of `directory`.
+void become_owner_of(const fs::path& directory);
+
+/// The stopped server on this host, locked against other runs. This class changes no file.
+class local_server {
+public:
+    /// Throws failure if the server is running, or if another run has locked it.
+    explicit local_server(const options& asked);
+    /// Reads the settings again, after a change of the directory.
+    void reload(const options& asked);
+
+    const fs::path& directory() const { return directory_; }
+    int major() const { return major_; }
+    std::string program(std::string_view name) const { return bin_directory_ / name; }
+    /// The arguments with which `postgres` finds this server's configuration.
+    const std::vector<std::string>& arguments() const { return arguments_; }
+    /// The settings that matter here, as they were before an unfinished run.
+    const ha::conninfo_options& settings() const { return settings_; }
+    const std::string& setting(const std::string& name) const { return settings_.at(name); }
+    bool is_standby() const { return fs::exists(directory_ / "standby.signal"); }
+    std::optional<journal> unfinished() const;
+
+    /// `root` is the data directory, or the directory of the saved files.
+    control_data read_control(const fs::path& root) const;
+    /// Throws failure if any process of the server exists.
+    void require_stopped() const;
+
+private:
+    void lock();
+    void find_programs(const options& asked, const start_options& last_start);
+    void read_settings(const options& asked, const start_options& last_start);
+
+    fs::path directory_;
+    fs::path bin_directory_;
+    int major_ = 0;
+    std::vector<std::string> arguments_;
+    ha::conninfo_options settings_;
+    runtime::descriptor lock_;
+};
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,180 @@
+#include "admin/rejoin/primary_server.hpp"
+
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/standby_settings.hpp"
+#include "config/text/text.hpp"
+#include "ha/view/number_text.hpp"
+
+#include <fmt/format.h>
+
+#include <bit>
+#include <random>
+#include <utility>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+constexpr std::chrono::seconds query_limit{30};
+
+/// Each row is a name and a value. The WAL files are listed after the position has been read.
+constexpr const char* facts_sql = R"(
+SELECT v.* FROM pg_current_wal_flush_lsn() lsn, left(pg_walfile_name(lsn), 8) tli, LATERAL (VALUES
+  ('position', (lsn - '0/0')::text),
+  ('timeline', tli),
+  ('history', pg_read_file('pg_wal/' || tli || '.history', 0, 16777216, true)),
+  ('system', (SELECT to_hex(system_identifier) FROM pg_control_system())),
+  ('checkpoint', (SELECT timeline_id::text FROM pg_control_checkpoint())),
+  ('segment_bytes', (SELECT bytes_per_wal_segment::text FROM pg_control_init())),
+  ('full_page_writes', current_setting('full_page_writes'))) v
+UNION ALL SELECT 'segments', string_agg(name, ' ') FROM pg_ls_dir('pg_wal') name
+UNION ALL SELECT oid::text, pg_tablespace_location(oid) FROM pg_tablespace)";
+
+primary_facts parse_facts(std::string_view output)
+{
+    primary_facts facts;
+    std::map<std::string_view, std::string_view> values;
+    for (const auto row : config::split_list(output, '\0')) {
+        const auto name = row.substr(0, row.find('|'));
+        const auto value = values[name] = row.substr(row.find('|') + 1);
+        if (ha::number_from<std::uint32_t>(name, 10) && value.starts_with('/'))
+            facts.tablespaces.emplace(name, value);
+    }
+    const auto number = [&](std::string_view name, int base) {
+        const auto value = ha::number_from<std::uint64_t>(values[name], base);
+        if (!value || (name == "segment_bytes" && !std::has_single_bit(*value)))
+            throw failure{fmt::format("the primary reports an invalid value for \"{}\"", name)};
+        return *value;
+    };
+    facts.system_identifier = number("system", 16);
+    facts.history =
+        parse_history(values["history"], static_cast<std::uint32_t>(number("timeline", 16)));
+    facts.position = number("position", 10);
+    facts.writes_full_pages = values["full_page_writes"] == "on";
+    facts.has_checkpoint = number("checkpoint", 10) == facts.history.back().id;
+    const auto segment_bytes = number("segment_bytes", 10);
+    for (const auto name : config::split_list(values["segments"], ' ')) {
+        if (const auto segment = parse_segment_name(name, segment_bytes))
+            facts.segments.insert(*segment);
+    }
+    return facts;
+}
+
+std::string slot_row(const std::string& name)
+{
+    return "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
+           ha::sql_text(name);
+}
+
+}  // namespace
+
+command with_connection(std::vector<std::string> words, ha::conninfo_options conninfo)
+{
+    command made{std::move(words)};
+    if (auto password = conninfo.extract("password"))
+        made.environment["PGPASSWORD"] = std::move(password.mapped());
+    conninfo.erase("sslpassword");  // libpq has no variable for it
+    // Under the standby's name, pg_basebackup would count as a synchronous standby.
+    conninfo["application_name"] = "pgtorii rejoin";
+    conninfo.insert({{"connect_timeout", "5"},
+                     {"keepalives_idle", "10"},
+                     {"keepalives_interval", "5"},
+                     {"tcp_user_timeout", "60000"}});
+    made.words.push_back(format_conninfo(conninfo));
+    return made;
+}
+
+primary_server::primary_server(const local_server& local, const options& asked,
+                               const init::address& address)
+    : psql_(local.program("psql")),
+      conninfo_(asked.source)
+{
+    conninfo_.insert(
+        {{"host", address.host}, {"port", std::to_string(address.port)}, {"dbname", "postgres"}});
+}
+
+command primary_server::psql(const std::vector<std::string>& statements) const
+{
+    auto made = with_connection({psql_, "-XqAtw", "-v", "ON_ERROR_STOP=1", "-c",
+                                 "SET search_path = pg_catalog; SET statement_timeout = 0", "-d"},
+                                conninfo_);
+    for (const auto& each : statements) made.words.insert(made.words.end(), {"-c", each});
+    made.silence_max = query_limit;
+    return made;
+}
+
+primary_facts primary_server::read_facts() const
+{
+    auto ask = psql({facts_sql});
+    ask.words.emplace_back("--record-separator-zero");
+    const auto answer = child_process{ask}.finish();
+    if (answer.succeeded) return parse_facts(answer.output);
+    throw no_primary{"could not query the primary: " + answer.errors,
+                     "--conninfo must name a superuser that can connect from this host."};
+}
+
+bool primary_server::wal_differs(const std::string& name, std::uint64_t offset,
+                                 std::string_view bytes) const
+{
+    std::string own;
+    for (const char each : bytes) own += fmt::format("{:02x}", static_cast<unsigned char>(each));
+    const auto theirs =
+        query(fmt::format("SELECT encode(pg_read_binary_file('pg_wal/{}', {}, {}, true), 'hex')",
+                          name, offset, bytes.size()));
+    return !theirs.empty() && theirs != own;
+}
+
+bool primary_server::has_slot(const std::string& name) const
+{
+    return query("SELECT wal_status IS DISTINCT FROM 'lost' " + slot_row(name)) == "t";
+}
+
+void primary_server::check_replication(ha::conninfo_options standby) const
+{
+    if (standby.contains("sslpassword")) return;
+    standby["replication"] = "true";
+    standby["dbname"] = "replication";  // for the password file, as in the WAL receiver
+    auto identify = with_connection({psql_, "-XqAtw", "-c", "IDENTIFY_SYSTEM", "-d"}, standby);
+    identify.environment.try_emplace("PGPASSWORD");  // the server will not have ours
+    identify.silence_max = query_limit;
+    const auto answer = child_process{identify}.finish();
+    if (answer.succeeded) return;
+    throw failure{"could not open a replication connection to the primary: " + answer.errors,
+                  "Check its pg_hba.conf and the password file, or use --replication-user."};
+}
+
+void primary_server::hold_wal()
+{
+    temporary_slot_ = fmt::format("{}_{:08x}", temporary_prefix, std::random_device{}());
+    auto hold = psql(
+        {"SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'idle_session_timeout'",
+         fmt::format("SELECT 'held' FROM pg_create_physical_replication_slot('{}', true, true)",
+                     temporary_slot_)});
+    hold.words.emplace_back("--file=-");
+    wal_holder_ = std::make_unique<child_process>(hold);
+    if (!wal_holder_->read_until("held\n")) wal_holder_.reset();
+}
+
+void primary_server::checkpoint() const
+{
+    auto request = psql({"CHECKPOINT"});
+    request.silence_max = {};
+    run_checked(request);
+}
+
+void primary_server::provide_slot(const std::string& name)
+{
+    if (name.empty() || has_slot(name)) return;
+    query("SELECT pg_drop_replication_slot(slot_name) " + slot_row(name));
+    const auto quoted = ha::sql_text(name);
+    if (wal_holder_) {
+        // A new slot would not retain the WAL before the latest checkpoint.
+        const auto copy = fmt::format("SELECT pg_copy_physical_replication_slot('{}', {}, false)",
+                                      temporary_slot_, quoted);
+        if (child_process{psql({copy})}.finish().succeeded) return;
+        wal_holder_->finish();  // it may occupy the last free slot
+        wal_holder_.reset();
+    }
+    query(fmt::format("SELECT pg_create_physical_replication_slot({}, true)", quoted));
+}
+
+}  // namespace pgtorii::admin::rejoin

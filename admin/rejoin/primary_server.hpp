@@ -1,0 +1,46 @@
+#pragma once
+
+#include "admin/rejoin/child_process.hpp"
+#include "admin/rejoin/local_server.hpp"
+
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::rejoin {
+
+/// Returns a command with `conninfo` as its last argument, and the password in its environment.
+command with_connection(std::vector<std::string> words, ha::conninfo_options conninfo);
+
+/// The primary. Queries go through psql, so that they authenticate exactly as pg_rewind does.
+/// All functions throw failure.
+class primary_server {
+public:
+    primary_server(const local_server& local, const options& asked, const init::address& address);
+
+    const ha::conninfo_options& conninfo() const { return conninfo_; }
+    /// Throws no_primary if the server does not answer, or is in recovery.
+    primary_facts read_facts() const;
+    /// Whether the WAL file exists, and has other bytes at `offset`.
+    bool wal_differs(const std::string& name, std::uint64_t offset, std::string_view bytes) const;
+    bool has_slot(const std::string& name) const;
+    /// Verifies that a standby with this primary_conninfo is admitted.
+    void check_replication(ha::conninfo_options standby) const;
+
+    /// Keeps checkpoints from removing WAL while this object lives, if a replication slot is free.
+    void hold_wal();
+    void checkpoint() const;
+    /// Creates the slot unless it exists. An invalidated one is replaced.
+    void provide_slot(const std::string& name);
+
+private:
+    command psql(const std::vector<std::string>& statements) const;
+    std::string query(const std::string& sql) const { return run_checked(psql({sql})).output; }
+
+    std::string psql_;
+    ha::conninfo_options conninfo_;
+    std::unique_ptr<child_process> wal_holder_;
+    std::string temporary_slot_;
+};
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,118 @@
+#include "admin/rejoin/proxy_report.hpp"
+
+#include "admin/cli/own_account.hpp"
+#include "admin/pcp_client/pcp_client_io.hpp"
+#include "admin/pcp_client/pcp_client_password.hpp"
+#include "admin/pcp_client/pcp_client_record.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "ha/view/number_text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <netdb.h>
+#include <sstream>
+#include <sys/socket.h>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+constexpr std::chrono::seconds pcp_limit{3};
+
+/// Sends the request of one of the pcp_* programs, and returns the rows of the answer.
+std::vector<pcp_client::row_reader> ask_as(std::string_view program, const init::address& proxy,
+                                           const std::string& user)
+{
+    using namespace pcp_client;
+    const auto server = connect_to(proxy.host, proxy.port, pcp_limit);
+    std::ostringstream warnings;
+    const auto file = password_file_path();
+    const auto password = read_password(file, server.host, proxy.port, user, warnings);
+    conversation exchange{user, password ? password->copy() : config::secret{},
+                          make_request(*find_program(program), {})};
+    run_conversation(exchange, server.socket, nullptr);
+    send_terminate(server.socket, nullptr);
+    if (exchange.failure().empty()) return {exchange.rows().begin(), exchange.rows().end()};
+    if (password) throw refused{exchange.failure()};
+    throw refused{
+        fmt::format("{}\"{}\" has no password for PCP user \"{}\"", warnings.view(), file, user)};
+}
+
+proxy_report ask_proxy(const init::address& proxy, const std::string& user)
+{
+    proxy_report report;
+    // The history comes first: a failover that ends in between then shows its new primary.
+    for (const auto& event : ask_as("pcp_failover_history", proxy, user)) {
+        if ((event[1] == "failover" || event[1] == "switchover") && event[7] == "in progress")
+            report.is_changing = true;
+    }
+    std::map<std::string, std::string> settings;
+    for (const auto& row : ask_as("pcp_pool_status", proxy, user)) settings[row[0]] = row[1];
+    for (const auto& node : ask_as("pcp_node_info", proxy, user)) {
+        // The numbers are those of admin/pcp/pcp_answers.cpp.
+        backend found{.address = {node[0], ha::number_from<int>(node[1], 10).value_or(0)},
+                      .is_up = node[2] == "1" || node[2] == "2",
+                      .is_primary = node[6] == "2"};
+        constexpr std::string_view prefix = "backend_hostname";
+        for (const auto& [name, value] : settings) {
+            if (!name.starts_with(prefix) || value != node[0]) continue;
+            const auto id = name.substr(prefix.size());
+            if (settings["backend_port" + id] == node[1])
+                found.application_name = settings["backend_application_name" + id];
+        }
+        report.backends.push_back(std::move(found));
+    }
+    return report;
+}
+
+bool is_this_host(const std::string& host)
+{
+    if (host.empty() || host.starts_with('/')) return true;
+    addrinfo* found = nullptr;
+    if (::getaddrinfo(host.c_str(), nullptr, nullptr, &found) != 0) return false;
+    const std::unique_ptr<addrinfo, void (*)(addrinfo*)> addresses{found, &::freeaddrinfo};
+    for (const auto* each = found; each != nullptr; each = each->ai_next) {
+        const runtime::descriptor probe{::socket(each->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+        if (::bind(probe.get(), each->ai_addr, each->ai_addrlen) == 0) return true;
+    }
+    return false;
+}
+
+}  // namespace
+
+const backend* proxy_report::primary() const
+{
+    const auto found = std::ranges::find_if(backends, &backend::is_primary);
+    return found == backends.end() ? nullptr : &*found;
+}
+
+const backend* proxy_report::local_backend(const std::string& port) const
+{
+    const backend* found = nullptr;
+    for (const auto& each : backends) {
+        if (std::to_string(each.address.port) != port || !is_this_host(each.address.host)) continue;
+        if (found) return nullptr;
+        found = &each;
+    }
+    return found;
+}
+
+proxy_report ask_proxies(const options& asked)
+{
+    const auto user = asked.pcp_user.empty() ? own_account().name : asked.pcp_user;
+    std::optional<proxy_report> report;
+    std::string causes;
+    for (const auto& proxy : asked.proxies) {
+        try {
+            report = ask_proxy(proxy, user);
+            if (report->primary()) break;
+        } catch (const pcp_client::refused& wrong) {
+            causes += fmt::format("\n{}", wrong.what());
+        }
+    }
+    if (!report) throw no_primary{"could not ask pgtorii for the primary:" + causes};
+    return *report;
+}
+
+}  // namespace pgtorii::admin::rejoin

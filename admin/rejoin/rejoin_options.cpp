@@ -1,0 +1,150 @@
+#include "admin/rejoin/rejoin_options.hpp"
+
+#include "admin/cli/verb_options.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "config/text/text.hpp"
+#include "ha/view/number_text.hpp"
+
+#include <fmt/format.h>
+
+namespace pgtorii::admin::rejoin {
+
+const char* const help =
+    R"(Makes a stopped PostgreSQL server a standby of the primary that pgtorii names. Run it on the database host,
+before the server starts. It does the least that works: nothing, follow, pg_rewind, or pg_basebackup.
+
+Usage:
+  pgtorii rejoin -D DATADIR [OPTION]...
+
+Options:
+  -D, --pgdata=DIR             data directory, or the directory of postgresql.conf
+  -n, --dry-run                show the action, and change nothing
+      --allow-basebackup       replace the data with a base backup if nothing less works
+      --discard-newer          proceed even if this server may have newer data than the primary
+      --bindir=DIR             directory of PostgreSQL's programs (default: found automatically)
+      --save-dir=DIR           where the diverged WAL is kept (default: DATADIR.rejoin)
+      --help                   show this help
+
+Connection to pgtorii (the password is taken from ~/.pcppass or PCPPASSFILE):
+  -h, --host=HOST[:PORT],...   PCP hosts or socket directories, tried in order (default: local socket)
+  -p, --port=PORT              PCP port (default: 9898)
+  -U, --username=NAME          PCP user name (default: operating system user name)
+  -t, --timeout=SECONDS        time to wait for pgtorii, or for a failover to finish (default: 10)
+
+Connection to the primary (the password is taken from ~/.pgpass, PGPASSFILE or PGPASSWORD):
+  -d, --conninfo=CONNINFO      libpq options for a superuser, such as "user=postgres sslmode=require"
+      --replication-user=NAME  user in primary_conninfo (default: unchanged, or that superuser)
+      --application-name=NAME  name of the standby (default: unchanged, or backend_application_nameN)
+  -S, --slot=NAME              replication slot, created if necessary (default: primary_slot_name)
+
+Exit status:
+  0  the server can be started
+  1  an error occurred, or the request was refused
+  2  no primary was found
+  3  the server has been replaced or has diverged, and could not be repaired: do not start it
+)";
+
+namespace {
+
+enum long_option : int {
+    allow_basebackup = 256,
+    discard_newer,
+    bindir,
+    save_dir,
+    show_help,
+    replication_user,
+    application_name,
+};
+
+const option long_options[] = {
+    {"pgdata", required_argument, nullptr, 'D'},
+    {"dry-run", no_argument, nullptr, 'n'},
+    {"allow-basebackup", no_argument, nullptr, allow_basebackup},
+    {"discard-newer", no_argument, nullptr, discard_newer},
+    {"bindir", required_argument, nullptr, bindir},
+    {"save-dir", required_argument, nullptr, save_dir},
+    {"help", no_argument, nullptr, show_help},
+    {"host", required_argument, nullptr, 'h'},
+    {"port", required_argument, nullptr, 'p'},
+    {"username", required_argument, nullptr, 'U'},
+    {"timeout", required_argument, nullptr, 't'},
+    {"conninfo", required_argument, nullptr, 'd'},
+    {"replication-user", required_argument, nullptr, replication_user},
+    {"application-name", required_argument, nullptr, application_name},
+    {"slot", required_argument, nullptr, 'S'},
+    {nullptr, 0, nullptr, 0},
+};
+
+int number_between(std::string_view text, std::string_view name, int min, int max)
+{
+    const auto value = ha::number_from<int>(text, 10);
+    if (value && *value >= min && *value <= max) return *value;
+    throw failure{fmt::format("{} must be a number between {} and {}", name, min, max)};
+}
+
+std::filesystem::path directory_from(const std::string& text)
+{
+    if (text.empty()) throw failure{"directory name must not be empty"};
+    return std::filesystem::absolute(text);
+}
+
+ha::conninfo_options source_from(std::string_view text)
+{
+    const auto source = ha::read_conninfo(text);
+    if (!source) throw failure{"invalid connection string: use the form \"user=postgres\""};
+    if (source->contains("password") || source->contains("sslpassword"))
+        throw failure{"--conninfo must not contain a password, which other users could see",
+                      "Use ~/.pgpass, the option passfile, or PGPASSWORD."};
+    if (source->contains("host") || source->contains("hostaddr") || source->contains("port"))
+        throw failure{"--conninfo must not contain a host or port: pgtorii names the primary"};
+    return *source;
+}
+
+}  // namespace
+
+options parse_options(std::span<const std::string> arguments)
+{
+    options asked;
+    std::string hosts;
+    int port = 9898;
+    const auto apply = [&](int found, const std::string& value) {
+        switch (found) {
+        case 'D': asked.directory = directory_from(value); break;
+        case 'n': asked.is_dry_run = true; break;
+        case 'h': hosts = value; break;
+        case 'p': port = number_between(value, "--port", 1, 65535); break;
+        case 'U': asked.pcp_user = value; break;
+        case 't':
+            asked.wait = std::chrono::seconds{number_between(value, "--timeout", 0, 86'400)};
+            break;
+        case 'd': asked.source = source_from(value); break;
+        case 'S': asked.slot = value; break;
+        case allow_basebackup: asked.allowed.allows_base_backup = true; break;
+        case discard_newer: asked.allowed.discards_newer = true; break;
+        case bindir: asked.bin_directory = directory_from(value); break;
+        case save_dir: asked.save_directory = directory_from(value); break;
+        case replication_user: asked.replication_user = value; break;
+        case application_name: asked.application_name = value; break;
+        default: asked.wants_help = true; break;
+        }
+    };
+    // The word itself may contain a password.
+    const auto refuse = [](bool lacks_value, const std::string&) {
+        throw failure{lacks_value ? "option requires an argument: see --help"
+                                  : "unrecognized option: see --help"};
+    };
+    const auto rest = read_options(arguments, ":D:nh:p:U:t:d:S:", long_options, apply, refuse);
+    if (asked.wants_help) return asked;
+    if (!rest.empty()) throw failure{"too many command-line arguments: see --help"};
+    if (asked.directory.empty()) throw failure{"no data directory specified: use -D"};
+    if (asked.slot.size() > 63 ||
+        asked.slot.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
+        throw failure{
+            "--slot must consist of at most 63 lower-case letters, digits or underscores"};
+    for (const auto each : config::split_list(hosts, ','))
+        asked.proxies.push_back(init::address_from(each, port));
+    if (asked.proxies.empty()) asked.proxies.push_back({"", port});
+    return asked;
+}
+
+}  // namespace pgtorii::admin::rejoin

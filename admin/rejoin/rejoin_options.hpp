@@ -1,0 +1,37 @@
+#pragma once
+
+#include "admin/init/init_target.hpp"
+#include "admin/rejoin/rejoin_plan.hpp"
+#include "ha/client/conninfo.hpp"
+
+#include <chrono>
+#include <filesystem>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::rejoin {
+
+extern const char* const help;
+
+/// The command line. Paths are absolute, or empty if not given.
+struct options {
+    std::filesystem::path directory;
+    std::filesystem::path bin_directory;
+    std::filesystem::path save_directory;
+    std::vector<init::address> proxies;  ///< An empty host is the default socket.
+    std::string pcp_user;
+    ha::conninfo_options source;  ///< Without host, port and passwords.
+    std::string replication_user;
+    std::string application_name;
+    std::string slot;
+    std::chrono::seconds wait{10};
+    permissions allowed;
+    bool is_dry_run = false;
+    bool wants_help = false;
+};
+
+/// Throws std::runtime_error.
+options parse_options(std::span<const std::string> arguments);
+
+}  // namespace pgtorii::admin::rejoin

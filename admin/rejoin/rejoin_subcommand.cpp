@@ -1,0 +1,255 @@
+#include "admin/rejoin/rejoin_subcommand.hpp"
+
+#include "admin/pcp_client/pcp_client_record.hpp"
+#include "admin/rejoin/proxy_report.hpp"
+#include "admin/rejoin/rejoin_actions.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/wal_directory.hpp"
+#include "config/text/secret.hpp"
+#include "config/text/text.hpp"
+#include "core/base/clock.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <ostream>
+#include <thread>
+#include <utility>
+
+namespace pgtorii::admin {
+namespace rejoin {
+namespace {
+
+constexpr int exit_error = 1;
+constexpr int exit_no_primary = 2;
+constexpr int exit_do_not_start = 3;
+constexpr std::size_t uuid_length = 36;
+constexpr std::chrono::milliseconds retry_interval{250};
+constexpr std::array action_names{"nothing", "follow", "pg_rewind", "pg_basebackup", "finish"};
+
+void report_error(const std::exception& wrong, std::ostream& terminal)
+{
+    std::string text = wrong.what();
+    const auto* const known = dynamic_cast<const failure*>(&wrong);
+    if (known && !known->hint.empty()) text += "\nHINT:  " + known->hint;
+    terminal << "pgtorii rejoin: " << pcp_client::fit_for_terminal(config::without_passwords(text))
+             << '\n';
+}
+
+/// Adds libpq's variables to the options, because the server will not have this environment.
+ha::conninfo_options with_environment(ha::conninfo_options login)
+{
+    constexpr std::pair<const char*, const char*> variables[] = {{"user", "PGUSER"},
+                                                                 {"password", "PGPASSWORD"},
+                                                                 {"passfile", "PGPASSFILE"},
+                                                                 {"sslmode", "PGSSLMODE"},
+                                                                 {"sslrootcert", "PGSSLROOTCERT"},
+                                                                 {"sslcert", "PGSSLCERT"},
+                                                                 {"sslkey", "PGSSLKEY"},
+                                                                 {"sslcrl", "PGSSLCRL"}};
+    for (const auto& [name, variable] : variables) {
+        if (const char* const value = std::getenv(variable)) login.try_emplace(name, value);
+    }
+    return login;
+}
+
+/// Two servers that are promoted independently can have identical history files.
+bool differs_before(timeline fork, const wal_directory& wal, const local_facts& local,
+                    const primary_server& source, const primary_facts& primary)
+{
+    const auto& control = local.control;
+    const bool ends_later = control.state == server_state::crashed && fork.end != no_end;
+    const auto end = ends_later ? fork.end : std::min(fork.end, control.position);
+    if (control.is_backup || end == 0 || end > primary.position) return false;
+    const auto page = (end - 1) - (end - 1) % control.page_bytes;
+    const auto id = segment_at(local.history, page, control.segment_bytes).timeline_id;
+    if (!ends_later && !wal.has_page(id, page)) return false;
+    const auto file = segment_at(primary.history, page, control.segment_bytes);
+    return source.wal_differs(segment_name(file, control.segment_bytes), page - file.start,
+                              wal.read(id, page, end - page));
+}
+
+local_facts inspect(const local_server& server, const primary_server& source,
+                    const primary_facts& primary)
+{
+    local_facts local;
+    local.unfinished = server.unfinished();
+    const auto root = local.unfinished ? fs::path{local.unfinished->saved} : server.directory();
+    const auto& control = local.control = server.read_control(root);
+    const wal_directory wal{root, control};
+    local.history = wal.history();
+    local.segments = wal.segments();
+    local.is_standby = server.is_standby();
+    local.has_archive = !server.setting("restore_command").empty();
+    local.boot_id = read_bytes("/proc/sys/kernel/random/boot_id", 0, uuid_length);
+    const auto fork = find_fork(local.history, primary.history);
+    if (!fork || local.unfinished) return local;
+    const auto last = control.position - 1;
+    // After a WAL switch, the position is the end of a segment whose last pages are empty.
+    const bool is_at_switch = control.position % control.segment_bytes == 0;
+    local.has_own_wal = wal.has_page(control.timeline_id,
+                                     is_at_switch ? last - last % control.segment_bytes : last);
+    local.has_wal_past_fork = local.history.back().id != fork->id || wal.continues_past(*fork);
+    local.differs_before_fork = differs_before(*fork, wal, local, source, primary);
+    return local;
+}
+
+class rejoiner {
+public:
+    rejoiner(options asked, std::ostream& out, std::ostream& terminal)
+        : asked_(std::move(asked)),
+          out_(out),
+          terminal_(terminal)
+    {
+    }
+
+    int run()
+    {
+        try {
+            become_owner_of(asked_.directory);
+            local_server server{asked_};
+            while (!attempt(server)) server.reload(asked_);
+            return 0;
+        } catch (const std::exception& wrong) {
+            report_error(wrong, terminal_);
+            if (forbids_start_) return exit_do_not_start;
+            return dynamic_cast<const no_primary*>(&wrong) ? exit_no_primary : exit_error;
+        }
+    }
+
+private:
+    struct found_primary {
+        proxy_report report;
+        primary_server source;
+        primary_facts facts;
+    };
+
+    /// Returns nullopt if this server is the primary. Throws no_primary.
+    std::optional<found_primary> find_primary(const local_server& server) const
+    {
+        const auto deadline = clock::now() + asked_.wait;
+        for (bool is_first = true;; is_first = false) {
+            // A failover or switchover may itself be waiting for a standby to start.
+            const bool is_needed = server.is_standby() && !server.unfinished();
+            bool may_change = true;
+            try {
+                auto report = ask_proxies(asked_);
+                const auto* const primary = report.primary();
+                if (!primary) {
+                    may_change = !is_needed && (report.is_changing || is_first);
+                    throw no_primary{"pgtorii has no primary",
+                                     "If this server was the primary and has not been replaced, "
+                                     "start it. See pcp_failover_history."};
+                }
+                if (primary == report.local_backend(server.setting("port")) && !server.unfinished())
+                    return std::nullopt;
+                may_change = !is_needed;
+                primary_server source{server, asked_, primary->address};
+                auto facts = source.read_facts();
+                return found_primary{std::move(report), std::move(source), std::move(facts)};
+            } catch (const no_primary&) {
+                if (!may_change || clock::now() >= deadline) throw;
+            }
+            std::this_thread::sleep_for(retry_interval);
+        }
+    }
+
+    /// Returns false if the directory has changed, and needs another decision.
+    bool attempt(const local_server& server)
+    {
+        auto found = find_primary(server);
+        if (!found) {
+            out_ << "Action: nothing, because this server is the current primary.\n";
+            return true;
+        }
+        auto& [report, source, primary] = *found;
+        const auto& address = report.primary()->address;
+        const auto* const own = report.local_backend(server.setting("port"));
+        const auto standby =
+            make_standby_settings(server.settings(), asked_, with_environment(asked_.source),
+                                  address, own ? own->application_name : "");
+        auto local = inspect(server, source, primary);
+        local.rewind_has_failed = failed_source_ == primary.identity();
+        local.sender = find_upstream(server.settings(), standby, report.backends);
+        if (local.sender == upstream::primary && !standby.slot.empty() &&
+            !source.has_slot(standby.slot))
+            local.sender = upstream::none;
+
+        const auto chosen = decide(local, primary, asked_.allowed);
+        forbids_start_ = chosen.forbids_start;
+        out_ << fmt::format("The primary is {}, on timeline {}.\n", address.text(),
+                            primary.history.back().id);
+        if (chosen.what == action::refuse)
+            throw failure{"the server cannot rejoin: " + chosen.reason, chosen.hint};
+        out_ << fmt::format("Action: {}, because {}.\n",
+                            action_names.at(static_cast<std::size_t>(chosen.what)), chosen.reason)
+             << std::flush;
+        if (chosen.what == action::nothing) return true;
+        if (!own && !standby.conninfo.contains("application_name"))
+            terminal_ << "WARNING:  the standby has no name of its own; use --application-name\n";
+        return perform(chosen.what, {asked_, server, local, source, primary, standby, terminal_});
+    }
+
+    bool perform(action what, const action_context& context)
+    {
+        context.source.check_replication(context.standby.conninfo);
+        const bool copies = what == action::rewind || what == action::base_backup;
+        if (copies) check_tablespaces(context);
+        if (asked_.is_dry_run) {
+            out_ << "This was a dry run: nothing was changed.\n";
+            return true;
+        }
+        remove_partial_backup(context);
+        if (what == action::finish) {
+            directory_change{context}.finish();
+            return false;
+        }
+        if (copies) context.source.hold_wal();
+        if (what == action::follow) follow_primary(context);
+        if (what == action::base_backup) take_base_backup(context);
+        if (what == action::rewind && !try_rewind(context)) return false;
+        forbids_start_ = false;
+        context.source.provide_slot(context.standby.slot);
+        out_ << "The server can now be started as a standby.\n";
+        return true;
+    }
+
+    bool try_rewind(const action_context& context)
+    {
+        try {
+            rewind_directory(context);
+            return true;
+        } catch (const failure& wrong) {
+            if (!wrong.hint.empty()) throw;  // the user can correct it
+            report_error(wrong, terminal_);
+            failed_source_ = context.primary.identity();
+            return false;
+        }
+    }
+
+    options asked_;
+    std::ostream& out_;
+    std::ostream& terminal_;
+    bool forbids_start_ = false;
+    std::string failed_source_;  ///< The primary from which pg_rewind has failed.
+};
+
+}  // namespace
+}  // namespace rejoin
+
+int run_rejoin(std::span<const std::string> arguments, std::ostream& out, std::ostream& terminal)
+{
+    try {
+        auto asked = rejoin::parse_options(arguments);
+        if (!asked.wants_help) return rejoin::rejoiner{std::move(asked), out, terminal}.run();
+        out << rejoin::help;
+        return 0;
+    } catch (const std::exception& wrong) {
+        rejoin::report_error(wrong, terminal);
+        return rejoin::exit_error;
+    }
+}
+
+}  // namespace pgtorii::admin

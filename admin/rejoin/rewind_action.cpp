@@ -1,0 +1,174 @@
+#include "admin/rejoin/rejoin_actions.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/wal_directory.hpp"
+#include "ha/client/reply_frames.hpp"
+
+#include <fmt/format.h>
+
+#include <ostream>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+constexpr std::string_view checkpoint_label = "last common checkpoint at ";
+
+class rewinder {
+public:
+    explicit rewinder(const action_context& context)
+        : context_(context),
+          server_(context.server),
+          directory_(server_.directory()),
+          fork_(*find_fork(context.local.history, context.primary.history)),
+          segment_bytes_(context.local.control.segment_bytes),
+          change_(context)
+    {
+    }
+
+    void run()
+    {
+        if (change_.condition() == data_condition::rewinding)
+            prepare_repetition();
+        else
+            prepare();
+        auto rewind = pg_rewind("--progress");
+        rewind.progress = &context_.terminal;
+        run_checked(rewind);
+        if (!fs::exists(directory_ / "backup_label")) give_up("pg_rewind found nothing to rewind");
+        complete_wal();
+        change_.finish();
+    }
+
+private:
+    void prepare()
+    {
+        try {
+            if (context_.local.control.state != server_state::shut_down) recover_from_crash();
+            change_.save_wal(find_replay_start());
+        } catch (const std::exception&) {
+            if (change_.condition() == data_condition::intact) change_.finish();
+            throw;
+        }
+        change_.set_condition(data_condition::rewinding);
+    }
+
+    /// pg_rewind's own crash recovery recycles the WAL that it then needs, and refuses a standby.
+    /// Before PostgreSQL 16, it also needs a checkpoint on the target's last timeline.
+    void recover_from_crash()
+    {
+        context_.terminal << "Running crash recovery.\n" << std::flush;
+        // The server runs in a directory of links, so that the real one is never startable.
+        const auto links = change_.saved() / "recovery";
+        fs::create_directory(links, directory_);
+        for (const auto& each : entries_of(directory_)) {
+            const auto name = each.filename();
+            if (name != "PG_VERSION" && name != "postmaster.pid" && name.extension() != ".signal")
+                fs::create_symlink(each, links / name);
+        }
+        replace_file(links / "PG_VERSION", fmt::format("{}\n", server_.major()));
+        command recover{{server_.program("postgres"), "--single"}};
+        auto& words = recover.words;
+        words.insert(words.end(), server_.arguments().begin(), server_.arguments().end());
+        words.insert(words.end(), {"--data_directory=" + links.string(), "--wal_keep_size=1000TB",
+                                   "--log_destination=stderr", "template1"});
+        run_checked(recover);
+        if (server_.read_control(directory_).position <= fork_.end)
+            give_up("crash recovery ended before the point of divergence");
+    }
+
+    /// Returns the redo position of the last common checkpoint, or zero if it is not known.
+    std::uint64_t find_replay_start() const
+    {
+        const auto said = run_checked(pg_rewind("--dry-run")).errors;
+        const std::string checkpoint{word_after(said, checkpoint_label)};
+        const auto lsn = ha::lsn_from(checkpoint);
+        if (!lsn) throw failure{"pg_rewind found nothing to rewind: " + said};
+        const auto id = segment_at(context_.local.history, *lsn, segment_bytes_).timeline_id;
+        const command dump{{server_.program("pg_waldump"), "-p", directory_ / "pg_wal", "-t",
+                            std::to_string(id), "-s", checkpoint, "-n", "1"}};
+        return ha::lsn_from(word_after(child_process{dump}.finish().output, " redo ")).value_or(0);
+    }
+
+    /// Gives pg_rewind the input of its first run again.
+    void prepare_repetition() const
+    {
+        for (const auto& each : entries_of(change_.saved() / "pg_wal"))
+            copy_flushed(each, directory_ / "pg_wal" / each.filename());
+        copy_flushed(change_.saved() / "global/pg_control", directory_ / "global/pg_control");
+        fs::remove(directory_ / "backup_label");
+        // pg_rewind creates a file before it fills it, and never overwrites a PG_VERSION.
+        std::vector parents{directory_ / "base"};
+        for (const auto& link : entries_of(directory_ / "pg_tblspc")) {
+            for (const auto& each : entries_of(link)) parents.push_back(each);
+        }
+        for (const auto& parent : parents) {
+            for (const auto& database : entries_of(parent)) {
+                const auto file = database / "PG_VERSION";
+                if (fs::exists(file) && fs::is_empty(file)) fs::remove(file);
+            }
+        }
+    }
+
+    /// Also removes the server's own files: pg_rewind fails on links and on read-only files.
+    command pg_rewind(const char* mode) const
+    {
+        change_.remove_own_files();
+        auto made = with_connection({server_.program("pg_rewind"), mode, "--no-ensure-shutdown",
+                                     "-D", directory_, "--source-server"},
+                                    context_.source.conninfo());
+        if (server_.setting("fsync") == "off") made.words.emplace_back("--no-sync");
+        if (context_.local.has_archive) {
+            // Before PostgreSQL 15, pg_rewind looks for the setting only here.
+            replace_file(
+                directory_ / "postgresql.conf",
+                with_settings({}, {{"restore_command", server_.setting("restore_command")}}));
+            made.words.emplace_back("--restore-target-wal");
+        }
+        return made;
+    }
+
+    /// Older releases of pg_rewind remove common WAL that the primary no longer has.
+    void complete_wal()
+    {
+        const wal_directory saved{change_.saved(), context_.local.control};
+        const wal_directory wal{directory_, context_.local.control};
+        const auto copied = wal.segments();
+        for (const auto& each : saved.segments()) {
+            if (each.start + segment_bytes_ <= fork_.end && !copied.contains(each))
+                copy_flushed(saved.file_of(each), wal.file_of(each));
+        }
+        flush_path(directory_ / "pg_wal");
+        const auto start = ha::lsn_from(
+            word_after(read_bytes(directory_ / "backup_label"), "START WAL LOCATION: "));
+        const auto missing =
+            first_missing_segment(context_.primary.history, wal.segments(), start.value_or(0),
+                                  context_.primary.position, segment_bytes_);
+        if (missing && !context_.local.has_archive)
+            give_up(fmt::format("WAL segment {} is missing after pg_rewind",
+                                segment_name(*missing, segment_bytes_)));
+    }
+
+    [[noreturn]] void give_up(const std::string& why)
+    {
+        if (change_.condition() == data_condition::intact) change_.save_wal(fork_.end);
+        change_.set_condition(data_condition::unusable);
+        throw failure{why};
+    }
+
+    const action_context& context_;
+    const local_server& server_;
+    const fs::path& directory_;
+    timeline fork_;
+    std::uint64_t segment_bytes_;
+    directory_change change_;
+};
+
+}  // namespace
+
+void rewind_directory(const action_context& context)
+{
+    // Before PostgreSQL 16, pg_rewind takes the source's timeline from its last checkpoint.
+    if (!context.primary.has_checkpoint && context.server.major() < 16) context.source.checkpoint();
+    rewinder{context}.run();
+}
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,43 @@
+#pragma once
+
+#include "admin/rejoin/durable_files.hpp"
+#include "admin/rejoin/file_formats.hpp"
+#include "admin/rejoin/timelines.hpp"
+
+#include <cstdint>
+#include <string>
+
+namespace pgtorii::admin::rejoin {
+
+/// The directory pg_wal of a stopped server, or a saved copy of it.
+class wal_directory {
+public:
+    wal_directory(const fs::path& root, const control_data& control)
+        : path_(root / "pg_wal"),
+          control_(control)
+    {
+    }
+
+    fs::path file_of(wal_segment segment) const;
+    /// Returns the files that contain WAL, without those that are kept for reuse.
+    wal_segments segments() const;
+    /// Returns the history of the newest WAL that continues the control file's timeline.
+    timeline_history history() const;
+    /// Whether the page with this LSN has been written on this timeline.
+    bool has_page(std::uint32_t timeline_id, std::uint64_t lsn) const;
+    /// Whether a record, or a part of one, follows the end of `fork` on that timeline.
+    bool continues_past(timeline fork) const;
+    /// Returns bytes from a single segment; none if the file does not exist.
+    std::string read(std::uint32_t timeline_id, std::uint64_t lsn, std::size_t size) const;
+
+    /// Copies the history files, and the segments with the WAL from `from` on, to `root`/pg_wal.
+    void save(std::uint64_t from, const fs::path& root) const;
+    /// Removes the WAL after `fork`, so that recovery can't replay it.
+    void truncate(timeline fork) const;
+
+private:
+    fs::path path_;
+    control_data control_;
+};
+
+}  // namespace pgtorii::admin::rejoin

@@ -1,0 +1,401 @@
+"""pgtorii rejoin: a stopped server becomes a standby of the current primary, by the least action that works."""
+
+import itertools
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import harness
+import pcp
+import rejoining
+from gate import Gate
+from rejoining import Outcome, write_private
+
+PASSWORD = "it's a \\ s3cr3t"
+DROP_IN = Path(__file__).parents[2] / "packaging/pgtorii-rejoin.conf"
+KILLS_EVERYWHERE = bool(os.environ.get("PGTORII_EVERY_STEP"))
+TEST_LIMIT = 3000 if KILLS_EVERYWHERE else 180
+CONTENTS = "SELECT md5(string_agg(t::text, ',' ORDER BY id, note)) FROM t"
+
+
+class Server(harness.Server):
+    """TCP connections need a password. The port is in the configuration, which pg_rewind would overwrite."""
+
+    def __init__(self, cluster: harness.Cluster, name: str):
+        super().__init__(cluster, name)
+        self.options: list[str] = []
+
+    def launch(self) -> None:
+        self.process = harness.start_process([self.cluster.programs / "postgres", "-D", self.directory, *self.options],
+                                             self.log.path, as_owner=True)
+
+    def parameters(self, **changes) -> dict:
+        return super().parameters(**{"host": str(self.cluster.directory), **changes})
+
+    def files(self) -> dict:
+        return {path: (path.lstat().st_mtime_ns, path.lstat().st_size) for path in self.directory.rglob("*")}
+
+    def saved_wal(self) -> bytes:
+        return b"".join(path.read_bytes() for path in self.directory.with_suffix(".rejoin").glob("*/pg_wal/*"))
+
+    def remove_old_wal(self) -> None:
+        self.set("wal_keep_size", "0")
+        for _ in range(2):
+            self.run("SELECT pg_switch_wal()")
+            self.run("CHECKPOINT")
+
+    def refuses_to_start(self) -> None:
+        mark = self.log.mark()
+        self.launch()
+        assert harness.wait_for_end(self.process) != 0
+        assert re.search("run-pgtorii-rejoin-again|configuration file", self.log.since(mark))
+
+
+class Cluster(harness.Cluster):
+    """`old` is the first primary, and `new` its successor."""
+
+    def __init__(self, standbys: int = 1, **settings):
+        self._settings = {"wal_log_hints": "on", "wal_init_zero": "off", **settings}
+        super().__init__(standbys)
+        self.old, self.new = self.servers[:2]
+        self.run(f"ALTER USER postgres PASSWORD $${PASSWORD}$$; ALTER DATABASE template0 IS_TEMPLATE false;"
+                 "CREATE TABLE t AS SELECT generate_series(1, 5000) AS id, 'common' AS note")
+        self.run("DROP DATABASE template0")  # fewer files to copy
+        for server in self.servers:
+            server.write_hba("host all,replication all 127.0.0.1/32 scram-sha-256")
+        self.gate = Gate(self, files={"pcp.conf": pcp.CONF, "pool_passwd": "postgres:TEXT" + self._escaped + "\n"},
+                         auto_promote="on", failover_max_lag="1GB")
+
+    _escaped = PASSWORD.replace("\\", "\\\\")
+
+    def __exit__(self, *failure):
+        try:
+            self.gate.__exit__(*failure)
+        finally:
+            self.close()
+        for server in self.servers if failure[0] else ():
+            print(f"---- {server.name} ----", *[line for line in server.log.since().splitlines()
+                                                if "|||" in line or "FATAL" in line][-15:], sep="\n")
+
+    def make_server(self, name: str) -> Server:
+        return Server(self, name)
+
+    def _make(self, server: Server) -> None:
+        super()._make(server)
+        own = {"port": server.port, "unix_socket_directories": self.directory, **self._settings}
+        with (server.directory / "postgresql.conf").open("a") as file:
+            file.writelines(f"{name} = '{value}'\n" for name, value in own.items())
+        passwords = write_private(self.directory / "pgpass", f"*:*:replication:postgres:{self._escaped}\n")
+        auto = server.directory / "postgresql.auto.conf"
+        auto.write_text(auto.read_text().replace("user=postgres", f"user=postgres passfile={passwords}"))
+
+    def shown(self, server: Server) -> tuple[bool, bool]:
+        """Whether pgtorii shows the server as up, and as the primary."""
+        with pcp.Pcp(self.gate.pcp_port) as connection:
+            connection.log_in().ask("I", str(self.servers.index(server)))
+            fields = connection.read()[1]
+        return fields[3] in ("1", "2"), fields[7] == "2"
+
+    def diverge(self) -> None:
+        """Writes WAL that `new` never gets."""
+        self.wait_for_replay()
+        self.new.set("primary_conninfo", "")
+        harness.wait_until(lambda: not self.new.one("SELECT count(*) FROM pg_stat_wal_receiver"), "streaming ends")
+        self.old.run("UPDATE t SET note = 'only on the old primary' WHERE id % 7 = 0")
+
+    def fail_over(self, how: signal.Signals = signal.SIGQUIT) -> None:
+        self.old.stop(how)
+        harness.wait_until(lambda: self.shown(self.new)[1], "the failover is done")
+        self.new.run("UPDATE t SET note = 'after the failover' WHERE id < 100")
+
+    def rejoin(self, server: Server, *options, launcher: tuple = (), password: str = PASSWORD) -> Outcome:
+        outcome = rejoining.rejoin(server, [self.gate], *options, launcher=launcher, PGPASSWORD=password)
+        assert "s3cr3t" not in outcome.text
+        return outcome
+
+    def leaves_alone(self, server: Server, status: int, words: str, *options, **how) -> None:
+        before = server.files()
+        outcome = self.rejoin(server, *options, **how)
+        assert outcome.status == status and words in outcome.text, outcome.text
+        assert server.files() == before
+
+    def heals(self, server: Server, actions: str, *options, primary: Server | None = None) -> Outcome:
+        outcome = self.rejoin(server, *options)
+        assert (outcome.status, outcome.actions) == (0, actions.split()), outcome.text
+        self.leaves_alone(server, 0, "Action: nothing", *options)
+        self.start_standby(server, primary or self.new)
+        harness.wait_until(lambda: self.shown(server)[0], "pgtorii reattaches the server")
+        return outcome
+
+    def start_standby(self, server: Server, primary: Server) -> None:
+        server.start()
+        primary.run("INSERT INTO t VALUES (0, 'after the start')")
+        harness.wait_until(lambda: server.one(CONTENTS) == primary.one(CONTENTS), "the standby has the same rows")
+        assert server.one("SELECT pg_is_in_recovery()")
+        assert primary.one(f"SELECT count(*) FROM pg_stat_replication WHERE application_name = '{server.name}'") == 1
+
+    def wrapping(self, program: str, script: str) -> str:
+        """An option with which `script` runs instead of that program, which it finds in $real."""
+        directory = harness.make_directory()
+        for each in self.programs.iterdir():
+            if each.name != program:
+                (directory / each.name).symlink_to(each)
+        write_private(directory / program, f'#!/bin/bash\nreal={self.programs / program}\n'
+                      f'[ "$1" != --dry-run ] || exec $real "$@"\n{script}\n', 0o700)
+        return f"--bindir={directory}"
+
+    def may_start(self, server: Server) -> bool:
+        """Runs the command of the systemd drop-in."""
+        line = re.search(r"^ExecStartPre=(.*) -D /etc/postgresql/%I \$REJOIN_OPTIONS$", DROP_IN.read_text(), re.M)[1]
+        variables = {"PATH": f"{Gate.program.parent}:{os.environ['PATH']}", "PGPASSWORD": PASSWORD}
+        outcome = rejoining.run([*shlex.split(line.replace("$$", "$")), "-t0",
+                                 *rejoining.arguments(server.directory, [self.gate])],
+                                rejoining.environment(server) | variables)
+        assert outcome.actions or "pgtorii rejoin: " in outcome.text, outcome.text
+        return outcome.status == 0
+
+
+def add_tablespace(cluster: Cluster) -> None:
+    """Each server gets a location of its own, and a pg_wal that is a link."""
+    cluster.gate.stop()
+    with cluster.old.session() as own:
+        own.run("SET allow_in_place_tablespaces = on")
+        own.run("CREATE TABLESPACE space LOCATION ''")
+    cluster.run("ALTER TABLE t SET TABLESPACE space")
+    for server in cluster.servers:
+        server.stop()
+        for path in [*(server.directory / "pg_tblspc").iterdir(), server.directory / "pg_wal"]:
+            path.symlink_to(path.rename(cluster.directory / f"{server.name} = {path.name}"))
+    for server in cluster.servers:
+        server.start()
+    cluster.gate.start()
+
+
+def test_a_crashed_primary_is_rewound_and_keeps_its_own_files():
+    with Cluster() as cluster:
+        old = cluster.old
+        write_private(cluster.new.directory / "foreign.conf", "")
+        for server in cluster.servers:
+            write_private(server.directory / "server.key", server.name, 0o400)
+            (server.directory / "server.crt").symlink_to("server.key")
+        old.set("wal_keep_size", "0")
+        cluster.diverge()
+        old.run("SELECT pg_switch_wal()")  # plain crash recovery would now recycle the segment with the fork
+        old.run("TRUNCATE t")
+        cluster.fail_over()
+        cluster.leaves_alone(old, 2, "password authentication failed", "-t0", password="wrong")
+        cluster.leaves_alone(old, 3, "replication connection", "--replication-user=nobody")
+        cluster.leaves_alone(old, 3, "must be outside", f"--save-dir={old.directory}/saved")
+        (old.directory / "keys").mkdir(0o555)
+        cluster.leaves_alone(old, 3, "is not writable")
+        (old.directory / "keys").rmdir()
+        cluster.leaves_alone(old, 0, "Action: pg_rewind", "--dry-run", "--slot=old")
+        assert not cluster.new.one("SELECT count(*) FROM pg_replication_slots WHERE NOT temporary")
+        cluster.heals(old, "pg_rewind", "--slot=old")
+        assert cluster.new.one("SELECT slot_name FROM pg_replication_slots WHERE active") == "old"
+        assert b"only on the old primary" in old.saved_wal()
+        assert old.one("SHOW wal_keep_size") == "0" and not (old.directory / "foreign.conf").exists()
+        assert (old.directory / "server.crt").is_symlink() and (old.directory / "server.crt").read_text() == old.name
+        assert {path.lstat().st_uid for path in old.files()} == {old.directory.stat().st_uid}
+
+
+def test_a_primary_whose_wal_was_replicated_only_follows():
+    with Cluster(wal_log_hints="off") as cluster:
+        cluster.old.run("SELECT pg_create_physical_replication_slot('left_over', true)")
+        cluster.fail_over(signal.SIGINT)
+        cluster.heals(cluster.old, "follow")
+        assert not cluster.old.one("SELECT count(*) FROM pg_replication_slots")
+
+
+def test_standbys_with_wal_past_the_fork():
+    """One has written the changes to its data files. The other has only received them."""
+    with Cluster(standbys=3) as cluster:
+        replayed, received = cluster.servers[2:]
+        received.pause_replay()
+        cluster.new.set("primary_conninfo", "")
+        harness.wait_until(lambda: not cluster.new.one("SELECT count(*) FROM pg_stat_wal_receiver"), "streaming ends")
+        cluster.old.run("UPDATE t SET note = 'only on the old primary' WHERE id % 7 = 0")
+        cluster.old.run("CHECKPOINT")
+        end = cluster.old.one("SELECT pg_current_wal_flush_lsn()")
+        harness.wait_until(lambda: replayed.one(f"SELECT pg_last_wal_replay_lsn() >= '{end}'")
+                           and received.one(f"SELECT pg_last_wal_receive_lsn() >= '{end}'"), "the WAL has arrived")
+        replayed.run("CHECKPOINT")
+        for server in replayed, received:
+            server.stop(signal.SIGQUIT)
+        cluster.fail_over()
+        for server, action in (replayed, "pg_rewind"), (received, "follow"):
+            cluster.heals(server, action)
+            assert b"only on the old primary" in server.saved_wal()
+            assert "s3cr3t" not in server.one("SHOW primary_conninfo")
+
+
+def test_debian_layout_with_a_tablespace_and_a_linked_pg_wal():
+    with Cluster() as cluster:
+        old, etc = cluster.old, harness.make_directory()
+        add_tablespace(cluster)
+        links = {path: path.readlink() for path in old.files() if path.is_symlink()}
+        cluster.diverge()
+        cluster.fail_over()
+        for name in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
+            (old.directory / name).rename(etc / name)
+        with (etc / "postgresql.conf").open("a") as file:
+            file.write(f"data_directory = '{old.directory}'\nhba_file = '{etc}/pg_hba.conf'\n"
+                       f"ident_file = '{etc}/pg_ident.conf'\n")
+        old.options = ["-c", f"config_file={etc}/postgresql.conf"]
+        cluster.heals(old, "pg_rewind", "-D", etc, f"--bindir={cluster.programs}")
+
+        old.stop()
+        cluster.new.remove_old_wal()
+        cluster.leaves_alone(old, 1, "no longer has WAL segment")
+        cluster.new.run(f"CREATE TABLESPACE later LOCATION '{harness.make_directory()}'")
+        cluster.leaves_alone(old, 1, "is in use", "--allow-basebackup")  # by the primary, on the same host
+        oid = cluster.new.one("SELECT oid FROM pg_tablespace WHERE spcname = 'later'")
+        links[old.directory / f"pg_tblspc/{oid}"] = location = harness.make_directory()
+        (old.directory / f"pg_tblspc/{oid}").symlink_to(location)
+        recording = cluster.wrapping("pg_basebackup", 'echo "arguments: $*" | tr = : >&2; exec $real "$@"')
+        text = cluster.heals(old, "pg_basebackup", "--allow-basebackup", recording).text
+        assert "(100%)" in text and "user:postgres" in text
+        assert links == {path: path.readlink() for path in old.files() if path.is_symlink()}
+        assert [path.name for path in old.directory.glob("*.conf")] == ["postgresql.auto.conf"]
+        assert not list(cluster.directory.rglob("pgtorii_rejoin*"))
+
+
+def test_wal_that_only_the_archive_has():
+    archive = harness.make_directory()
+    with Cluster(archive_mode="on", archive_command=f"cp %p {archive}/%f") as cluster:
+        cluster.diverge()
+        cluster.fail_over()
+        first = cluster.new.directory / "pg_wal" / cluster.new.one("SELECT pg_walfile_name(pg_current_wal_lsn())")
+        harness.wait_until(lambda: cluster.new.remove_old_wal() or not first.exists(), "the WAL is removed")
+        cluster.leaves_alone(cluster.old, 3, "--allow-basebackup")
+        assert not cluster.may_start(cluster.old)
+        with (cluster.old.directory / "postgresql.conf").open("a") as file:
+            file.write(f"restore_command = 'cp {archive}/%f %p'\n")
+        cluster.heals(cluster.old, "pg_rewind")
+
+
+def test_a_running_server_the_primary_and_foreign_data_are_left_alone():
+    with Cluster() as cluster:
+        old, standby = cluster.old, cluster.new
+        assert "a server is running" in cluster.rejoin(old, "--allow-basebackup", "--discard-newer").text
+        foreign = Server(cluster, "foreign")
+        harness.call(cluster.programs / "initdb", "-N", foreign.directory, log=foreign.log.path)
+        cluster.leaves_alone(foreign, 1, "another cluster", "--allow-basebackup", "--discard-newer",
+                             f"--bindir={cluster.programs}")
+        checkpointer = standby.one("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+        with harness.stalled(checkpointer):
+            standby.process.kill()
+            standby.process.wait()
+            assert "a server is running" in cluster.rejoin(standby).text
+
+        old.stop(signal.SIGQUIT)
+        cluster.gate.log.wait_for("no standby can be promoted")
+        cluster.leaves_alone(old, 2, "pgtorii has no primary", "--timeout=600")  # a blocked failover is not awaited
+        assert cluster.may_start(old)
+        cluster.gate.stop()
+        cluster.leaves_alone(old, 2, "could not ask pgtorii", "-t0")
+        for server in cluster.servers:  # as after a power failure
+            assert cluster.may_start(server)
+            server.start()
+        cluster.gate.write_conf(health_check_max_retries=1000, failover_on_backend_error="off")
+        cluster.gate.start()
+        old.stop(signal.SIGQUIT)
+        cluster.leaves_alone(old, 0, "this server is the current primary", "--allow-basebackup", "--discard-newer")
+
+
+def test_a_newer_timeline_is_discarded_only_on_request():
+    with Cluster() as cluster:
+        stray = cluster.new
+        stray.promote()
+        stray.run("DELETE FROM t")
+        stray.stop(signal.SIGQUIT)
+        cluster.leaves_alone(stray, 1, "timeline 2 is newer", "--allow-basebackup")
+        cluster.old.run("UPDATE t SET note = 'later' WHERE id = 1")
+        cluster.heals(stray, "pg_rewind", "--discard-newer", primary=cluster.old)
+
+
+def test_an_interrupted_rewind_does_not_start_and_is_resumed():
+    with Cluster() as cluster:
+        old, reached = cluster.old, cluster.directory / "reached"
+        cluster.diverge()
+        cluster.fail_over()
+        # The limit on the size of files kills pg_rewind in the middle of a WAL segment.
+        halfway = cluster.wrapping("pg_rewind", f'(ulimit -c0 -f2000; $real "$@") || touch {reached}; sleep 600')
+        command = [Gate.program, "rejoin", *rejoining.arguments(old.directory, [cluster.gate]), halfway]
+        first = harness.start_process(command, old.log.path, as_owner=False,
+                                      environment=rejoining.environment(old) | {"PGPASSWORD": PASSWORD})
+        harness.wait_until(reached.exists, "pg_rewind is killed", alive=first)
+        cluster.leaves_alone(old, 1, "another pgtorii rejoin is running")
+        children = harness.descendants_of(first.pid)
+        first.kill()
+        harness.wait_until(lambda: all(harness.state_of(each) in "ZX" for each in children), "its children are gone")
+        old.refuses_to_start()
+        after_the_end = cluster.wrapping("pg_rewind", '$real "$@" && kill -KILL $PPID')
+        assert cluster.rejoin(old, after_the_end).status == -signal.SIGKILL
+        old.refuses_to_start()
+        assert "run-pgtorii-rejoin-again" in old.log.since()
+        cluster.heals(old, "pg_rewind")
+        assert b"only on the old primary" in old.saved_wal()
+
+
+def test_a_failed_rewind_falls_back_to_a_base_backup():
+    with Cluster() as cluster:
+        cluster.diverge()
+        cluster.old.remove_old_wal()  # including the last common checkpoint
+        cluster.fail_over(signal.SIGINT)
+        outcome = cluster.rejoin(cluster.old)
+        assert outcome.status == 3 and "--allow-basebackup" in outcome.text, outcome.text
+        assert (cluster.old.directory / "standby.signal").exists()
+        cluster.heals(cluster.old, "pg_rewind pg_basebackup", "--allow-basebackup")
+
+
+def test_it_may_be_killed_at_any_step():
+    """SIGKILL comes before the Nth call of a function. The long run tries every N, the default run one."""
+    def killing(call: str, number: int) -> tuple:
+        return "strace", "-o/dev/null", f"-etrace={call}", f"-einject={call}:signal=KILL:when={number}"
+
+    def numbers(first: int, step: int):
+        return itertools.count(1, step) if KILLS_EVERYWHERE else (first,)
+
+    def survives(*options, launcher: tuple = ()) -> bool:
+        harness.copy_tree(original, old.directory)
+        shutil.rmtree(old.directory.with_suffix(".rejoin"), ignore_errors=True)
+        before = old.files()
+        outcome = cluster.rejoin(old, *allowed, *options, launcher=launcher)
+        if outcome.status == 0 and KILLS_EVERYWHERE:
+            return False
+        assert outcome.status == -signal.SIGKILL, outcome.text
+        if not (old.directory / "PG_VERSION").read_text().strip().isdigit():
+            old.refuses_to_start()
+        elif not (old.directory / "standby.signal").exists():
+            assert before.items() <= old.files().items()
+        outcome = cluster.rejoin(old, *allowed)
+        assert outcome.status == 0 and b"only on the old primary" in old.saved_wal(), outcome.text
+        cluster.start_standby(old, cluster.new)
+        assert old.one("SELECT 1", dbname="later") == 1
+        old.stop(signal.SIGQUIT)
+        return True
+
+    if not shutil.which("strace") or subprocess.run(["strace", "-o/dev/null", "true"], check=False).returncode:
+        raise harness.Skip("strace is missing, or may not trace")
+    with Cluster() as cluster:
+        old, original = cluster.old, cluster.directory / "original"
+        cluster.diverge()
+        cluster.fail_over()
+        cluster.new.run("CREATE DATABASE later")
+        harness.copy_tree(old.directory, original)
+        allowed: tuple = ()
+        for number in numbers(50, 151):
+            if not survives(cluster.wrapping("pg_rewind", f'{shlex.join(killing("write", number))} $real "$@"'
+                                                          " || kill -KILL $PPID")):
+                break
+        for first in (12, 25):
+            for number in numbers(first, 1):
+                if not survives(launcher=killing("fsync", number)):
+                    break
+            cluster.new.remove_old_wal()
+            allowed = ("--allow-basebackup",)
