@@ -119,6 +119,8 @@ public:
 
     /// The oldest expectation. Not while size() is zero.
     const entry& front() const;
+    /// Returns true if it has been answered in part.
+    bool is_front_begun() const { return state_ != state::fresh; }
 
     /// Forgets all: the link is new or gone.
     void clear();

@@ -122,6 +122,19 @@ bool may_cascade(const statement_facts& facts, const catalog_facts& catalog)
     }
 }
 
+bool only_reads(const statement_facts& facts, const catalog_facts* catalog)
+{
+    if (is_set_by_select(facts)) return true;
+    if (catalog &&
+        (catalog->calls_volatile_function || catalog->locks_rows || catalog->uses_cursor))
+        return false;
+    const bool is_query = facts.kind == statement_kind::select ||
+                          facts.kind == statement_kind::copy_to ||
+                          facts.kind == statement_kind::execute;
+    return facts.is_read || (is_query && !facts.has_row_lock && !facts.has_into &&
+                             !facts.has_modifying_with && !facts.calls_writing_function);
+}
+
 verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.runs_texts) return {};
@@ -130,6 +143,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
     }
     auto found = verdict::harmless();
     found.touches_data = !facts.is_read && !is_set_by_select(facts);
+    found.only_reads = only_reads(facts, catalog);
     if (!catalog) {
         if (!facts.relations.empty()) found.reads = extent::database;
         return found;
@@ -140,6 +154,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
     if (facts.calls_unknown_function) found.reads = extent::database;
     if (writes) {
         const bool cascades = may_cascade(facts, *catalog);
+        found.may_write_unlogged = catalog->reads_unlogged_table;
         found.writes = cascades || catalog->reads_foreign_table ? extent::database : named;
         if (cascades && catalog->has_deep_cascade)
             found.add({.doubt = doubt::code_of_table, .runs_code = true});
@@ -201,7 +216,11 @@ verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
                 .doubt = doubt::none};
     case statement_kind::prepare_transaction:
     case statement_kind::notify:
-    case statement_kind::load: found.touches_data = true; return found;
+    case statement_kind::load: found.touches_data = true; [[fallthrough]];
+    case statement_kind::lock:
+    case statement_kind::listen:
+    case statement_kind::discard:
+    case statement_kind::set_constraints: found.only_reads = false; return found;
     default: return found;
     }
 }
@@ -309,6 +328,8 @@ void verdict::add(const verdict& more)
     doubt = std::max(doubt, more.doubt);
     touches_data |= more.touches_data;
     runs_code |= more.runs_code;
+    only_reads &= more.only_reads;
+    may_write_unlogged |= more.may_write_unlogged;
     tables.insert(tables.end(), more.tables.begin(), more.tables.end());
 }
 

@@ -71,6 +71,9 @@ struct verdict {
     bool touches_data = true;
     /// It runs code of users that may write or leave state, studied or not.
     bool runs_code = false;
+    /// It neither writes, notifies, asks for a lock nor opens a cursor. It may change settings.
+    bool only_reads = false;
+    bool may_write_unlogged = false;    ///< It writes, and one of `tables` is unlogged.
     std::vector<std::string> tables{};  ///< "schema.name"; what is written is among them.
 
     /// Of a statement that does nothing.
@@ -81,7 +84,8 @@ struct verdict {
                 .state = 0,
                 .catalog = catalog_effect::none,
                 .doubt = routing::doubt::none,
-                .touches_data = false};
+                .touches_data = false,
+                .only_reads = true};
     }
 
     bool leaves(unsigned parts) const { return (state & parts) != 0; }

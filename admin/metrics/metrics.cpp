@@ -117,6 +117,12 @@ void add_routes(metrics_page& page, const core::operations& gate)
         const auto why = static_cast<routing::reason>(i);
         page.add({{"reason", routing::name_of(why)}}, gate.cluster()->figures().reason_count(why));
     }
+    page.begin("pgtorii_interrupted_commits_total", "counter",
+               "Commits whose answer was lost while resolve_commits was on, by outcome.");
+    using enum core::commit_outcome;
+    for (const auto& [outcome, name] :
+         {std::pair{committed, "committed"}, {rolled_back, "rolled_back"}, {unknown, "unknown"}})
+        page.add({{"outcome", name}}, gate.cluster()->figures().commit_count(outcome));
 }
 
 void add_states(metrics_page& page, const core::operations& gate,

@@ -365,6 +365,12 @@ constexpr parameter pgtorii_rows[] = {
         "primary, starting with the fourth transaction of a session.")
         .at_reload()
         .ours(),
+    row<&settings::resolve_commits>(
+        "resolve_commits", "off",
+        "If the answer to a commit is lost, finds out on the next primary whether the transaction "
+        "was committed. Adds a statement and a WAL record to each transaction that writes.")
+        .at_reload()
+        .ours(),
     row<&settings::query_wait_queue_max>(
         "query_wait_queue_max", "0",
         "Maximum number of clients that wait for a server connection; further clients are refused "

@@ -106,6 +106,7 @@ std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
         .causal = causal_,
         .tables = tables_,
         .pins = status_.pins,
+        .runs = status_.runs,
         .users = users_,
         .iteration_count = iteration_count_,
         .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },

@@ -24,6 +24,7 @@ namespace pgtorii::core {
 struct cluster_status {
     node_counters counters;
     pin_board pins;
+    primary_runs runs;
     ha::check_board checks;
     ha::recovery_board recovery;
     ha::failover_board failovers;

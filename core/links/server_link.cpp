@@ -102,7 +102,7 @@ link_facts server_link::facts() const
 void server_link::send(std::span<const std::byte> bytes)
 {
     if (bytes.empty()) return;
-    if (!is_corked && output.is_empty() && transport.is_writable()) {
+    if (!is_corked && !sendable_bytes_ && output.is_empty() && transport.is_writable()) {
         const auto sent = transport.write(bytes);
         if (sent.has_error()) return;
         bytes = bytes.subspan(*sent);
@@ -112,13 +112,16 @@ void server_link::send(std::span<const std::byte> bytes)
 
 bool server_link::flush()
 {
-    if (output.is_empty() || !transport.is_writable()) return true;
-    const auto sent = transport.write(output.bytes());
+    if (output.is_empty() || sendable_bytes_ == 0 || !transport.is_writable()) return true;
+    const auto sent =
+        transport.write(output.bytes().first(sendable_bytes_.value_or(output.size())));
     if (sent.has_error()) {
         output.clear();
+        if (sendable_bytes_) sendable_bytes_ = 0;
         return transport.is_readable();
     }
     output.consume(*sent);
+    if (sendable_bytes_) *sendable_bytes_ -= *sent;
     return true;
 }
 

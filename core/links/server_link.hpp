@@ -5,6 +5,7 @@
 #include "core/runtime/transport.hpp"
 #include "core/state/catalog_signs.hpp"
 #include "core/state/census.hpp"
+#include "core/state/commit_rule.hpp"
 #include "core/state/custom_names.hpp"
 #include "core/state/message_run.hpp"
 #include "core/state/prepared_statements.hpp"
@@ -16,6 +17,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <unordered_map>
@@ -160,6 +162,11 @@ public:
     std::uint64_t replayed_ticket = 0;
     std::uint32_t replayed_timeline = 0;
 
+    /// Null unless resolve_commits can mark transactions here.
+    std::unique_ptr<primary_run> run;
+    clock::time_point run_seen_at{};  ///< primary_run::seen_at by the local clock.
+    clock::time_point next_run_query_at{};
+
     std::uint64_t generation = 0;  ///< See link_pool::renew.
     /// ha::node_view::generation_max when it was opened.
     std::uint32_t node_generation = UINT32_MAX;
@@ -221,6 +228,9 @@ public:
     void send(std::span<const std::byte> bytes);
     /// Sends more of `output`. False: the connection is lost, and the server has said nothing more.
     bool flush();
+    /// Between these two, all that is sent stays in `output`.
+    void withhold() { sendable_bytes_ = output.size(); }
+    void stop_withholding() { sendable_bytes_.reset(); }
 
     /// For the pool: from here on it belongs to no worker, until transport.resume().
     void park();
@@ -228,6 +238,7 @@ public:
 private:
     void settle_unit(bool has_failed);
 
+    std::optional<std::size_t> sendable_bytes_;  // of `output`, while the rest is withheld
     const catalog_signs* catalog_ = nullptr;
     std::uint64_t seen_generation_ = 0;
     bool has_unsettled_ = false;              // any of the next four

@@ -29,7 +29,7 @@ bool listen(query_parts session, server_link& link)
 }
 
 /// A link of an idle session is gone. False: the session ends with it.
-bool lose_idle_link(loss_parts session, server_link& link)
+bool lose_idle_link(connection_parts session, server_link& link)
 {
     auto& work = session.work();
     // The view may have no primary now, or another one.
@@ -44,10 +44,8 @@ bool lose_idle_link(loss_parts session, server_link& link)
     const bool is_told_why = work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
     if (is_main && has_transaction && !is_bound(session.lease(), session.pinning()) &&
         !is_told_why) {
-        // The client hears of it with its next statement.
         session.cluster().report_trouble(node);
-        drop_link(session.client(), session.lease(), work, link);
-        lose_transaction(session, node);
+        lose_idle_transaction(session, link);
         return true;
     }
     if (is_main && (has_transaction || is_bound(session.lease(), session.pinning()))) {

@@ -41,6 +41,10 @@ task<bool> serve_request(session_state& session, unit what)
     request_result result;
     auto& route = result.route;
     client.begin_request();
+    if (session.transaction.status() == 'I') {
+        work.commit.begin_transaction(client.settings->resolve_commits);
+        work.reads.begin_transaction();
+    }
     if (!session.transaction.is_deferred) work.deferral_limit.reset();
     if (must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));

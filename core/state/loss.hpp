@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <cstdint>
+#include <string_view>
 
 namespace pgtorii::core {
 
@@ -14,7 +15,8 @@ struct loss_situation {
     bool is_bound = false;        ///< What the session has there can't be made again elsewhere.
     bool is_by_hand = false;      ///< Somebody has ended this connection, and the server goes on.
     bool in_transaction = false;  ///< Before the statement, or behind it.
-    bool may_be_committed = false;  ///< What was sent, or a part of it.
+    bool may_be_committed = false;   ///< What was sent, or a part of it.
+    std::string_view why_unknown{};  ///< Why resolve_commits could not find out.
 };
 
 /// What that means for the client.
@@ -50,6 +52,7 @@ inline protocol::pg_error error_of_loss(const loss_situation& now, int node)
         told.sqlstate = "08007";
         told.detail =
             "The statement was sent, but it is not known whether its transaction was committed.";
+        if (!now.why_unknown.empty()) told.detail.append(" ").append(now.why_unknown);
         told.hint = {};
     } else if (loss_of(now) == loss::failed) {
         told.sqlstate = "08006";

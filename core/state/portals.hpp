@@ -44,6 +44,7 @@ public:
     bool has_away(int main) const { return !statements_away(main).empty(); }
     /// What those portals run.
     std::vector<prepared_ptr> statements_away(int main) const;
+    bool has_named() const { return !named_.empty(); }
     bool has_named_on(int node) const;
 
     void open(std::string_view name, prepared_ptr statement);

@@ -52,6 +52,14 @@ std::uint64_t figures_board::busy_count(int node) const
     return all;
 }
 
+std::uint64_t figures_board::commit_count(commit_outcome outcome) const
+{
+    std::uint64_t sum = 0;
+    for (const auto& each : workers_)
+        sum += each->interrupted_commits.at(static_cast<std::size_t>(outcome)).get();
+    return sum;
+}
+
 std::uint64_t figures_board::reason_count(routing::reason why) const
 {
     std::uint64_t all = 0;

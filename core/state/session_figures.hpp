@@ -2,6 +2,7 @@
 
 #include "core/base/tally.hpp"
 #include "core/state/census.hpp"
+#include "core/state/commit_rule.hpp"
 #include "core/state/node_counters.hpp"
 #include "routing/decision.hpp"
 
@@ -26,6 +27,7 @@ struct alignas(64) worker_figures {
     std::array<tally, node_counters::node_count_max> busy;  ///< Units under way, by node.
     /// Units by the reason for their way. The last reason counts in the array's size.
     std::array<tally, static_cast<std::size_t>(routing::reason::local_command) + 1> reasons;
+    std::array<tally, 3> interrupted_commits;  ///< By commit_outcome.
 
     tally& of(session_activity what) { return sessions[static_cast<std::size_t>(what)]; }
 };
@@ -98,6 +100,8 @@ public:
     std::uint64_t busy_count(int node) const;
     /// How many units went their way for this reason.
     std::uint64_t reason_count(routing::reason why) const;
+    /// Returns how many interrupted commits resolve_commits has given this final outcome.
+    std::uint64_t commit_count(commit_outcome outcome) const;
     /// By name.
     std::vector<database_counts> databases() const;
 

@@ -81,8 +81,8 @@ void unit_at_work::clear()
     facts = nullptr;
     question = nullptr;
     long_text.reset();
-    for (auto* const text :
-         {&query_text, &effects_text, &told_instead, &own.value, &own.refused_setting})
+    for (auto* const text : {&query_text, &effects_text, &told_instead, &held_results,
+                             &held_completion, &own.value, &own.refused_setting})
         clear_text(*text);
     own.error = nullptr;
     lost_error = nullptr;

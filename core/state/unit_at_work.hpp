@@ -1,8 +1,10 @@
 #pragma once
 
 #include "core/runtime/deadlines.hpp"
+#include "core/state/commit_tracker.hpp"
 #include "core/state/portals.hpp"
 #include "core/state/prepared_statements.hpp"
+#include "core/state/read_history.hpp"
 #include "core/state/repair.hpp"
 #include "core/state/request_progress.hpp"
 #include "core/state/sent_notes.hpp"
@@ -155,6 +157,12 @@ struct unit_at_work {
     request_progress now;
     core::repair repair;
     own_work own;
+    // These two last as long as the transaction.
+    commit_tracker commit;
+    read_history reads;
+    // See session/replies/marked_replies.hpp.
+    std::string held_results;
+    std::string held_completion;  ///< A CommandComplete behind them.
     // By ledger tag.
     sent_notes<prepared_ptr> parses;
     sent_notes<prepared_ptr> executes;

@@ -54,7 +54,8 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.current_setting('max_worker_processes', true),"
     " pg_catalog.current_setting('max_wal_senders'),"
     " pg_catalog.current_setting('max_prepared_transactions'),"
-    " pg_catalog.current_setting('max_locks_per_transaction');"
+    " pg_catalog.current_setting('max_locks_per_transaction'),"
+    " pg_catalog.current_setting('default_transaction_isolation');"
     "SELECT (SELECT COALESCE(a.wait_event, '') FROM pg_catalog.pg_stat_get_activity(NULL) a"
     " WHERE pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) '{\"backend_type\": \"startup\"}'"
     " AND a.datid IS NULL),"
@@ -75,7 +76,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 15};
+constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 16};
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -294,6 +295,8 @@ void probe::take_receiver(std::span<const reply_column> row)
 
 void probe::take_limits(std::span<const reply_column> row)
 {
+    result_.facts.has_strict_isolation =
+        row[15].text == "repeatable read" || row[15].text == "serializable";
     int count = number_from<int>(row[0].text, 10).value_or(0);
     for (const auto& reserved : {row[1], row[2]}) {
         count -= std::clamp(number_from<int>(reserved.text, 10).value_or(0), 0, std::max(count, 0));

@@ -173,6 +173,7 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
     out.timeline = node.facts.timeline;
     out.connection_count_max = node.facts.connection_count_max;
     out.is_read_only = node.facts.is_read_only;
+    out.has_strict_isolation = node.facts.has_strict_isolation;
     out.is_several = node.is_several;
     out.may_be_several =
         node.is_several || (config_.failover.has_manager && config_.flagged_primary() >= 0 &&

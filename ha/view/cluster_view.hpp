@@ -89,6 +89,8 @@ struct node_view {
     std::uint32_t generation_min = 0;
     std::uint32_t generation_max = 0;  ///< That of a new connection.
     bool is_read_only = false;         ///< Its default_transaction_read_only.
+    /// Its default_transaction_isolation is above READ COMMITTED.
+    bool has_strict_isolation = false;
     std::chrono::system_clock::time_point last_status_change{};
 
     /// Pgpool-II's "valid": a session may open links to it.

@@ -41,6 +41,8 @@ struct server_facts {
     bool is_receiving = false;       ///< It is a standby that streams from a server.
     int connection_count_max = 0;    ///< max_connections less those that it keeps for superusers.
     bool is_read_only = false;       ///< Its default_transaction_read_only.
+    /// Its default_transaction_isolation is above READ COMMITTED.
+    bool has_strict_isolation = false;
     /// synchronous_standby_names. Nullopt: the server did not report it.
     std::optional<std::string> synchronous_names = std::string{};
     /// `timeline` comes from the control file, which lags behind until the next restartpoint.

@@ -148,7 +148,9 @@ bool needs_verdicts(const client& client, const lease& lease)
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
     const bool moves = lease.shares_links() ||
                        (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
-    const bool relies = !lease.is_exclusive && (client.cluster().cache || (moves && !is_trusting));
+    const bool relies =
+        !lease.is_exclusive &&
+        (client.cluster().cache || client.settings->resolve_commits || (moves && !is_trusting));
     if (relies) catalog.rely_on();
     return relies;
 }
@@ -157,7 +159,11 @@ bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
 {
     // The question may take, and reset, the link that has the number which the text asks for.
     const bool tells_numbers = text->first().tells_numbers && session.lease().shares_links();
-    return needs_verdicts(session.client(), session.lease()) &&
+    // Only a transaction whose reads are proven to be plain can move to another server.
+    const bool may_move =
+        session.transaction().status() == 'T' && text->first().kind == statement_kind::select &&
+        session.work().reads.has_only_read() && session.cluster().view->nodes.size() > 1;
+    return (needs_verdicts(session.client(), session.lease()) || may_move) &&
            gains_from_facts(session.cluster(), *text) && !tells_numbers &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
            do_facts_hold(session.record(), session.doubts(), *text, true) &&

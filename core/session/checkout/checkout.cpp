@@ -2,6 +2,7 @@
 
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/lost_transaction.hpp"
+#include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -35,6 +36,8 @@ task<request_outcome> hold_request(connection_parts session, unit& what)
         const auto outcome = refuse_if_canceled(session, what);
         if (outcome != request_outcome::pending) co_return outcome;
     }
+    if (session.transaction().is_displaced && !co_await move_before_request(session, what))
+        co_return unless_over(session, request_outcome::refused);
     if (!session.transaction().is_gone() || co_await replace_lost_transaction(session, what))
         co_return request_outcome::pending;
     co_return unless_over(session, request_outcome::refused);

@@ -11,9 +11,10 @@ namespace pgtorii::core {
 /// Returns true if PAUSE holds the request back, or its transaction was lost with a server.
 inline bool must_hold(const transaction& transaction, const lease& lease)
 {
-    return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_gone();
+    return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_gone() ||
+           transaction.is_displaced;
 }
-/// Waits for RESUME, and replaces a lost transaction. Runs before the request is routed.
+/// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.
 runtime::task<request_outcome> hold_request(connection_parts session, unit& what);
 
 /// Ends the session if its temporary tables, LISTEN or similar state are on a server that is no

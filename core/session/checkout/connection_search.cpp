@@ -3,14 +3,17 @@
 #include "core/base/counted.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
+#include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/loss.hpp"
@@ -141,6 +144,8 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
     auto& record = session.record();
     bool goes_on =
         co_await learn_defaults(session, link) && co_await replay_settings(session, link);
+    if (goes_on && lacks_run(session.client(), session.lease(), link))
+        goes_on = co_await learn_run(session, link);
     if (goes_on && lacks_name(session.client(), link))
         goes_on = co_await run_internal(session, link, name_statement(session.client()));
     if (goes_on) co_await replay_names(session, link);
@@ -254,6 +259,26 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
     return reroute(session, route, failed);
 }
 
+/// Returns true if the transaction can go on although `link` was lost during its checkout.
+bool may_move(inspect_parts session, const server_link& link, bool is_only_begun)
+{
+    if (&link != session.lease().main_link() || session.client().is_over()) return false;
+    const bool is_unsent =
+        !session.transaction().is_in_unit() || session.work().repair.runs_again();
+    return is_only_begun || (is_unsent && may_move_transaction(session));
+}
+
+/// Returns false if the client is gone or has received an error.
+task<bool> leave_lost_primary(connection_parts session, server_link& link, bool is_only_begun)
+{
+    const int node = link.node();
+    drop_link(session.client(), session.lease(), session.work(), link);
+    (void)co_await is_gone(session.client(), session.lease(), node);  // for the view to show it
+    if (is_only_begun) co_return co_await move_to_next_primary(session) != nullptr;
+    displace_transaction(session, node);
+    co_return co_await move_transaction(session);
+}
+
 /// Closes a connection that did not take the session's channels. Returns as leave_unfit() does.
 bool leave_without_channels(connection_parts session, unit_route& route, server_link& link,
                             link_search& search)
@@ -322,14 +347,11 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             link = co_await leave_names(session, *link);
             if (!link) continue;
         }
-        const bool may_move = link == lease.main_link() && !search.has_moved_transaction &&
-                              is_only_begun(session.record(), session.transaction(), lease);
+        const bool is_begun = is_only_begun(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
-        if (may_move && state == readiness_of_link::lost && !client.is_over()) {
-            search.has_moved_transaction = true;
-            drop_link(client, lease, session.work(), *link);
-            (void)co_await is_gone(client, lease, route.node);  // for the view to show it
-            if (!co_await move_to_next_primary(session)) co_return nullptr;
+        if (state == readiness_of_link::lost && may_move(session, *link, is_begun) &&
+            !std::exchange(search.has_moved_transaction, true)) {
+            if (!co_await leave_lost_primary(session, *link, is_begun)) co_return nullptr;
             route.node = lease.main_node();
             continue;
         }

@@ -53,8 +53,10 @@ task<bool> begin_between_requests(connection_parts session)
     const int node = session.transaction().node();
     auto* const link = session.lease().main_link();
     if (link && co_await replay_transaction(session, *link)) co_return true;
-    if (link) drop_link(session.client(), session.lease(), session.work(), *link);
-    lose_transaction(session, node);
+    if (link)
+        lose_idle_transaction(session, *link);
+    else
+        lose_transaction(session, node);
     co_return true;
 }
 

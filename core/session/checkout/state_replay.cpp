@@ -6,6 +6,7 @@
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 #include "routing/builtin_names.hpp"
@@ -134,7 +135,8 @@ server_link* ready_link(connection_parts session, int node)
     }
     if (is_left_in_transaction(session.transaction(), lease, *link) || !suits_names(session, *link))
         return nullptr;
-    if (lacks_defaults(session.cluster(), *link)) return nullptr;
+    if (lacks_defaults(session.cluster(), *link) || lacks_run(session.client(), lease, *link))
+        return nullptr;
     if (must_reclaim_channels(session, node)) return nullptr;
     if (work.facts &&
         !foreign_statements(session.record(), lease, work, *link, *work.facts).empty())
@@ -210,6 +212,8 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
         if (link.is_spoiled || link.status != 'I') co_return readiness_of_link::lost;
     }
     if (!co_await learn_defaults(session, link)) co_return readiness_of_link::lost;
+    if (lacks_run(client, lease, link) && !co_await learn_run(session, link))
+        co_return readiness_of_link::lost;
     if (!lease.is_exclusive && link.settings_version != session.record().settings.version() &&
         !co_await replay_settings(session, link)) {
         co_return readiness_of_link::lost;

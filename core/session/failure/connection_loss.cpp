@@ -1,10 +1,13 @@
 #include "core/session/failure/connection_loss.hpp"
 
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/failure/commit_resolution.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 #include "core/state/loss.hpp"
 
@@ -125,6 +128,18 @@ void lose_transaction(loss_parts session, std::optional<int> untold)
     forget_transaction(session);
 }
 
+void lose_idle_transaction(connection_parts session, server_link& link)
+{
+    const int node = link.node();
+    const bool moves = may_move_transaction(session) && !link.ledger.is_skipping() &&
+                       !session.record().tracker.unit_is_at_work();
+    drop_link(session.client(), session.lease(), session.work(), link);
+    if (moves)
+        displace_transaction(session, node);
+    else
+        lose_transaction(session, node);
+}
+
 task<bool> fail_for_certain(loss_parts session)
 {
     if (co_await fail_transaction(session)) co_return true;
@@ -169,6 +184,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
     const bool was_joined = link.in_shared_transaction && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
     const auto said = std::exchange(work.lost_error, nullptr);
+    const auto lost_at = session.home().loop.now();
     leave_writes(session, link);
     bool is_by_hand = false;
     if (!said) {
@@ -177,11 +193,11 @@ task<bool> lose_link(connection_parts session, server_link& link)
         is_by_hand = !co_await is_gone(client, session.lease(), node);
         if (client.is_over()) co_return false;
     }
-    const loss_situation now{.is_main = is_main,
-                             .is_bound = is_bound(session.lease(), session.pinning()),
-                             .is_by_hand = is_by_hand,
-                             .in_transaction = transaction.status() != 'I' || is_open,
-                             .may_be_committed = tracker.unit_may_commit()};
+    loss_situation now{.is_main = is_main,
+                       .is_bound = is_bound(session.lease(), session.pinning()),
+                       .is_by_hand = is_by_hand,
+                       .in_transaction = transaction.status() != 'I' || is_open,
+                       .may_be_committed = tracker.unit_may_commit()};
     const bool ends = loss_of(now) == loss::session_ends;
     // Its last statement may have been committed: the session's reads have to see it.
     if (is_main && std::exchange(transaction.touches_data, false)) session.causal().note_touched();
@@ -190,20 +206,36 @@ task<bool> lose_link(connection_parts session, server_link& link)
         // With its next statement it hears of an open transaction. What was done without one is
         // undone, and that must be told before anything more is done.
         if (is_open || !tracker.unit_is_at_work()) {
-            drop_link(client, session.lease(), work, link);
             work.now.stop_sending();
-            if (is_open)
-                lose_transaction(session, node);
-            else
+            work.now.is_marked = false;
+            if (is_open) {
+                lose_idle_transaction(session, link);
+            } else {
+                drop_link(client, session.lease(), work, link);
                 forget_transaction(session);
+            }
             co_return true;
         }
         while (is_answered_already(client, session.stream(), work, link) && !client.is_over())
             client.note(co_await client.wait());
         if (client.is_over()) co_return false;
     }
+    lost_commit lost{link, lost_at};
     drop_link(client, session.lease(), work, link);
     if (is_cut) co_return false;  // in the middle of a message nothing else can be said
+    if (is_main && now.may_be_committed && work.commit.is_enabled() && !work.now.has_failed()) {
+        const auto found = co_await resolve_commit(session, std::move(lost));
+        if (is_session_over(session)) co_return false;
+        if (found.outcome == commit_outcome::committed) {
+            forget_transaction(session);
+            if (ends) client.send_fatal(said ? *said : state_lost);
+            co_return !ends;
+        }
+        now.in_transaction = true;
+        now.may_be_committed = found.outcome == commit_outcome::unknown;
+        now.why_unknown = found.reason;
+    }
+    send_results_before_error(client, session.caching(), work);
     const auto told = error_of_loss(now, node);
     if (ends) {
         const bool is_doubtful = now.may_be_committed && !is_by_hand;

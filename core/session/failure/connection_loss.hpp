@@ -25,6 +25,9 @@ runtime::task<bool> is_gone(client& client, lease& lease, int node);
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
 /// Records that the transaction was lost with its server. For `untold`, see transaction::lose().
 void lose_transaction(loss_parts session, std::optional<int> untold = {});
+/// Closes the lost connection of a transaction whose client waits for no answer. The transaction
+/// moves or fails with the next request.
+void lose_idle_transaction(connection_parts session, server_link& link);
 /// Fails the transaction after the client has received an error; a lost one has failed already.
 /// Returns false if the outcome is unknown.
 runtime::task<bool> fail_for_certain(loss_parts session);

@@ -17,6 +17,10 @@ inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
 inline constexpr std::uint32_t replay_tag = 0xffff'fffe;
 /// Marks a deferred BEGIN. If that fails, the connection counts as lost.
 inline constexpr std::uint32_t begin_tag = 0xffff'fffd;
+/// Tags the mark of resolve_commits. The client receives its errors.
+inline constexpr std::uint32_t mark_tag = 0xffff'fffc;
+/// Tags the extended messages that stand for a client's Query.
+inline constexpr std::uint32_t converted_tag = 0xffff'fffb;
 
 /// Sends and clears the reply buffer.
 void send_built(session_home& home, server_link& link);

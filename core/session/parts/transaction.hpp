@@ -77,8 +77,16 @@ public:
     void forget()
     {
         node_ = -1;
-        touches_data = is_deferred = false;
+        touches_data = is_deferred = is_displaced = false;
         standby_score_ = 0;
+    }
+    /// Records the loss of the server of a transaction that can go on elsewhere.
+    void displace()
+    {
+        reader_has_queried |= needs_primary;  // its characteristics can no longer change
+        forget();
+        is_fixed = false;
+        is_displaced = true;
     }
     /// Returns the node whose loss is unreported, or nullopt. The loss then counts as reported.
     std::optional<int> take_untold_loss() { return std::exchange(untold_loss_, std::nullopt); }
@@ -138,6 +146,8 @@ public:
 
     /// The primary's connection is checked out, but has not received BEGIN: see deferred_begin.hpp.
     bool is_deferred = false;
+    /// It is open, but on no server: see displaced_transaction.hpp.
+    bool is_displaced = false;
     /// The primary has more to do in this transaction than its start, local settings and its end.
     bool needs_primary = false;
     /// The transaction or the current request has done something that is not proven read-only.

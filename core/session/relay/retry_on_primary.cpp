@@ -3,7 +3,9 @@
 #include "core/cache/query_cache.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
+#include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/router.hpp"
@@ -28,6 +30,19 @@ std::string_view text_of_retried(const unit_at_work& work)
     const auto executed = std::ranges::find(work.items, 'E', &unit_item::type);
     if (executed == work.items.end() || !executed->statement) return {};
     return executed->statement->text;
+}
+
+/// Routes a request whose server was lost in a transaction that has only read. Returns false if the
+/// client is gone or has received an error.
+task<bool> continue_transaction(connection_parts session, unit_route& route)
+{
+    session.work().reads.lost_node = session.work().now.node();
+    if (!session.lease().main_link()) {
+        displace_transaction(session, session.work().now.node());
+        if (!co_await move_transaction(session)) co_return false;
+    }
+    route.node = session.lease().main_node();
+    co_return true;
 }
 
 }  // namespace
@@ -57,12 +72,13 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, what, true);
-    // In a transaction, only the statement that has carried a deferred BEGIN is retried.
-    const bool begins = session.transaction().status() != 'I';
+    const bool is_in_transaction = session.transaction().status() != 'I';
+    const bool begins = is_in_transaction && work.way.carries_begin;
+    work.now.is_marked = false;
     server_link* link = nullptr;
     if (begins)
         link = co_await move_to_next_primary(session);
-    else
+    else if (!is_in_transaction || co_await continue_transaction(session, route))
         link = co_await check_out_link(session, route);
     if (client.is_over()) co_return nullptr;
     if (!link) {

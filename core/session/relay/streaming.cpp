@@ -11,6 +11,7 @@
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
+#include "core/session/send/commit_marks.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -61,6 +62,7 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
     work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
     work.now.statement_index = 0;
     work.now.has_query_within = true;
+    work.commit.give_up();
     work.portals.close({});
     link.statements.erase(std::string{});  // as any Query does
 }
@@ -142,6 +144,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         apply_item(work, item);
         work.portals.place(link.node());
         prepare_item(session, link, item, {});
+        if (work.commit.is_enabled()) mark_before_item(session, link, item, {});
         expect_item(session, link, item, link.node() != session.lease().main_node());
         is_written = is_renamed(item);
         if (is_written)

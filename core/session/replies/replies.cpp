@@ -6,6 +6,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
 #include "core/session/replies/statement_effects.hpp"
 #include "protocol/byte_reader.hpp"
@@ -49,10 +50,12 @@ constexpr bool ends_hold(char type)
     }
 }
 
-/// A server that restarts after a crash tells its clients that they lose their connection.
-bool is_crash_notice(std::span<const std::byte> notice)
+/// A server that restarts after a crash tells its clients that they lose their connection. At a
+/// shutdown it also warns of a local commit, which resolve_commits may find to be lost.
+bool is_crash_notice(const unit_at_work& work, std::span<const std::byte> notice)
 {
-    return protocol::read_error(notice).sqlstate == "57P02";
+    const auto sqlstate = protocol::read_error(notice).sqlstate;
+    return sqlstate == "57P02" || (sqlstate == "57P01" && work.commit.is_enabled());
 }
 
 /// Replies whose body tells the session something. Rows and COPY data pass by.
@@ -197,7 +200,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
             apply_assignments(session.client(), session.record(), work, assignments);
     };
-    if (what.kind == protocol::expected_kind::query) {
+    if (what.kind == protocol::expected_kind::query || what.tag == converted_tag) {
         const auto index = work.now.statement_index++;
         if (!work.now.has_effects || !work.facts || index >= work.facts->statements.size()) return;
         const auto& facts = work.facts->statements[index];
@@ -367,7 +370,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         return !is_ours;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(body);
+    case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(work, body);
     case 'A':
         if (auto* const listener = session.lease().listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));
@@ -451,10 +454,15 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
             return std::nullopt;
         }
         if (work.repair.may_run_again() && ends_hold(header->type)) release_held(client, work);
-        const bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
-                                    ? true
-                                    : on_reply(session, link, header->type, body, reply);
-        if (!is_clients) {
+        bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
+                              ? true
+                              : on_reply(session, link, header->type, body, reply);
+        if (work.now.is_marked) [[unlikely]] {
+            pass(client, session.caching(), work, bytes.subspan(run, at - run));
+            run = at + there;
+            is_clients =
+                take_marked_reply(session, link, bytes.subspan(at, there), reply, is_clients);
+        } else if (!is_clients) {
             pass(client, session.caching(), work, bytes.subspan(run, at - run));
             run = at + there;
             if (!work.told_instead.empty()) {
@@ -487,6 +495,11 @@ void complete_without_server(reply_parts session, server_link& primary,
     apply_effects(session, primary, facts, {}, tag);
     const bool is_ready = on_ready(session, primary, status);
     always_assert(is_ready);
+}
+
+bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies)
+{
+    return scan_replies(session, link, replies) == replies.size();
 }
 
 bool reply_reader::read(server_link& link) const

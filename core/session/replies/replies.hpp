@@ -39,6 +39,9 @@ bool pump_replies(query_parts session, server_link& link);
 /// Works like pump_replies() for replies to internal queries.
 bool pump_internal(query_parts session, server_link& link);
 
+/// Handles whole messages as if `link` had sent them. Returns false if they do not fit its ledger.
+bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies);
+
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.
 /// The session must have no open doubts.
 void complete_without_server(reply_parts session, server_link& primary,

@@ -95,6 +95,19 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
                                           session.client().identity());
 }
 
+/// The privilege for the mark was revoked after the connection had checked it.
+void report_refused_mark(client& client, unit_at_work& work, server_link& link,
+                         const protocol::error_fields& said)
+{
+    link.run.reset();
+    auto told = said.to_error();
+    told.sqlstate = "40001";
+    told.detail = "pgtorii calls this function because resolve_commits is on.";
+    told.hint = "Run the transaction again.";
+    work.tell_instead(told);
+    client.note_error(told.sqlstate);
+}
+
 void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
                            const server_link& link, const protocol::error_fields& said)
 {
@@ -121,7 +134,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
     const bool is_brought =
-        reply.tag == replay_tag ||
+        reply.tag == replay_tag || reply.tag == mark_tag ||
         (reply.kind == protocol::expected_kind::parse && reply.tag != internal_tag);
     if (is_ours && !is_brought) {
         work.own.has_failed = true;
@@ -150,6 +163,11 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     }
     if (&link == session.lease().main_link())
         on_refusal_of_primary(session.client(), session.record(), work, link, fields);
+    if (reply.tag == mark_tag && code == "42501")
+        report_refused_mark(session.client(), work, link, fields);
+    // The unnamed portal does not move with its transaction.
+    if (code == "34000" && work.reads.lost_node >= 0 && !work.now.is_query())
+        report_rollback(session.client(), work, work.reads.lost_node);
     // The schema has changed behind our back: what is prepared from now on is another statement.
     if (code == "0A000" && fields.routine == "RevalidateCachedQuery")
         session.cluster().forget_catalog(session.client().database());

@@ -35,6 +35,7 @@ void note_setting(unit_at_work& work, routing::setting_change change, std::strin
     using routing::setting_change;
     auto& now = work.now;
     now.settings_changed = true;
+    work.reads.note_setting(name);
     const bool is_name = name == "application_name";
     if (change == setting_change::set || change == setting_change::set_local) {
         now.name_is_reset = now.name_is_reset && !is_name;
@@ -140,6 +141,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
         });
     }
     record.tracker.completed(facts, tag);
+    work.reads.completed(facts);
     pin_for_completed(session, link, facts, makes_state);
     if (facts.change != routing::setting_change::none) note_setting(work, facts.change, facts.name);
     record.settings.completed(facts, text, true);

@@ -13,6 +13,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/route/router.hpp"
+#include "core/session/send/commit_marks.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -108,7 +109,11 @@ void show_earlier_reads(session_home& home, const transaction& transaction,
 void act_on(send_parts session, server_link& link, const routing::verdict& found)
 {
     note_verdict(session, link, found);
+    auto& work = session.work();
+    if (!found.only_reads || found.leaves(~unsigned{routing::verdict::recorded_settings}))
+        work.reads.note_effect();
     if (link.node() != session.lease().main_node()) return;
+    if (work.commit.is_enabled()) work.commit.note_verdict(found);
     session.transaction().touches_data |= found.touches_data;
     note_written(session, found);
 }
@@ -197,6 +202,8 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
 {
     auto& work = session.work();
     const bool is_main = link.node() == session.lease().main_node();
+    if (work.commit.is_enabled())
+        track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
     const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
                           !session.doubts().void_facts() &&
                           (facts.get() == work.way.plain_read ||
@@ -251,6 +258,10 @@ void begin_unit(unit_at_work& work)
     work.described.clear();
     work.effects_text.clear();
     work.now = {};
+    if (!work.commit.is_enabled()) return;
+    work.commit.begin_request();
+    work.held_results.clear();
+    work.held_completion.clear();
 }
 
 void read_long_text(send_parts session, std::span<const std::byte> part)
@@ -309,8 +320,10 @@ void send_query(send_parts session, server_link& link, const unit& what,
         close_stale_names(session.home(), session.record(), work, link);
     }
     end_unnamed(session.record(), work);
-    link.ledger.expect(protocol::expected_kind::query);
-    link.send(bytes);
+    if (!work.commit.is_enabled() || !what.is_whole || !send_marked_query(session, link, bytes)) {
+        link.ledger.expect(protocol::expected_kind::query);
+        link.send(bytes);
+    }
     session.stream().begin_passing(total - bytes.size());
     work.now.sent_query(session.stream().passing_bytes() > 0);
     if (!what.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
@@ -420,6 +433,9 @@ void send_extended(send_parts session, server_link& link, std::span<const std::b
         show_earlier_reads(session.home(), session.transaction(), work, link);
     for (const auto& item : work.items) {
         if (prepare_item(session, link, item, bytes.subspan(run, item.offset - run)))
+            run = item.offset;
+        if (work.commit.is_enabled() &&
+            mark_before_item(session, link, item, bytes.subspan(run, item.offset - run)))
             run = item.offset;
         expect_item(session, link, item, is_away);
         if (may_rename && is_renamed(item)) {

@@ -3,6 +3,7 @@
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_replay.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/send/client_messages.hpp"
@@ -31,8 +32,18 @@ bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_wor
     });
 }
 
-/// Keeps the messages of a read that goes to a standby by itself: one autocommit Query, or a unit
-/// of one Execute. Inside a transaction it can't be run again elsewhere.
+/// Returns true for a complete request of bounded size with one Query or one Execute.
+bool is_small_request(const client& client, const unit_at_work& work, const unit& what)
+{
+    if (std::cmp_greater(what.bytes, client.settings->repair_bytes_max) || !what.is_whole ||
+        !what.has_end)
+        return false;
+    return what.type == unit::kind::query || work.way.is_single_statement ||
+           (what.type == unit::kind::extended &&
+            std::ranges::count(work.items, 'E', &unit_item::type) == 1);
+}
+
+/// Keeps the messages of a read outside a transaction, so that another server can run it.
 void keep_for_retry(pin_parts session, const server_link& link, const unit& what,
                     std::span<const std::byte> bytes)
 {
@@ -42,13 +53,19 @@ void keep_for_retry(pin_parts session, const server_link& link, const unit& what
     if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
         (is_main && !is_repeatable(session.lease(), session.pinning(), work)))
         return;
-    const auto limit = static_cast<std::size_t>(session.client().settings->repair_bytes_max);
-    if (bytes.size() > limit || !what.is_whole || !what.has_end) return;
-    if (what.type != unit::kind::query && !work.way.is_single_statement) {
-        const auto count = std::ranges::count(work.items, 'E', &unit_item::type);
-        if (what.type != unit::kind::extended || count != 1) return;
-    }
-    work.repair.offer(bytes, is_main);
+    if (is_small_request(session.client(), work, what)) work.repair.offer(bytes, is_main);
+}
+
+/// Returns true if a request that has been sent in a transaction can be run again elsewhere.
+bool may_repeat_in_transaction(inspect_parts session, const unit& what)
+{
+    const auto& work = session.work();
+    if (!may_move_transaction(session) || !is_small_request(session.client(), work, what))
+        return false;
+    // A lost ROLLBACK is answered without a server.
+    return what.type != unit::kind::query ||
+           (!work.facts->is_multi() &&
+            work.facts->first().kind != routing::statement_kind::rollback);
 }
 
 }  // namespace
@@ -128,6 +145,8 @@ void send_request(send_parts session, server_link& link, const unit& what)
         // Unknown code may have effects outside its transaction.
         const bool has_code = link.doubt != routing::doubt::none || link.has_run_code;
         if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
+    } else if (is_new && transaction.status() == 'T' && may_repeat_in_transaction(session, what)) {
+        work.repair.offer(bytes, true);
     }
     session.client().input.consume(bytes.size());
 }

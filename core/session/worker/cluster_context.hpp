@@ -9,6 +9,7 @@
 #include "core/state/custom_settings.hpp"
 #include "core/state/node_counters.hpp"
 #include "core/state/pin_board.hpp"
+#include "core/state/primary_runs.hpp"
 #include "ha/causal/causal_board.hpp"
 #include "routing/repair_memory.hpp"
 #include "routing/rules.hpp"
@@ -39,6 +40,7 @@ struct cluster_services {
     /// Recent writes, for disable_load_balance_on_write = dml_adaptive_global.
     routing::written_table_clock& tables;
     pin_board& pins;
+    primary_runs& runs;
     user_directory& users;
     /// The SCRAM iteration count of the first verifier that auth_query returned, or zero. Mock
     /// verifiers of unknown users have the same count.
@@ -72,6 +74,7 @@ public:
     audited_settings audited;
     accepted_roles roles;
     custom_settings custom;
+    clock::time_point next_run_warning_at{};  ///< Limits the rate of learn_run()'s warning.
     /// Sessions that wait for a standby to replay their minimum LSN. A session that still waits
     /// after a sample adds itself again. Ids of ended sessions are ignored.
     std::vector<std::uint64_t> causal_waiters;

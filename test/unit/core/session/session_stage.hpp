@@ -188,6 +188,7 @@ protected:
     ha::causal_board causal_{[] {}};
     routing::written_table_clock tables_{{}, clock::now()};
     pin_board pins_;
+    primary_runs runs_;
     user_directory users_{control_, settings_, [](const credential&, std::string_view) {}};
     runtime::side_threads aside_{1, 1};
     gate_services services_{
@@ -211,6 +212,7 @@ protected:
                              .causal = causal_,
                              .tables = tables_,
                              .pins = pins_,
+                             .runs = runs_,
                              .users = users_,
                              .iteration_count = iteration_count_,
                              .report_trouble = [](int) {},

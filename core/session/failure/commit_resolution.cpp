@@ -1,0 +1,190 @@
+#include "core/session/failure/commit_resolution.hpp"
+
+#include "core/session/parts/connections.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/replies/primary_identity.hpp"
+#include "core/session/replies/replies.hpp"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+bool stops_resolving(const client& client)
+{
+    return client.is_over() || client.wants_cancel || client.is_timed_out();
+}
+
+task<> pause_resolving(client& client)
+{
+    runtime::deadline pause{client.events, event_pause};
+    client.home.loop.arm(pause, std::chrono::milliseconds{200});
+    while (!stops_resolving(client) && !pause.has_passed()) client.note(co_await client.wait());
+}
+
+/// Works like run_internal(), but also stops at the time limit and at a cancel request.
+task<bool> ask_primary(query_parts session, server_link& link, std::string sql)
+{
+    session.work().own = {};
+    send_internal_query(session.home(), link, sql);
+    while (pump_internal(session, link)) {
+        if (link.ledger.is_idle()) co_return !session.work().own.has_failed;
+        if (stops_resolving(session.client())) break;
+        session.client().note(co_await session.client().wait());
+    }
+    link.is_spoiled = true;
+    co_return false;
+}
+
+/// Asks one primary. The outcome is `in_progress` if that should be repeated.
+task<commit_finding> inquire(query_parts session, server_link& link, primary_run& before)
+{
+    const auto& work = session.work();
+    const auto failure = [&link](std::string_view reason) {
+        return commit_finding{
+            link.is_spoiled ? commit_outcome::in_progress : commit_outcome::unknown, reason};
+    };
+    constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
+    if (!co_await ask_primary(session, link, primary_run::sql())) co_return failure(unanswered);
+    const auto now = take_run(session, link);
+    // The report takes a transaction ID, and must not wait for standbys.
+    auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
+    if (!now || !co_await ask_primary(session, link, std::move(sql))) co_return failure(unanswered);
+    const auto report = xid_report::read(work.own.value);
+    const auto found =
+        judge_commit(work.commit.mark(), work.commit.effects(), before, *now, report);
+    // This run has the mark, so the next change of primary can be judged against it.
+    before = *now;
+    if (found.outcome != commit_outcome::committed) co_return found;
+
+    // A standby that confirms a later commit has this one, too.
+    sql = fmt::format("BEGIN; SET LOCAL synchronous_commit = {}; "
+                      "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', ''); COMMIT",
+                      report.waits_for_apply ? "remote_apply" : "on");
+    if (co_await ask_primary(session, link, std::move(sql))) co_return found;
+    co_return failure("The transaction is committed on the primary, but no synchronous standby "
+                      "has confirmed it.");
+}
+
+/// Adds the next reply that a COMMIT or a Sync would have got.
+void add_owed_reply(protocol::message_buffer& out, const protocol::reply_ledger& owed)
+{
+    using enum protocol::expected_kind;
+    constexpr std::array<std::byte, 2> no_parameters{};
+    const auto kind = owed.front().kind;
+    const bool is_begun = owed.is_front_begun();
+    if (kind == parse)
+        out.parse_complete();
+    else if (kind == bind)
+        out.bind_complete();
+    else if (kind == close)
+        out.close_complete();
+    else if (kind == describe_statement && !is_begun)
+        out.head('t', sizeof(std::uint32_t) + no_parameters.size()).raw(no_parameters);
+    else if (kind == describe_statement || kind == describe_portal)
+        out.head('n', sizeof(std::uint32_t));
+    else if (kind == execute || (kind == query && !is_begun))
+        out.command_complete("COMMIT");
+    else
+        out.ready_for_query('I');
+}
+
+/// Lets `link` stand in for the lost connection, so that the commit has its usual effects on the
+/// session. The link's record is wrong afterwards. Returns false if the replies do not fit.
+bool complete_request(connection_parts session, server_link& link, protocol::reply_ledger owed)
+{
+    link.ledger = std::move(owed);
+    session.transaction().is_at(link.node());
+    session.transaction().touches_data = true;
+    while (link.ledger.size() > 0) {
+        protocol::message_buffer reply;
+        add_owed_reply(reply, link.ledger);
+        if (!apply_replies(session, link, reply.bytes())) return false;
+    }
+    if (session.work().now.awaits_catalog_check()) {
+        session.work().now.begin_catalog_check();
+        session.client().catalog().doubt();
+        session.home().replies.ready_for_query('I');
+        session.client().send_replies();
+    }
+    return true;
+}
+
+task<commit_finding> resolve_on_primary(connection_parts session, primary_run before,
+                                        protocol::reply_ledger owed)
+{
+    auto& client = session.client();
+    auto& lease = session.lease();
+    const scoped_timeout timeout{client, client.settings->failover_hold_timeout};
+    commit_finding found{commit_outcome::in_progress, "No primary server became available."};
+    while (found.outcome == commit_outcome::in_progress &&
+           co_await lease.wait_for_primary(clock::time_point::max())) {
+        // A new connection has no role or setting of any session.
+        const int node = session.cluster().view->primary;
+        if (auto* const old = lease.link_to(node)) drop_link(client, lease, session.work(), *old);
+        (void)co_await lease.obtain(node, true, true);
+        auto* const link = lease.link_to(node);
+        if (!link) {
+            lease.avoid(node);
+            continue;
+        }
+        while (found.outcome == commit_outcome::in_progress && !link->is_spoiled &&
+               !stops_resolving(client)) {
+            found = co_await inquire(session, *link, before);
+            if (found.outcome == commit_outcome::in_progress) co_await pause_resolving(client);
+        }
+        if (found.outcome == commit_outcome::committed && !complete_request(session, *link, owed))
+            client.is_gone = true;
+        drop_link(client, lease, session.work(), *link);
+    }
+    client.wants_cancel = false;
+    if (found.outcome == commit_outcome::in_progress) found.outcome = commit_outcome::unknown;
+    co_return found;
+}
+
+}  // namespace
+
+lost_commit::lost_commit(const server_link& link, clock::time_point lost_at)
+    : node(link.node()),
+      owed(link.ledger)
+{
+    if (!link.run) return;
+    run = *link.run;
+    run->seen_at += std::chrono::duration_cast<primary_run::time>(lost_at - link.run_seen_at);
+}
+
+task<commit_finding> resolve_commit(connection_parts session, lost_commit lost)
+{
+    const auto& work = session.work();
+    const bool has_completed = work.now.has_ended_transaction;
+    commit_finding found{.reason = "resolve_commits was not available on this connection."};
+    if (lost.run) {
+        if (const auto known = work.commit.judge_loss(lost.owed.awaits_sync()))
+            found = *known;
+        else
+            found = co_await resolve_on_primary(session, *lost.run, std::move(lost.owed));
+    }
+    if (has_completed && found.outcome == commit_outcome::rolled_back)
+        found = {.reason = "The lost server had confirmed the commit, but the primary lacks it."};
+
+    constexpr std::array words{"was committed", "was rolled back", "has an unknown outcome"};
+    const auto index = static_cast<std::size_t>(found.outcome);
+    const auto xid = work.commit.mark().xid;
+    session.home().figures.interrupted_commits.at(index).add();
+    session.client().write_log(
+        config::message_level::log,
+        {.message = fmt::format(
+             "connection to server {} was lost during a commit: {} {}", lost.node,
+             xid == 0 ? "the transaction" : fmt::format("transaction {}", xid), words.at(index)),
+         .detail = std::string{found.reason}});
+    co_return found;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,22 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+#include <optional>
+
+namespace pgtorii::core {
+
+/// What is kept of a connection that was lost during a commit.
+struct lost_commit {
+    lost_commit(const server_link& link, clock::time_point lost_at);
+
+    int node;
+    protocol::reply_ledger owed;
+    std::optional<primary_run> run;  ///< With the time of the loss as `seen_at`.
+};
+
+/// Finds the outcome of the current request's commit, within failover_hold_timeout. If it was
+/// committed, the request is completed as the lost server would have completed it.
+runtime::task<commit_finding> resolve_commit(connection_parts session, lost_commit lost);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,40 @@
+#include "core/session/failure/displaced_transaction.hpp"
+
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/parts/connections.hpp"
+#include "core/session/parts/internal_messages.hpp"
+
+namespace pgtorii::core {
+
+bool may_move_transaction(inspect_parts session)
+{
+    const auto& work = session.work();
+    const auto& tracker = session.record().tracker;
+    if (!work.reads.has_only_read() || tracker.status() != 'T') return false;
+    const auto level = tracker.traits().transaction_isolation;
+    // The next primary shows the defaults of the role and the database, but not this server's.
+    const auto& nodes = session.cluster().view->nodes;
+    const auto node = static_cast<std::size_t>(session.transaction().node());
+    const bool may_be_read_committed = level == routing::isolation::read_committed ||
+                                       (level == routing::isolation::unspecified &&
+                                        node < nodes.size() && !nodes[node].has_strict_isolation);
+    return may_be_read_committed && !tracker.modes().has_snapshot && !work.portals.has_named() &&
+           !tracker.is_pinned() && !session.pinning().is_pinned() &&
+           !is_bound(session.lease(), session.pinning()) &&
+           !is_in_doubt(session.lease(), session.doubts()) &&
+           session.record().settings.is_certain();
+}
+
+void displace_transaction(loss_parts session, int node)
+{
+    // One of the standbys may be the next primary.
+    for (const auto& each : session.lease().links) {
+        if (!each->in_shared_transaction) continue;
+        leave_shared_transaction(session.home(), *each);
+        session.work().portals.forget(each->node());
+    }
+    session.work().reads.lost_node = node;
+    session.transaction().displace();
+}
+
+}  // namespace pgtorii::core

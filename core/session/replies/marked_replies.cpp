@@ -1,0 +1,68 @@
+#include "core/session/replies/marked_replies.hpp"
+
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/held_replies.hpp"
+#include "protocol/byte_reader.hpp"
+
+namespace pgtorii::core {
+
+namespace {
+
+/// The size of PostgreSQL's output buffer.
+constexpr std::size_t held_results_max = 8192;
+
+void send_results(client& client, cache_state& caching, unit_at_work& work)
+{
+    if (work.held_results.empty()) return;
+    pass(client, caching, work, std::as_bytes(std::span{work.held_results}));
+    work.held_results.clear();
+}
+
+/// The mark is over with its row, or with any error, after which the server may skip it.
+void note_mark(unit_at_work& work, server_link& link, char type, std::span<const std::byte> body,
+               const protocol::step& reply)
+{
+    const bool is_mark = reply.tag == mark_tag;
+    if (!work.commit.awaits_mark() || link.node() != work.now.node()) return;
+    if (!reply.failed && !(is_mark && (type == 'D' || type == 'C'))) return;
+    work.commit.on_mark(type == 'D' ? commit_mark::read(body) : std::nullopt);
+    link.stop_withholding();
+}
+
+}  // namespace
+
+bool take_marked_reply(reply_parts session, server_link& link, std::span<const std::byte> message,
+                       const protocol::step& reply, bool is_clients)
+{
+    auto& work = session.work();
+    const auto header = *protocol::peek_header(message);
+    const char type = header.type;
+    note_mark(work, link, type, message.subspan(protocol::frame_header::size), reply);
+    if (reply.tag == converted_tag && (type == '1' || type == '2' || type == 'n')) return false;
+    const auto told = is_clients ? protocol::as_text(message) : std::string_view{work.told_instead};
+    const bool is_end = type == 'Z' && !reply.swallowed;
+    if (told.empty() && !is_end) return false;
+
+    // A Query completes after its commit: notices of the commit come first, an error instead.
+    const bool is_query = work.now.is_query() && !work.now.has_query_within;
+    if (!is_query || type != 'N') {
+        if (!is_query || type != 'E') work.held_results += work.held_completion;
+        work.held_completion.clear();
+    }
+    const bool is_urgent = is_end || type == 'E' || type == 'N' || work.now.wants_early_replies ||
+                           work.now.is_open_ended() || message.size() < header.total();
+    (type == 'C' && !is_urgent ? work.held_completion : work.held_results) += told;
+    work.told_instead.clear();
+    if (is_urgent || work.held_results.size() > held_results_max)
+        send_results(session.client(), session.caching(), work);
+    if (is_end) work.now.is_marked = false;
+    return is_clients;
+}
+
+void send_results_before_error(client& client, cache_state& caching, unit_at_work& work)
+{
+    send_results(client, caching, work);
+    work.now.is_marked = false;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,20 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+#include <span>
+
+// Handles the replies to a request that carries a mark of resolve_commits. The server sends its
+// results before it commits. They are held here, as they would be in the server's output buffer,
+// so that the client does not take them for an acknowledgment.
+namespace pgtorii::core {
+
+/// Takes a reply that has been applied to the session. `message` is its beginning if it is long.
+/// Returns true if the client receives it, and so its rest.
+bool take_marked_reply(reply_parts session, server_link& link, std::span<const std::byte> message,
+                       const protocol::step& reply, bool is_clients);
+
+/// Sends the held replies before an error, without the CommandComplete that it replaces.
+void send_results_before_error(client& client, cache_state& caching, unit_at_work& work);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,127 @@
+#include "core/session/send/commit_marks.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "protocol/byte_reader.hpp"
+#include "routing/decision.hpp"
+#include "routing/lexer.hpp"
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+bool is_plain_commit(const routing::query_facts& text)
+{
+    return !text.is_multi() && text.first().kind == statement_kind::commit && !text.first().chain;
+}
+
+/// Parse would accept a parameter, for which a Query gets error 42P02.
+bool has_parameter(std::string_view sql)
+{
+    if (sql.find('$') == std::string_view::npos) return false;
+    routing::lexer tokens{sql};
+    for (auto next = tokens.next(); next.kind != routing::token_kind::end; next = tokens.next()) {
+        if (next.kind == routing::token_kind::parameter) return true;
+    }
+    return false;
+}
+
+/// Asks the tracker what must precede a COMMIT, or else the end of the request.
+commit_tracker::step next_step(send_parts session, const server_link& link, bool is_commit)
+{
+    auto& commit = session.work().commit;
+    const auto& tracker = session.record().tracker;
+    const bool is_main = link.node() == session.lease().main_node();
+    if (!is_main && !is_commit) return commit_tracker::step::none;
+    if (!is_main || !link.run || tracker.status() == 'E' || session.work().now.has_failed())
+        commit.give_up();
+    return is_commit ? commit.before_commit()
+                     : commit.before_sync(!tracker.unit_is_open() && tracker.unit_may_commit());
+}
+
+void send_mark(session_home& home, unit_at_work& work, server_link& link, commit_tracker::step step)
+{
+    const bool withholds = step == commit_tracker::step::mark_and_withhold;
+    run_within(home, link, commit_mark::sql, mark_tag);
+    if (withholds) home.replies.flush();
+    send_built(home, link);
+    if (withholds) link.withhold();
+    work.now.is_marked = true;
+}
+
+void send_as_extended(session_home& home, server_link& link, std::string_view sql)
+{
+    using enum protocol::expected_kind;
+    home.replies.parse({}, sql).bind({}, {}).describe_portal({}).execute({}).close_portal({});
+    send_built(home, link);
+    for (const auto kind : {parse, bind, describe_portal, execute})
+        link.ledger.expect(kind, converted_tag);
+    link.ledger.expect(close, internal_tag, true);
+    link.statements[{}] = {.id = unknown_statement};
+}
+
+}  // namespace
+
+void track_statements(send_parts session, const routing::query_facts& text)
+{
+    auto& commit = session.work().commit;
+    if (is_plain_commit(text)) return;
+    if (text.is_multi()) commit.give_up();
+    for (const auto& each : text.statements) {
+        const bool is_execute = each.kind == statement_kind::execute;
+        const auto named =
+            is_execute ? statement_named(session.record(), session.work(), each.name) : nullptr;
+        commit.note_statement(named && named->facts ? routing::content_of(named->facts)->first()
+                                                    : each);
+    }
+}
+
+bool mark_before_item(send_parts session, server_link& link, const unit_item& item,
+                      std::span<const std::byte> before)
+{
+    auto& work = session.work();
+    const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
+    const bool is_of_commit = facts && is_plain_commit(*facts);
+    if (item.type == 'F' || item.is_broken || (item.type == 'E' && !facts)) work.commit.give_up();
+    if (item.type == 'H') work.now.has_client_flush = true;
+    if (item.type == 'E') work.now.wants_early_replies = work.now.has_client_flush;
+    if ((item.type == 'P' || item.type == 'B' || item.type == 'D') && !is_of_commit)
+        work.commit.note_message();
+    if (item.type != 'S' && !(item.type == 'E' && is_of_commit)) return false;
+
+    const auto step = next_step(session, link, item.type == 'E');
+    if (step == commit_tracker::step::none) return false;
+    link.is_corked = true;
+    link.send(before);
+    send_mark(session.home(), work, link, step);
+    return true;
+}
+
+bool send_marked_query(send_parts session, server_link& link, std::span<const std::byte> query)
+{
+    auto& work = session.work();
+    auto& home = session.home();
+    if (work.facts.get() == work.way.plain_read) return false;
+    auto sql = protocol::as_text(query.subspan(protocol::frame_header::size));
+    const bool is_commit = is_plain_commit(*work.facts);
+    if (sql.empty() || sql.find('\0') != sql.size() - 1 || has_parameter(sql))
+        work.commit.give_up();
+    const auto step = next_step(session, link, is_commit);
+    if (step == commit_tracker::step::none) return false;
+
+    sql.remove_suffix(1);
+    link.is_corked = true;
+    if (!is_commit) send_as_extended(home, link, sql);
+    send_mark(home, work, link, step);
+    if (is_commit) send_as_extended(home, link, sql);
+    home.replies.sync();
+    send_built(home, link);
+    link.ledger.expect(protocol::expected_kind::sync);
+    link.is_corked = false;
+    (void)link.flush();  // a failure is found again by the next read
+    return true;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,24 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+#include <span>
+#include <string_view>
+
+// Adds the marks of resolve_commits to a client's messages; see core/state/commit_tracker.hpp.
+// Only for transactions in which the tracker is enabled.
+namespace pgtorii::core {
+
+/// Tells the tracker of a text that is about to be run.
+void track_statements(send_parts session, const routing::query_facts& text);
+
+/// Sends a mark if one must precede this extended message. Then returns true, and has first sent
+/// `before`, the unsent messages in front of the item. The caller must uncork and flush the link.
+bool mark_before_item(send_parts session, server_link& link, const unit_item& item,
+                      std::span<const std::byte> before);
+
+/// If a Query needs a mark, sends both and returns true. The text goes by the extended protocol,
+/// because a Query commits before its result is sent, and has no place for a mark.
+bool send_marked_query(send_parts session, server_link& link, std::span<const std::byte> query);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,41 @@
+#pragma once
+
+#include "routing/statement_facts.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Tracks whether a transaction has only read, so that BEGIN, its settings and its savepoints are
+/// enough to continue it on another connection. No I/O.
+class read_history {
+public:
+    /// A request arrives outside a transaction.
+    void begin_transaction()
+    {
+        has_only_read_ = true;
+        lost_node = -1;
+        savepoints_.clear();
+    }
+
+    /// Something is sent that is not proven to only read.
+    void note_effect() { has_only_read_ = false; }
+    /// A server has completed a statement with session effects.
+    void completed(const routing::statement_facts& facts);
+    /// The same for a SET or set_config().
+    void note_setting(std::string_view name);
+
+    bool has_only_read() const { return has_only_read_; }
+    /// Returns the statements that define the open savepoints, to be run after the settings.
+    std::string savepoint_statements() const;
+
+    /// The node that the transaction has last lost without failing, or -1.
+    int lost_node = -1;
+
+private:
+    bool has_only_read_ = true;
+    std::vector<std::string> savepoints_;
+};
+
+}  // namespace pgtorii::core

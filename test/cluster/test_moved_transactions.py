@@ -1,0 +1,92 @@
+"""A READ COMMITTED transaction that has only read goes on at another server. Any other gets 40001."""
+
+import signal
+
+from scenario import PORT, Operated, kill, scenario
+from wire import SYNC, Wire, ask, bind, execute, parse, query
+
+READ = "SELECT count(*) FROM t"
+
+
+def after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
+    client = gate.wire(**start_up)
+    for request in requests:
+        answer = client.ask(query(request) if isinstance(request, str) else request)
+        assert not answer.error, answer
+    return client
+
+
+def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
+    for how, settings in ((signal.SIGQUIT, {"load_balance_mode": "off"}), (signal.SIGINT, {"pool_mode": "transaction"})):
+        with scenario(1, **settings) as (servers, gate):
+            servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO plain;
+                ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON t USING (i = current_setting('app.i')::int)""")
+            tenant = after(gate, "BEGIN", "SET LOCAL ROLE plain", ask("SELECT set_config('app.i', $1, true)", "2"),
+                           parse("SELECT i FROM t", "own") + SYNC, READ)
+            writer = after(gate, *["BEGIN", "COMMIT"] * 3, "BEGIN", READ)
+            nested = after(gate, "BEGIN READ ONLY", "SAVEPOINT a", READ, 'SAVEPOINT "B"', "SAVEPOINT c", "RELEASE c")
+            ends = {end: after(gate, "BEGIN", "SET work_mem = '7MB'", READ) for end in ("COMMIT", "ROLLBACK")}
+            servers[0].stop(how)
+
+            assert tenant.ask(bind(statement="own") + execute() + SYNC).rows == [("2",)]
+            assert tenant.query("COMMIT").tags == ["COMMIT"] and tenant.query(READ).one == "2"
+            assert writer.query("INSERT INTO t VALUES (3)").status == "T" and servers[1].one(READ) == 2
+            assert writer.query("COMMIT").tags == ["COMMIT"] and servers[1].one(READ) == 3
+            assert nested.query("DELETE FROM t").error["C"] == "25006"
+            assert nested.query("ROLLBACK TO c").error["C"] == "3B001"
+            assert nested.query('ROLLBACK TO "B"').status == "T"
+            for end, client in ends.items():
+                assert client.ask(ask(end)).tags == [end]
+                assert (client.query("SHOW work_mem").one == "7MB") == (end == "COMMIT")
+
+
+def test_a_read_under_way_is_run_again():
+    for lost, weights in ((0, (1, 0)), (1, (0, 1))):
+        with scenario(1, weights=weights, health_check_max_retries=2) as (servers, gate):
+            requests = {query(f"{PORT}, count(*) FROM t"): "TDCZ", ask(f"{PORT}, count(*) FROM t"): "12TDCZ"}
+            if lost == 0:
+                requests |= {query("COMMIT"): "CZ", ask("SET LOCAL work_mem = '7MB'"): "12nCZ"}
+            clients = [after(gate, "BEGIN", f"{PORT}, count(*) FROM t") for _ in requests]
+            servers[lost].freeze()
+            for client, request in zip(clients, requests, strict=True):
+                client.send(request)
+            gate.primary()  # a round trip, during which the requests are forwarded
+            servers[lost].stop(signal.SIGKILL)
+            for client, kinds in zip(clients, requests.values(), strict=True):
+                answer = client.answer()
+                assert answer.kinds == kinds and answer.status == ("I" if kinds == "CZ" else "T"), answer
+                assert answer.rows == [(str(servers[1 - lost].port), "0")] * kinds.count("D")
+                assert client.query("COMMIT").tags == ["COMMIT"]
+
+
+def test_other_transactions_fail():
+    with scenario(1, weights=(1, 0), num_init_children=30) as (servers, gate):
+        servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); CREATE VIEW locking AS SELECT * FROM t FOR SHARE;
+            CREATE FUNCTION locks() RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(2)';
+            CREATE FUNCTION writes() RETURNS void LANGUAGE sql AS 'INSERT INTO t VALUES (3)';
+            ALTER ROLE plain SET default_transaction_isolation = 'repeatable read'""")
+        clients = {each: after(gate, "BEGIN", each, "SELECT 1") for each in (
+            "INSERT INTO t VALUES (3)", "SELECT * FROM t FOR SHARE", "SELECT * FROM locking", "SELECT locks()",
+            "SELECT writes()", "LOCK t IN ACCESS SHARE MODE", "SELECT pg_advisory_xact_lock(1)", "NOTIFY c",
+            "SELECT pg_notify('c', '')", "SELECT txid_current()", "SELECT pg_export_snapshot()",
+            "DECLARE c CURSOR FOR SELECT 1", "SET CONSTRAINTS ALL DEFERRED", "EXPLAIN ANALYZE INSERT INTO t VALUES (3)",
+            "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "SAVEPOINT s; SET LOCAL work_mem = '7MB'",
+            parse("SELECT * FROM t") + bind(portal="p") + execute("p", 1) + SYNC)}
+        clients["the role's level"] = after(gate, "BEGIN", "SELECT 1", user="plain")
+        suspended = after(gate, "BEGIN", parse("SELECT * FROM t") + bind() + execute(rows=1) + SYNC)
+        kill(servers[0])
+        gate.until_primary(1)
+        assert suspended.ask(execute() + SYNC).error["C"] == "40001"
+        for what, client in clients.items():
+            answer = client.query("COMMIT")
+            assert answer.error and answer.error["C"] == "40001" and answer.status == "I", (what, answer)
+
+
+def test_the_default_isolation_level_of_the_lost_server_counts():
+    with scenario(1, weights=(1, 0)) as (servers, gate):
+        servers[0].set("default_transaction_isolation", "repeatable read")
+        gate.until_probed(servers[0])
+        strict, explicit = after(gate, "BEGIN", READ), after(gate, "BEGIN ISOLATION LEVEL READ COMMITTED", READ)
+        kill(servers[0])
+        assert strict.query(READ).error["C"] == "40001"
+        assert explicit.query(READ).one == "0"

@@ -1,0 +1,261 @@
+"""With resolve_commits, a client whose commit was interrupted hears what has become of it."""
+
+import contextlib
+import re
+import signal
+import threading
+
+import harness
+from gate import Gate
+from relay import Relay
+from scenario import Operated, cut, kill, prepared
+from web import Web
+from wire import FLUSH, SYNC, Answer, Wire, ask, bind, cancel_request, describe_statement, execute, parse, query
+
+INSERT = "INSERT INTO t VALUES (1) RETURNING i"
+MARK = "pg_logical_emit_message(true"
+# The replies to a COMMIT or a Sync, and the row of a mark.
+ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0)*Z\0\0\0\x05I\Z")
+MARK_ROW = re.compile(rb"D.{4}\0\x02.{4}\d+.{4}[0-9A-F]+/[0-9A-F]+C", re.DOTALL)
+
+
+def run(*statements: str) -> bytes:
+    return b"".join(parse(each) + bind() + execute() for each in statements)
+
+
+# Each form inserts one row. Its last request commits.
+UNMARKED_FORMS = [
+    [query(INSERT)],
+    [ask(INSERT)],
+    [parse(INSERT, "named") + SYNC, bind(statement="named") + execute() + FLUSH + SYNC],
+    [query(f"PREPARE p AS {INSERT}"), query("EXECUTE p")],
+    [query(f"WITH made AS ({INSERT}) SELECT repeat('x', 100000) FROM made")],
+    [run("BEGIN", INSERT, "COMMIT") + SYNC],
+    [query(f"BEGIN; {INSERT}"), query("COMMIT")],
+    [query("BEGIN"), query("DELETE FROM t WHERE false"), query(f"SELECT 1; {INSERT}"), ask("END")],
+]
+FORMS = [
+    *UNMARKED_FORMS,
+    [query("BEGIN"), query(INSERT), query("COMMIT")],
+    [ask("BEGIN"), ask(INSERT), parse("COMMIT", "c") + describe_statement("c") + bind(statement="c") + execute() + SYNC],
+    [query("BEGIN"), query("SAVEPOINT s"), query(INSERT), query("ROLLBACK TO s"), query(INSERT), ask("COMMIT")],
+]
+
+
+class Line(Relay):
+    """Loses what matches `pattern`."""
+
+    pattern = None
+
+    def __init__(self, target: int):
+        super().__init__(target=target)
+        self.lost = threading.Semaphore(0)
+
+    def altered(self, data: bytes) -> bytes:
+        found = self.pattern and self.pattern.search(data)
+        if not found:
+            return data
+        self.pattern = None
+        self.lost.release()
+        return data[:found.start()]
+
+    def interrupt(self, client: Wire, form: list[bytes], pattern: re.Pattern = ACKNOWLEDGMENT) -> Wire:
+        for request in form[:-1]:
+            assert not client.ask(request).error
+        self.pattern = pattern
+        client.send(form[-1])
+        assert self.lost.acquire(timeout=harness.WAIT_LIMIT), form
+        return client
+
+
+@contextlib.contextmanager
+def lossy(standbys: int = 1, synchronous: str = "", **settings):
+    """Yields the cluster, pgtorii, and its line to the primary."""
+    settings = {"resolve_commits": "on", "num_init_children": 30, **settings}
+    with (prepared(harness.Cluster(standbys), synchronous) as cluster, Line(cluster.primary.port) as line,
+          Operated(cluster, backend_port0=line.port, weights=(1, *[0] * standbys), **settings) as gate):
+        yield cluster, gate, line
+
+
+def seen(answer: Answer) -> list:
+    return [(each.kind, {key: each.fields().get(key) for key in "CMP"} if each.kind in "EN" else each.body)
+            for each in answer.messages]
+
+
+def direct(server: harness.Server) -> Wire:
+    return Wire(server.port).log_in(user="postgres", database="postgres")
+
+
+def expect_error(client: Wire, sqlstate: str, words: str = "") -> None:
+    answer = client.answer()
+    assert answer.error and answer.error["C"] == sqlstate and words in answer.error["D"], answer
+    assert answer.status == "I" and "COMMIT" not in answer.tags, answer
+
+
+def count(server: harness.Server) -> int:
+    return server.one("SELECT count(*) FROM t")
+
+
+def use_transaction_ids(server: harness.Server) -> None:
+    with server.session() as stranger:
+        for _ in range(100):
+            stranger.run("SELECT txid_current()")
+
+
+def test_a_replicated_commit_gets_the_answer_that_was_lost():
+    for mode in ("session", "transaction"):
+        with lossy(pool_mode=mode) as (cluster, gate, line):
+            expected = []
+            for form in FORMS:
+                with direct(cluster.primary) as oracle:
+                    expected.append([seen(oracle.ask(request)) for request in form][-1])
+            clients = [line.interrupt(gate.wire(), form) for form in FORMS]
+            assert not any(client.has_unread() for client in clients[:4])
+            setter = line.interrupt(gate.wire(), [query("BEGIN"), query("SET work_mem = '7MB'"), ask(INSERT), ask("END")])
+            cluster.wait_for_replay()
+            kill(cluster.primary)
+            for client, answer in zip(clients, expected, strict=True):
+                assert seen(client.answer()) == answer
+                assert client.query("SELECT count(*) FROM t").one == str(2 * len(FORMS) + 1)
+            assert setter.answer().tags == ["COMMIT"] and setter.query("SHOW work_mem").one == "7MB"
+            assert f'commits_total{{outcome="committed"}} {len(FORMS) + 1}\n' in Web(gate).get("/metrics").text
+
+
+def test_a_lost_commit_gets_40001_although_its_id_was_assigned_again():
+    with lossy() as (cluster, gate, line):
+        old, new = cluster.servers
+        chained = gate.wire()
+        for sql in ("BEGIN", INSERT, "COMMIT AND CHAIN"):
+            chained.query(sql)
+        cluster.wait_for_replay()
+        cut(new)
+        clients = [line.interrupt(gate.wire(), form) for form in FORMS]
+        clients.append(line.interrupt(chained, [query(INSERT), query("COMMIT")]))
+        assert count(old) == len(FORMS) + 2
+        with harness.stalled(gate.process.pid):
+            kill(old)
+            new.promote()
+            use_transaction_ids(new)
+        gate.until_down(0)
+        gate.ask("J", 1)
+        for client in clients:
+            expect_error(client, "40001")
+            assert client.query("SELECT count(*) FROM t").one == "1"
+
+
+def test_no_commit_is_sent_before_its_mark_has_arrived():
+    with lossy(auto_promote="off") as (cluster, gate, line):
+        clients = [line.interrupt(gate.wire(), form, MARK_ROW) for form in UNMARKED_FORMS]
+        clients.append(line.interrupt(gate.wire(), [query("DELETE FROM t"), query("DELETE FROM t")]))
+        assert count(cluster.primary) == 0
+        kill(cluster.primary)
+        for client in clients:
+            expect_error(client, "40001")
+
+
+def test_a_restart_without_a_failover():
+    with lossy(0, auto_promote="off") as (cluster, gate, line):
+        for number, how in enumerate((signal.SIGQUIT, signal.SIGINT), 1):
+            client = line.interrupt(gate.wire(), [query(INSERT)])
+            cluster.primary.stop(how)
+            gate.until_down(0)
+            cluster.primary.start()
+            assert client.answer().tags == ["INSERT 0 1"] and count(cluster.primary) == number
+
+
+def test_after_two_changes_the_outcome_is_unknown():
+    for how in (signal.SIGQUIT, signal.SIGINT):
+        with lossy() as (cluster, gate, line):
+            old, new = cluster.servers
+            cut(new)
+            client = line.interrupt(gate.wire(), [query(INSERT)])
+            with harness.stalled(gate.process.pid):
+                kill(old)
+                new.promote()
+                use_transaction_ids(new)
+                new.run("CREATE TABLE more AS SELECT generate_series(1, 10000)")
+                new.stop(how)
+                new.start()
+            gate.until_down(0)
+            gate.ask("J", 1)
+            expect_error(client, "08007", "more than once")
+
+
+def test_success_waits_for_a_synchronous_standby():
+    with lossy(synchronous="*", failover_hold_timeout=60) as (cluster, gate, line):
+        old, new = cluster.servers
+        patient, impatient = (line.interrupt(gate.wire(), [query(INSERT)]) for _ in range(2))
+        kill(old)
+        gate.until(lambda: new.count_backends("wait_event = 'SyncRep'") == 2, "both wait for a standby")
+        assert not patient.has_unread()
+        Wire(gate.port).send(cancel_request(impatient.pid, impatient.secret))
+        expect_error(impatient, "08007", "no synchronous standby")
+        old.rejoin(new)
+        assert patient.answer().tags == ["INSERT 0 1"]
+
+
+def test_without_a_primary_the_outcome_is_unknown():
+    with lossy(auto_promote="off", failover_hold_timeout=1) as (cluster, gate, line):
+        client = line.interrupt(gate.wire(), [query(INSERT)])
+        kill(cluster.primary)
+        expect_error(client, "08007", "No primary")
+
+
+def test_what_the_transaction_id_does_not_prove_stays_unknown():
+    with lossy() as (cluster, gate, line):
+        cluster.run(f"""CREATE UNLOGGED TABLE u (i int); CREATE EXTENSION postgres_fdw;
+            CREATE SERVER s FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '{cluster.primary.port}');
+            CREATE USER MAPPING FOR postgres SERVER s; CREATE FOREIGN TABLE f (i int) SERVER s OPTIONS (table_name 't');
+            CREATE PROCEDURE p() LANGUAGE plpgsql AS 'BEGIN INSERT INTO t VALUES (1); COMMIT; END'""")
+        cases = [(line.interrupt(gate.wire(), form, pattern), words) for form, pattern, words in (
+            ([query("INSERT INTO u VALUES (1)")], ACKNOWLEDGMENT, "unlogged"),
+            ([query("INSERT INTO f VALUES (1)")], ACKNOWLEDGMENT, "foreign"),
+            ([query("BEGIN"), query("NOTIFY c"), query("COMMIT")], ACKNOWLEDGMENT, "notifications"),
+            ([ask("CALL p()")], re.compile(b"CALL\0Z"), "kind of request"),
+            ([query(f"{INSERT}; {INSERT}")], re.compile(b"INSERT 0 1\0Z"), "kind of request"),
+            ([query("BEGIN"), ask(INSERT), run("END", INSERT) + SYNC], re.compile(b"COMMIT\0"), "kind of request"))]
+        plain = line.interrupt(gate.wire(), [query(INSERT)])
+        pinned = line.interrupt(gate.wire(), [query("SELECT pg_advisory_lock(1)"), query(INSERT)])
+        cluster.wait_for_replay()
+        kill(cluster.primary)
+        for client, words in cases:
+            expect_error(client, "08007", words)
+        assert plain.answer().tags == pinned.answer().tags == ["INSERT 0 1"]
+        assert pinned.answer().error["C"] == "57P01"
+
+
+def test_marks_are_invisible_to_clients_and_spare_reads():
+    requests = [form(sql) for form in (query, ask) for sql in (
+        "INSERT INTO d VALUES (1), (1) RETURNING i", "INSERT INTO d VALUES (2)", "DELETE FROM d",
+        "INSERT INTO t VALUES ($1)", "INSERT INTO t VALUES (1 / 0)", "INSERT INTO t VALUES (nothing)",
+        f"INSERT INTO t AS {'a' * 70} VALUES (1);;", "INSERT INTO t SELECT generate_series(1, 5000) RETURNING i",
+        "BEGIN", "INSERT INTO d VALUES (1), (1)", "COMMIT", "BEGIN", INSERT, "SELECT 1 / 0", INSERT, "COMMIT",
+        "SELECT count(*) FROM pg_prepared_statements", "VACUUM t")]
+    requests += [query(INSERT), bind() + execute() + SYNC, query("BEGIN"), query(INSERT), execute() + SYNC, query("END")]
+    with prepared(harness.Cluster(0)) as cluster, Gate(cluster, weights=(1,), resolve_commits="on") as gate:
+        cluster.run("""CREATE TABLE d (i int UNIQUE INITIALLY DEFERRED);
+            CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE NOTICE ''late''; RETURN NULL; END';
+            CREATE CONSTRAINT TRIGGER late AFTER INSERT ON d INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION tell()""")
+        with direct(cluster.primary) as oracle, gate.wire() as client:
+            expected = [seen(oracle.ask(request)) for request in requests]
+            for request, answer in zip(requests, expected, strict=True):
+                assert seen(client.ask(request)) == answer, request
+            for statements, marks in ((["SELECT * FROM d", "BEGIN", "SELECT * FROM d", "COMMIT"], 0),
+                                      (["BEGIN", INSERT, INSERT, "COMMIT"], 1)):
+                start = cluster.primary.log.mark()
+                for sql in statements:
+                    client.query(sql)
+                assert cluster.primary.log.since(start).count(MARK) == marks
+
+
+def test_writes_go_on_without_the_privilege_for_marks():
+    with prepared(harness.Cluster(0)) as cluster, Gate(cluster, weights=(1,), resolve_commits="on") as gate:
+        cluster.run("GRANT ALL ON t TO plain")
+        with gate.session(user="plain") as client:
+            client.run(INSERT)
+            function = cluster.primary.one("SELECT 3577::regprocedure::text")
+            cluster.run(f"REVOKE EXECUTE ON FUNCTION {function} FROM PUBLIC")
+            client.fails("40001", INSERT)
+            client.run(INSERT)
+        gate.log.wait_for("cannot resolve commits in database")
+        assert count(cluster.primary) == 2
