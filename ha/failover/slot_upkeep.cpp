@@ -60,10 +60,9 @@ bool failover_machine::is_obsolete(const created_slot& slot) const
     const auto* const standby = seen_.find(slot.standby);
     if (!standby || standby == primary()) return true;
     const auto& node = record_.node(slot.standby);
-    if (node.must_move) return slot.node != record_.primary && !standby->answers;
     const auto* const sender = sender_of(record_, seen_, *standby);
     return sender && sender->id() != slot.node && standby->progress.is_steady &&
-           !node.must_follow && is_current_standby(record_, *standby);
+           !node.must_follow && !node.must_move && is_current_standby(record_, *standby);
 }
 
 void failover_machine::drop_slots()

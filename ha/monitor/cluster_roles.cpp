@@ -39,6 +39,8 @@ bool cluster_state::is_astray(const record& node) const
 {
     const int id = node.config.id;
     if (id == primary_) return false;
+    // The promotion takes it out of service until it streams, which would end its transactions.
+    if (id == decided_.primary && decided_.plan.restarts) return true;
     if (manager_ && std::ranges::count(manager_->no_load_balance, id) > 0) return true;
     if (node.look.number == 0) return true;  // not even its address is known
     if (!compares_histories()) return false;

@@ -93,6 +93,10 @@ def test_a_blocked_failover_is_shown_while_it_lasts():
             browser() as page:
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
+        pause = page.find_element(By.ID, "paused")
+        for verb in ("pause", "resume"):
+            assert web.Web(gate).post(f"/api/failover/{verb}").status == 200
+            harness.wait_until(lambda v=verb: ("is paused" in pause.text) == (v == "pause"), f"it shows the {verb}")
         cluster.primary.stop()
         banner = page.find_element(By.ID, "blocked")
         harness.wait_until(lambda: "fence_command has failed" in banner.text and "pcp_promote_node -n 1" in banner.text,

@@ -111,6 +111,12 @@ TEST_CASE_METHOD(restarting_world, "Demotion: follow_primary_command spares the 
     CHECK(std::tuple(db[0].start_count, db[2].start_count) == std::tuple(1, 1));
 }
 
+TEST_CASE_METHOD(restarting_world, "Demotion: no read begins where the promotion would end it")
+{
+    run_until(plan_step::promoting);
+    CHECK(view().nodes[0].is_astray);
+}
+
 TEST_CASE("Demotion: the connection string")
 {
     node_config next;
