@@ -179,6 +179,12 @@ constexpr parameter pgtorii_rows[] = {
         .range(0, 86400)
         .at_reload()
         .ours(),
+    slot<&settings::backends, &backend::backend_failover_priority>(
+        "backend_failover_priority", "1",
+        "Among standbys with the same WAL, a failover promotes the one with the highest priority; "
+        "0 means that this node is never promoted automatically.")
+        .range(0, 1000000)
+        .ours(),
     row<&settings::restart_command>(
         "restart_command", "",
         "Shell command that restarts node %d; takes the failover placeholders. If it is set, a "

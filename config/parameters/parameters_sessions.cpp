@@ -100,12 +100,6 @@ constexpr parameter backends_rows[] = {
         "pg_stat_replication."),
     slot<&settings::backends, &backend::backend_flag>("backend_flag", "ALLOW_TO_FAILOVER",
                                                       "Node flags joined with |, case-sensitive."),
-    slot<&settings::backends, &backend::backend_failover_priority>(
-        "backend_failover_priority", "1",
-        "Among standbys with the same WAL, a failover promotes the one with the highest priority; "
-        "0 means that this node is never promoted automatically.")
-        .range(0, 1000000)
-        .ours(),
 };
 
 constexpr parameter pools_rows[] = {

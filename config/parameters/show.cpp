@@ -24,6 +24,7 @@ constexpr std::pair<std::string_view, group> groups[] = {
 /// The health check parameters are those with and without an index under one name.
 group group_of(const parameter& row)
 {
+    if (row.is_ours) return group::none;  // the groups have Pgpool-II's rows
     if (row.slots == slots::none)
         return find_indexed(row.name) != nullptr ? group::health_check : group::none;
     if (find_plain(row.name) != nullptr) return group::health_check;
@@ -113,8 +114,11 @@ std::vector<show_row> show_all(const settings& values)
     }
     const auto first_plain = static_cast<std::ptrdiff_t>(rows.size());
     for_each_parameter([&](const section&, const parameter& row) {
-        if (group_of(row) == group::none && row.alias_of.empty())
+        if (group_of(row) != group::none || !row.alias_of.empty()) return;
+        if (row.slots == slots::none)
             rows.push_back(make_row(values, row, 0));
+        else
+            std::ranges::move(show_slots(values, row), std::back_inserter(rows));
     });
     std::sort(rows.begin() + first_plain, rows.end(), [](const auto& a, const auto& b) {
         return a.item.size() != b.item.size() ? a.item.size() > b.item.size() : a.item < b.item;

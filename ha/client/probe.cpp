@@ -1,6 +1,7 @@
 #include "ha/client/probe.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "ha/client/conninfo.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
 #include "protocol/server_messages.hpp"
@@ -89,9 +90,13 @@ std::chrono::microseconds lag_from(const reply_column& seconds)
 }
 
 /// The name under which a WAL receiver appears at its sender. pg_stat_wal_receiver.conninfo lists
-/// the options without quotes.
+/// the options without quotes; but after a timeline switch, it may be primary_conninfo as written.
 std::string standby_name_in(std::string_view conninfo)
 {
+    if (auto options = read_conninfo(conninfo)) {
+        const auto& name = (*options)["application_name"];
+        return name.empty() ? (*options)["fallback_application_name"] : name;
+    }
     for (const std::string_view key : {" application_name=", " fallback_application_name="}) {
         const auto at = conninfo.find(key);
         if (at == std::string_view::npos) continue;

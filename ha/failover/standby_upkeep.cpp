@@ -133,7 +133,10 @@ void failover_machine::end_order(const running_order& ended)
     if (order.what != follow && order.what != restore && order.what != unfence &&
         order.what != undo_demotion)
         return;
-    if (order.what == follow && order.other != record_.primary) return;  // its plan was called off
+    if (order.what == follow && order.other != record_.primary) {  // its plan was called off
+        timers(order.node).retry_at = when_.now;  // a probe must show what it has received there
+        return;
+    }
     auto& times = timers(order.node);
     times.failure_count = result.is_done ? 0 : times.failure_count + 1;
     times.retry_at =

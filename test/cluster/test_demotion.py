@@ -60,8 +60,8 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         assert [(each["kind"], each["outcome"]) for each in gate.events()] == [("switchover", "done")] * 2
 
 
-def test_slots_are_created_and_only_those_are_dropped():
-    with restartable() as (servers, gate, _):
+def test_slots_are_created_only_those_are_dropped_and_failover_still_works():
+    with restartable(synchronous="ANY 1 (*)") as (servers, gate, _):
         for standby in servers[1:]:
             give_slot(standby, servers[0])
         assert gate.ask("J", 1) == DONE
@@ -73,6 +73,8 @@ def test_slots_are_created_and_only_those_are_dropped():
         until_healed(gate, 2, 0, 1)
         gate.until(lambda: not slots(servers[1]), "the slots on node 1 are dropped")
         assert slots(servers[2]) == {"pgtorii_node0", "standby1"} and slots(servers[0]) == {"standby1", "standby2"}
+        kill(servers[2])  # pgtorii must know the synchronous standbys by their names
+        gate.until(lambda: gate.primary() in (0, 1), "a former primary is promoted")
 
 
 def test_the_replication_login_is_tried_first():
