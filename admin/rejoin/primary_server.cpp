@@ -73,8 +73,10 @@ command with_connection(std::vector<std::string> words, ha::conninfo_options con
     if (auto password = conninfo.extract("password"))
         made.environment["PGPASSWORD"] = std::move(password.mapped());
     conninfo.erase("sslpassword");  // libpq has no variable for it
-    // Under the standby's name, pg_basebackup would count as a synchronous standby.
-    conninfo["application_name"] = "pgtorii rejoin";
+    // Under any other name, pgtorii could take a replication connection for a synchronous standby.
+    const bool replicates =
+        conninfo.contains("replication") || made.words.front().ends_with("/pg_basebackup");
+    conninfo["application_name"] = replicates ? "pg_basebackup" : "pgtorii rejoin";
     conninfo.insert({{"connect_timeout", "5"},
                      {"keepalives_idle", "10"},
                      {"keepalives_interval", "5"},

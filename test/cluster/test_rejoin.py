@@ -258,7 +258,7 @@ def test_debian_layout_with_a_tablespace_and_a_linked_pg_wal():
         (old.directory / f"pg_tblspc/{oid}").symlink_to(location)
         recording = cluster.wrapping("pg_basebackup", 'echo "arguments: $*" | tr = : >&2; exec $real "$@"')
         text = cluster.heals(old, "pg_basebackup", "--allow-basebackup", recording).text
-        assert "(100%)" in text and "user:postgres" in text
+        assert "(100%)" in text and "application_name:pg_basebackup " in text
         assert links == {path: path.readlink() for path in old.files() if path.is_symlink()}
         assert [path.name for path in old.directory.glob("*.conf")] == ["postgresql.auto.conf"]
         assert not list(cluster.directory.rglob("pgtorii_rejoin*"))
