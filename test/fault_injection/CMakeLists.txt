@@ -9,10 +9,17 @@ foreach(seed 3 4 21 133)
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endforeach()
 
+# One round of each kind.
+add_test(NAME ${PGTORII_VARIANT}_cluster_faults_heal COMMAND ${faults} ${options} --heal 4 --seed 5)
+set_tests_properties(${PGTORII_VARIANT}_cluster_faults_heal PROPERTIES LABELS cluster TIMEOUT 900
+  ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
+
 if(NOT PGTORII_SANITIZE)
   add_test(NAME ${PGTORII_VARIANT}_unit_faults_checker COMMAND ${faults} --self-test)
   set_tests_properties(${PGTORII_VARIANT}_unit_faults_checker PROPERTIES LABELS unit TIMEOUT 60)
   add_test(NAME ${PGTORII_VARIANT}_long_faults COMMAND ${faults} ${options} --count 200 --jobs 4)
-  set_tests_properties(${PGTORII_VARIANT}_long_faults PROPERTIES LABELS long TIMEOUT 7200 PROCESSORS 2
+  add_test(NAME ${PGTORII_VARIANT}_long_faults_heal COMMAND ${faults} ${options} --heal 50 --seed 5 6 --count 1)
+  set_tests_properties(${PGTORII_VARIANT}_long_faults ${PGTORII_VARIANT}_long_faults_heal
+    PROPERTIES LABELS long TIMEOUT 7200 PROCESSORS 2
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endif()

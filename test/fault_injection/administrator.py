@@ -40,6 +40,7 @@ class Administrator:
         self._history = history
         self._note = note
         self._turns = itertools.count()
+        self._may_be_paused = False
 
     def command(self, name: str, server: Server, *, switchover: bool = False, is_hinted: bool = False) -> str:
         """Sends a PCP command to each pgtorii in turn. Returns the error, or an empty string."""
@@ -65,6 +66,15 @@ class Administrator:
             self.counts["refused promotion requests" if error else "overrides" if was_blocked else "switchovers"] += 1
         self._note(f"pcp_{name}_node -n {server.node} at pgtorii {proxy.number}: {error or ' '.join(texts)}")
         return error
+
+    def pause_failover(self, pauses: bool) -> None:
+        self._may_be_paused |= pauses
+        for proxy in self._proxies.running() if self._may_be_paused else ():
+            with contextlib.suppress(OSError, AssertionError), pcp.Pcp(proxy.gate.pcp_port) as connection:
+                if connection.log_in().ask("U" if pauses else "u")[1][:1] == ["CommandComplete"]:
+                    self.counts["pauses"] += pauses
+                    self._may_be_paused = pauses
+                    return
 
     def promote(self, server: Server, is_hinted: bool = False) -> str:
         """Runs pg_ctl promote. Returns the error, or an empty string."""
@@ -115,6 +125,8 @@ class Administrator:
         others = [each for each in self._cluster.servers if each is not primary]
         for server in others:
             if not self._replicates(server, primary, keeps_cascade) and is_stable():
+                if self._cluster.layout.heals and not server.is_destroyed and self._rejoin(server, primary, is_stable):
+                    continue
                 self._note(f"rebuilding node {server.node} from node {node}")
                 self.counts["rebuilt standbys"] += 1
                 with contextlib.suppress(Failed):
@@ -141,6 +153,7 @@ class Administrator:
         waits = 0
         while waits < WAITS_MAX and attempts.total() < ACTIONS_MAX:
             self.start_everything()
+            self.pause_failover(False)
             if self.wait_for_writes(PATIENCE):
                 return True
             if not any(each.value("SELECT 1") for each in self._cluster.backends):
@@ -165,6 +178,23 @@ class Administrator:
             return self._give_up("commits wait without a warning", "the primary lacks synchronous standbys")
         errors = [each.error for each in self._history.writes if each.error]
         return self._give_up("writes do not resume", f"last error: {errors[-1] if errors else 'none'}")
+
+    def _rejoin(self, server: Server, primary: Server, is_stable) -> bool:
+        """Returns whether the server streams from the primary afterwards."""
+        server.kill()
+        outcome = server.run_rejoin([each.gate for each in self._proxies], "--allow-basebackup", "--discard-newer",
+                                    f"--application-name={server.name}")
+        self._note(f"pgtorii rejoin on node {server.node}: status {outcome.status} {' '.join(outcome.actions)}")
+        self.counts.update(f"rejoins by {each}" for each in outcome.actions)
+        if outcome.status == 0:
+            server.boot()
+            if outcome.actions == ["nothing"]:  # It may be a cascading standby.
+                return wait_for(lambda: self._replicates(server, primary, False), 2)
+            if wait_for(lambda: self._replicates(server, primary, False), 30):
+                return True
+        if outcome.status != 2 and is_stable():
+            self._history.incidents.append(Finding("rejoin fails", time.time(), f"node {server.node}: {outcome.text}"))
+        return False
 
     def _give_up(self, kind: str, text: str) -> bool:
         shown = [[each["reason"] or each["role"] for each in view.get("servers", ())] for view in self._proxies.views()]

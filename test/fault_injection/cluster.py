@@ -2,12 +2,16 @@
 
 import contextlib
 import ctypes
+import functools
 import shutil
 import signal
 import threading
 import time
+from types import SimpleNamespace
 
 import harness
+import rejoining
+from restarts import Restarts
 from sample_scripts import RECOVERY_FILE, SampleScripts, give_to_owner
 
 from .connection import NODE, Connection, Failed
@@ -114,7 +118,8 @@ class Server(harness.Server):
 
     def configure(self, upstream: "Server | None") -> None:
         """Replaces the configuration files in a new data directory."""
-        (self.directory / "postgresql.conf").write_text("".join(f"{k} = '{v}'\n" for k, v in SETTINGS.items()))
+        settings = self.cluster.settings
+        (self.directory / "postgresql.conf").write_text("".join(f"{k} = '{v}'\n" for k, v in settings.items()))
         (self.directory / "postgresql.auto.conf").write_text("")
         if upstream:
             self._write_recovery_file(upstream)
@@ -162,6 +167,14 @@ class Server(harness.Server):
                 self.is_destroyed = False
         self.boot()
 
+    def run_rejoin(self, gates: list, *options: str) -> rejoining.Outcome:
+        with self._lock:
+            slot = [f"--slot={self.name}"] if self.cluster.layout.slots else []
+            outcome = rejoining.rejoin(self, gates, *slot, *options)
+            with self.log.path.open("a") as log:
+                log.write(outcome.text)
+            return outcome
+
     def _write_recovery_file(self, upstream: "Server | None") -> None:
         conninfo = ""
         if upstream:
@@ -172,7 +185,10 @@ class Server(harness.Server):
 
 
 class Cluster(harness.Cluster):
-    def __init__(self, layout: Layout, history: History):
+    def __init__(self, layout: Layout, history: History, settings: dict | None = None, segment_megabytes: int = 0):
+        self.settings = SETTINGS | (settings or {})
+        self.restart_command: str | None = None
+        self._segment_megabytes = segment_megabytes
         self.layout = layout
         self.history = history
         self.scripts: SampleScripts | None = None
@@ -183,6 +199,9 @@ class Cluster(harness.Cluster):
 
     def start(self) -> None:
         harness.copy_tree(harness.data_template(self.programs), self.primary.directory)
+        if self._segment_megabytes:
+            harness.call(self.programs / "pg_resetwal", f"--wal-segsize={self._segment_megabytes}",
+                         self.primary.directory, log=self.primary.log.path)
         self.primary.configure(None)
         self.primary.start()
         # Copying data directories is the largest cost of a run, and template0 is a third of the files.
@@ -200,6 +219,14 @@ class Cluster(harness.Cluster):
             harness.wait_until(server.upstream, f"{server.name} streams")
         if "script" in self.layout.promotion:
             self.scripts = SampleScripts(self, slots=False)
+
+    @contextlib.contextmanager
+    def restarting(self, restart):
+        """Provides a restart_command that calls restart(server)."""
+        servers = [SimpleNamespace(stop=lambda: None, start=functools.partial(restart, each)) for each in self.servers]
+        with Restarts(SimpleNamespace(servers=servers)) as restarts:
+            self.restart_command = restarts.command
+            yield
 
     def has_script_for(self, server: Server) -> bool:
         return self.scripts is not None and any(name == "follow_primary" and arguments["d"] == str(server.node)

@@ -156,6 +156,11 @@ class Events:
     def attach(self, _: Event, server: Server) -> None:
         self._administrator.command("attach", server)
 
+    def pause_failover(self, event: Event, _) -> None:
+        self._administrator.pause_failover(True)
+        time.sleep(event.seconds)
+        self._administrator.pause_failover(False)
+
     def repair(self, *_) -> None:
         if self._proxies.primary() is None:
             self._administrator.start_everything()

@@ -110,6 +110,8 @@ class Proxies(list[Proxy]):
                     "sr_check_user": layout.monitor, "health_check_user": layout.monitor}
         if has_parameter("failover_startup_grace"):
             settings["failover_startup_grace"] = STARTUP_GRACE
+        if layout.heals:
+            settings.setdefault("restart_command", cluster.restart_command)
         own = tuple({"work_dir": harness.make_directory()} for _ in range(layout.proxies))
         for each in own if cluster.scripts else ():
             each |= cluster.scripts.settings() | {f"backend_data_directory{layout.backends}": None}

@@ -11,13 +11,15 @@ from typing import NamedTuple
 import harness
 from gate import Gate
 
+from .healing import Healing
 from .trial import TEST_ERROR, Trial
 
 TIME_LIMIT = 600  # seconds for one seed
+ROUND_LIMIT = 30  # and for each of its rounds of --heal
 COUNTS = ("events", "events skipped", "changes of primary", "reported changes", "promotions by hand", "switchovers",
           "overrides", "refused promotion requests", "hints followed", "script calls", "rebuilt standbys",
           "acknowledged writes", "lost writes", "rolled back writes", "unknown writes", "reads", "reads from standbys",
-          "marker rows")
+          "marker rows", "pauses", "rejoins by follow", "rejoins by pg_rewind", "rejoins by pg_basebackup")
 
 
 class Result(NamedTuple):
@@ -26,17 +28,17 @@ class Result(NamedTuple):
     description: str
 
 
-def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, pipe) -> None:
+def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, rounds: int, settings: dict, pipe) -> None:
     harness.install_clean_up()
     signal.signal(signal.SIGALRM, _time_out)
-    signal.alarm(TIME_LIMIT)
+    signal.alarm(TIME_LIMIT + rounds * ROUND_LIMIT)
     harness.template_home, Gate.program = templates, program
     try:
-        trial = Trial(seed)
+        trial = Healing(seed, rounds, settings) if rounds else Trial(seed)
         trial.run()
         if keep and trial.findings:
             trial.keep_logs(keep / str(seed))
-        pipe.send(Result([each.kind for each in trial.findings], trial.counts(), trial.describe()))
+        pipe.send(Result(sorted({each.kind for each in trial.findings}), trial.counts(), trial.describe()))
     finally:
         harness.clean_up()
 
@@ -44,10 +46,12 @@ def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, pipe
 def _time_out(*_) -> None:
     signal.signal(signal.SIGALRM, signal.SIG_DFL)  # in case the cleanup hangs, too
     signal.alarm(2 * harness.WAIT_LIMIT)
-    raise RuntimeError(f"the schedule did not finish within {TIME_LIMIT} s")
+    raise RuntimeError("the schedule did not finish in time")
 
 
-def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: bool) -> bool:
+def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: bool, rounds: int,
+        settings: dict) -> bool:
+    """`rounds` and `settings` are those of healing.Healing. Without rounds, each seed is a random schedule."""
     harness.install_clean_up()
     templates = harness.make_directory()
     context = multiprocessing.get_context("spawn")
@@ -55,7 +59,8 @@ def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: 
     while waiting or running:
         while waiting and len(running) < jobs:
             seed, (reader, writer) = waiting.pop(), context.Pipe(duplex=False)
-            process = context.Process(target=_run_seed, args=(seed, program, templates, keep, writer), daemon=True)
+            process = context.Process(target=_run_seed, daemon=True,
+                                      args=(seed, program, templates, keep, rounds, settings, writer))
             process.start()
             writer.close()
             running[reader] = seed, process, time.monotonic()
@@ -71,12 +76,12 @@ def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: 
                   "; ".join(result.kinds), flush=True)
             if result.kinds or verbose:
                 print(result.description, end="\n\n", flush=True)
-    return _summarize(results)
+    return _summarize(results, shows_zeros=not rounds)
 
 
-def _summarize(results: list[tuple[int, Result]]) -> bool:
+def _summarize(results: list[tuple[int, Result]], shows_zeros: bool) -> bool:
     counts = sum((result.counts for _, result in results), Counter())
-    print("", *(f"{counts[name]:7} {name}" for name in COUNTS), "", sep="\n")
+    print("", *(f"{counts[name]:7} {name}" for name in COUNTS if counts[name] or shows_zeros), "", sep="\n")
     for kind, count in Counter(kind for _, result in results for kind in result.kinds).most_common():
         print(f"{count:7} {kind}: --seed", *(seed for seed, result in results if kind in result.kinds))
     failed = sum(bool(result.kinds) for _, result in results)

@@ -1,7 +1,7 @@
 """Draws a cluster and a schedule of faults from a seed."""
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 DURATION = 13  # seconds; rounds are added until their planned length reaches it
 
@@ -18,6 +18,7 @@ class Layout:
     monitor: str  # the user for checks: "postgres", "monitor" (has pg_monitor) or "unprivileged"
     proxies: int
     settings: dict
+    heals: bool = False  # with restart_command and pgtorii rejoin
 
     def synchronous_standby_names(self, node: int) -> str:
         if self.replication == "asynchronous":
@@ -51,7 +52,12 @@ def draw(seed: int) -> tuple[Layout, list[list[Event]]]:
     """The events of a round overlap. A round begins when those of the previous one have finished."""
     source = random.Random(seed)
     layout = _draw_layout(source)
-    return layout, _Rounds(source, layout).draw()
+    rounds = _Rounds(source, layout).draw()
+    heals = layout.promotion == "auto_promote" and source.random() < 0.6
+    for events in rounds:
+        if len(events) > 1 and source.random() < 0.1:
+            events.append(Event(source.uniform(0, 2), "pause_failover", "", source.uniform(1, 3)))
+    return replace(layout, heals=heals), rounds
 
 
 def _draw_layout(source: random.Random) -> Layout:

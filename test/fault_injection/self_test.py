@@ -6,6 +6,7 @@ from . import checker, messages, schedule
 from .events import Events
 from .history import (ACKNOWLEDGED, ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNKNOWN, Command,
                       History, Report, Row, Snapshot, Write)
+from .writers import Writer
 
 
 class Story:
@@ -119,6 +120,17 @@ class CheckerTest(unittest.TestCase):
     def test_reads_of_markers(self):
         self.finds(Story().mark(2).read(2), "read from another history")
         self.finds(Story().mark(2).report(0, 2).read(2))
+
+
+class WritersTest(unittest.TestCase):
+    def test_each_write_counts_exactly_once(self):
+        inserts, updates, both = (Writer(each, acknowledged=[0, 1], unknown=[2]) for each in range(3))
+        for writer, numbers, counter, *expected in (
+                (inserts, [0, 1], 0), (inserts, [0, 1, 2], 0), (inserts, [0, 2], 0, "lost write"),
+                (inserts, [0, 1, 1], 0, "repeated write"), (updates, [], 2), (updates, [], 3),
+                (updates, [], 1, "lost write"), (updates, [], 4, "repeated write"), (both, [0, 1], 2),
+                (both, [0, 1, 2], 2, "lost write"), (both, [0, 1], 3, "repeated write")):
+            self.assertEqual([kind for kind, _ in writer.check(numbers, counter)], expected)
 
 
 class MessagesTest(unittest.TestCase):

@@ -30,6 +30,16 @@ LOG_MESSAGES = 25  # shown for a failure
 TEST_ERROR = "error in the test"
 
 
+def save_logs(directory: Path, description: str, cluster: Cluster, proxies: Proxies) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "schedule.txt").write_text(description + "\n")
+    for proxy in proxies:
+        shutil.copy(proxy.gate.output, directory / f"pgtorii{proxy.number}.log")
+        shutil.copy(proxy.gate.conf, directory / f"pgpool{proxy.number}.conf")
+    for owner in filter(None, (*cluster.servers, cluster.scripts)):
+        (directory / owner.log.path.name).write_text(owner.log.since())
+
+
 class Trial:
     def __init__(self, seed: int):
         self.seed = seed
@@ -52,7 +62,8 @@ class Trial:
 
     def run(self) -> None:
         try:
-            self._guarded(self._run)
+            with self._cluster.restarting(lambda server: self._events.restart(schedule.Event(0, "restart"), server)):
+                self._guarded(self._run)
         finally:
             self._faults_over.set()
             self._stopping.set()
@@ -96,13 +107,7 @@ class Trial:
         return "\n".join(lines)
 
     def keep_logs(self, directory: Path) -> None:
-        directory.mkdir(parents=True, exist_ok=True)
-        (directory / "schedule.txt").write_text(self.describe() + "\n")
-        for proxy in self._proxies:
-            shutil.copy(proxy.gate.output, directory / f"pgtorii{proxy.number}.log")
-            shutil.copy(proxy.gate.conf, directory / f"pgpool{proxy.number}.conf")
-        for owner in filter(None, (*self._cluster.servers, self._cluster.scripts)):
-            (directory / owner.log.path.name).write_text(owner.log.since())
+        save_logs(directory, self.describe(), self._cluster, self._proxies)
 
     def _run(self) -> None:
         self._cluster.start()
