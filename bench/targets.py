@@ -171,9 +171,9 @@ def _pgtorii(site: Site, workers: int, pool_mode: str = "session", more: str = "
     return [str(site.program), *_options(site, servers.scram_verifier())]
 
 
-def _pgtorii_alone(site: Site, pool_mode: str = "session") -> list[str]:
+def _pgtorii_alone(site: Site, pool_mode: str = "session", more: str = "") -> list[str]:
     """In front of one server, as PgBouncer stands."""
-    return _pgtorii(replace(site, server_ports=site.server_ports[:1]), 1, pool_mode)
+    return _pgtorii(replace(site, server_ports=site.server_ports[:1]), 1, pool_mode, more)
 
 
 CACHED = ("new-texts", "one-text", "many-texts")
@@ -198,6 +198,10 @@ KINDS = (
     Kind("pgtorii-one-server-transaction", "pgtorii, 1 worker, one server, transaction",
          lambda site: _pgtorii_alone(site, "transaction"), TRANSACTION_REFERENCE, is_one_thread=True,
          shares_links=True),
+    Kind("pgtorii-one-server-resolve", "pgtorii, the same with resolve_commits",
+         lambda site: _pgtorii_alone(site, "transaction", "resolve_commits = on\n"),
+         "pgtorii-one-server-transaction", is_one_thread=True, shares_links=True,
+         only=("simple", "orm-read", "update", "update-simple", "update-prepared", "insert")),
     Kind("pgtorii-transaction-2", "pgtorii, 2 workers, transaction",
          lambda site: _pgtorii(site, 2, "transaction"), "pgtorii-transaction",
          shares_links=True,
@@ -210,7 +214,7 @@ KINDS = (
          is_one_thread=True, only=CACHED),
     Kind("pgtorii-default", "pgtorii", lambda site: _pgtorii(site, 0)),
 )
-DEFAULT = "pgbouncer-transaction,pgbouncer-control,pgtorii-one-server-transaction"
+DEFAULT = "pgbouncer-transaction,pgbouncer-control,pgtorii-one-server-transaction,pgtorii-one-server-resolve"
 
 
 class Proxy:
