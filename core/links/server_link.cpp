@@ -37,6 +37,12 @@ void server_link::note_close_sent(const std::string& name)
     has_unsettled_ = true;
 }
 
+void server_link::doubt_mark_statement()
+{
+    const auto found = statements.find(mark_statement_name);
+    if (found != statements.end() && found->second.id == mark_statement) found->second = {};
+}
+
 void server_link::settle_unit(bool has_failed)
 {
     // Statements of ours that went out in front of the unit have a ReadyForQuery of their own: what

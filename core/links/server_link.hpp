@@ -130,6 +130,8 @@ public:
         brought_names_.push_back(name);
         has_unsettled_ = true;
     }
+    /// Unknown code may have dropped or replaced the prepared mark.
+    void doubt_mark_statement();
     /// ReadyForQuery has come.
     void note_unit_end(bool has_failed)
     {

@@ -83,6 +83,10 @@ inline std::string shared_name_of(std::uint64_t content)
 /// The id of a name on a link of which it isn't known what it stands for there.
 inline constexpr std::uint64_t unknown_statement = 0;
 
+/// The mark of resolve_commits stays prepared on a server connection, and belongs to no session.
+inline constexpr const char* mark_statement_name = "pgtorii_mark";
+inline constexpr std::uint64_t mark_statement = ~std::uint64_t{0};
+
 /// The shape of a statement without a result.
 inline constexpr std::uint64_t no_result_shape = 1;
 

@@ -164,6 +164,8 @@ def test_lag_and_the_loss_of_either_connection():
 
             open_deferred(client)
             primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
+            expect(client, WRITE, "seller7")  # it had only read
+            primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             refused = ask(client, WRITE)
             assert (refused.error["C"], refused.status) == ("40001", "E")
 
@@ -318,6 +320,7 @@ def test_a_bind_reports_the_loss_of_its_transaction():
     with scenario(statement_level_load_balance="on") as (servers, gate), gate.wire() as client:
         bound = wire.bind(statement="s") + wire.execute() + wire.SYNC
         run(client, wire.parse("SELECT 1", "s") + wire.SYNC, *[bound] * 40, "BEGIN")  # both standbys have it
+        run(client, "SET CONSTRAINTS ALL DEFERRED")  # so that the transaction cannot move
         servers[0].stop(signal.SIGQUIT)
         harness.wait_until(lambda: gate.primary() in (1, 2), "a standby is promoted")
         assert client.ask(bound).error["C"] == "40001"

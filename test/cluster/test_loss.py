@@ -155,7 +155,7 @@ def test_a_transaction_that_had_failed_before():
 
 def test_a_savepoint_went_with_its_server():
     for fault in ((), ("SELECT 1/0",)):
-        with lost("BEGIN", "SAVEPOINT a", *fault) as own:
+        with lost(*WRITTEN, "SAVEPOINT a", *fault) as own:
             for _ in range(2):
                 assert told(own.query("ROLLBACK TO a")) == ("EZ", "40001", [], "E")
             assert told(own.query("ROLLBACK AND CHAIN")) == ("CZ", None, ["ROLLBACK"], "T")

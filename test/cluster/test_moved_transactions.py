@@ -45,7 +45,8 @@ def test_a_read_under_way_is_run_again():
         with scenario(1, weights=weights, health_check_max_retries=2) as (servers, gate):
             requests = {query(f"{PORT}, count(*) FROM t"): "TDCZ", ask(f"{PORT}, count(*) FROM t"): "12TDCZ"}
             if lost == 0:
-                requests |= {query("COMMIT"): "CZ", ask("SET LOCAL work_mem = '7MB'"): "12nCZ"}
+                requests |= {query("COMMIT"): "CZ", ask("SET LOCAL work_mem = '7MB'"): "12nCZ",
+                             parse("DELETE FROM t", "later") + SYNC: "1Z"}
             clients = [after(gate, "BEGIN", f"{PORT}, count(*) FROM t") for _ in requests]
             servers[lost].freeze()
             for client, request in zip(clients, requests, strict=True):

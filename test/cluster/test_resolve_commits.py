@@ -230,11 +230,13 @@ def test_marks_are_invisible_to_clients_and_spare_reads():
         "INSERT INTO t VALUES ($1)", "INSERT INTO t VALUES (1 / 0)", "INSERT INTO t VALUES (nothing)",
         f"INSERT INTO t AS {'a' * 70} VALUES (1);;", "INSERT INTO t SELECT generate_series(1, 5000) RETURNING i",
         "BEGIN", "INSERT INTO d VALUES (1), (1)", "COMMIT", "BEGIN", INSERT, "SELECT 1 / 0", INSERT, "COMMIT",
-        "SELECT count(*) FROM pg_prepared_statements", "VACUUM t")]
+        "SELECT count(*) FROM pg_prepared_statements", "VACUUM t", INSERT, "DEALLOCATE ALL", INSERT, "SELECT drops()",
+        INSERT, "PREPARE pgtorii_mark AS SELECT 7", INSERT, "EXECUTE pgtorii_mark", "DISCARD ALL", INSERT)]
     requests += [query(INSERT), bind() + execute() + SYNC, query("BEGIN"), query(INSERT), execute() + SYNC, query("END")]
     with prepared(harness.Cluster(0)) as cluster, Gate(cluster, weights=(1,), resolve_commits="on") as gate:
         cluster.run("""CREATE TABLE d (i int UNIQUE INITIALLY DEFERRED);
             CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE NOTICE ''late''; RETURN NULL; END';
+            CREATE FUNCTION drops() RETURNS void LANGUAGE plpgsql AS 'BEGIN DEALLOCATE ALL; END';
             CREATE CONSTRAINT TRIGGER late AFTER INSERT ON d INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION tell()""")
         with direct(cluster.primary) as oracle, gate.wire() as client:
             expected = [seen(oracle.ask(request)) for request in requests]

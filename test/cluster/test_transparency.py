@@ -264,6 +264,11 @@ def test_random_scripts_with_reads_that_leave_a_writing_transaction(cluster):
         compare(cluster, gate, (seed + 200_000 for seed in some(COUNT)))
 
 
+def test_random_scripts_with_resolve_commits(cluster):
+    with Gate(cluster, resolve_commits="on") as gate:
+        compare(cluster, gate, (seed + 900_000 for seed in some(COUNT // 2)))
+
+
 def test_random_scripts_with_reads_on_the_primary(cluster):
     with Gate(cluster, weights=(1, 0)) as gate:
         compare(cluster, gate, (seed + 300_000 for seed in some(COUNT // 2)))

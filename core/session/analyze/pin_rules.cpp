@@ -86,6 +86,7 @@ void put_in_doubt(const lease& lease, doubts& doubts, server_link& link, doubt w
 
 void note_unknown_state(pin_parts session, server_link& link, doubt why)
 {
+    link.doubt_mark_statement();
     if (routing::is_unlikely(why) && !needs_verdicts(session.client(), session.lease())) return;
     (routing::is_unlikely(why) ? link.has_written_rows : link.has_run_code) = true;
     if (is_trusted(session.client(), why)) return;
@@ -281,12 +282,13 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;
-    if (!lease.shares_links() || link.statements.empty() ||
+    if ((!lease.shares_links() && !link.run) || link.statements.empty() ||
         (!facts.names_statements && !facts.runs_hidden_code)) {
         return found;
     }
     const auto is_foreign = [&](const std::string& name, const placed_statement& there) {
         if (name.empty() || there.is_closed) return false;  // SQL can't mean the unnamed one
+        if (!lease.shares_links() && name != mark_statement_name) return false;
         const auto known = record.prepared.find(name);
         if (known && known->id == there.id) return false;
         const auto& made = work.names.made(name);

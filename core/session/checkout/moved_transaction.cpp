@@ -42,19 +42,19 @@ task<bool> begin_on_next_primary(connection_parts session)
 {
     auto& client = session.client();
     const auto until = session.home().loop.now() + client.settings->failover_hold_timeout;
-    while (auto* const link = co_await move_to_next_primary(session)) {
+    while (co_await session.lease().wait_for_primary(until)) {
+        auto* const link = co_await move_to_next_primary(session);
+        if (!link) co_return false;
         if (co_await begin_again(session, *link)) co_return true;
         // The view may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_spoiled || !may_begin_on(session.cluster(), *link);
         drop_link(client, session.lease(), session.work(), *link);
-        if (!is_lost || client.is_over() || session.home().loop.now() >= until) {
-            client.send_refusal(rolled_back_error(session.work().reads.lost_node));
-            lose_transaction(session);
-            break;
-        }
+        if (!is_lost || session.home().loop.now() >= until) break;
         (void)co_await is_gone(client, session.lease(), node);
     }
+    client.send_refusal(rolled_back_error(session.work().reads.lost_node));
+    lose_transaction(session);
     co_return false;
 }
 

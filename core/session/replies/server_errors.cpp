@@ -95,14 +95,15 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
                                           session.client().identity());
 }
 
-/// The privilege for the mark was revoked after the connection had checked it.
+/// The privilege for the mark was revoked, or its statement was dropped, unnoticed.
 void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                          const protocol::error_fields& said)
 {
     link.run.reset();
+    link.doubt_mark_statement();
     auto told = said.to_error();
     told.sqlstate = "40001";
-    told.detail = "pgtorii calls this function because resolve_commits is on.";
+    told.detail = "The error is from a statement that pgtorii added for resolve_commits.";
     told.hint = "Run the transaction again.";
     work.tell_instead(told);
     client.note_error(told.sqlstate);
@@ -163,7 +164,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     }
     if (&link == session.lease().main_link())
         on_refusal_of_primary(session.client(), session.record(), work, link, fields);
-    if (reply.tag == mark_tag && code == "42501")
+    if (reply.tag == mark_tag && (code == "42501" || code == "26000"))
         report_refused_mark(session.client(), work, link, fields);
     // The unnamed portal does not move with its transaction.
     if (code == "34000" && work.reads.lost_node >= 0 && !work.now.is_query())

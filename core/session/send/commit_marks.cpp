@@ -44,7 +44,16 @@ commit_tracker::step next_step(send_parts session, const server_link& link, bool
 void send_mark(session_home& home, unit_at_work& work, server_link& link, commit_tracker::step step)
 {
     const bool withholds = step == commit_tracker::step::mark_and_withhold;
-    run_within(home, link, commit_mark::sql, mark_tag);
+    using enum protocol::expected_kind;
+    const std::string name = mark_statement_name;
+    if (auto& there = link.statements[name]; there.id != mark_statement) {
+        home.replies.close_statement(name).parse(name, commit_mark::sql);
+        for (const auto kind : {close, parse}) link.ledger.expect(kind, mark_tag, true);
+        there = {.id = mark_statement};
+        link.note_brought(name);
+    }
+    home.replies.bind(name, name).execute(name).close_portal(name);
+    for (const auto kind : {bind, execute, close}) link.ledger.expect(kind, mark_tag, true);
     if (withholds) home.replies.flush();
     send_built(home, link);
     if (withholds) link.withhold();

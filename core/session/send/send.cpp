@@ -32,7 +32,7 @@ bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_wor
     });
 }
 
-/// Returns true for a complete request of bounded size with one Query or one Execute.
+/// Returns true for a complete request of bounded size with one Query, or at most one Execute.
 bool is_small_request(const client& client, const unit_at_work& work, const unit& what)
 {
     if (std::cmp_greater(what.bytes, client.settings->repair_bytes_max) || !what.is_whole ||
@@ -40,7 +40,7 @@ bool is_small_request(const client& client, const unit_at_work& work, const unit
         return false;
     return what.type == unit::kind::query || work.way.is_single_statement ||
            (what.type == unit::kind::extended &&
-            std::ranges::count(work.items, 'E', &unit_item::type) == 1);
+            std::ranges::count(work.items, 'E', &unit_item::type) <= 1);
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.

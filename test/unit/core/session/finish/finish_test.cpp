@@ -51,6 +51,7 @@ TEST_CASE_METHOD(stage_fixture,
         }));
     CAPTURE(is_in_transaction, sql);
     if (is_in_transaction) begin_transaction();
+    session.work->reads.note_effect();
     relay(query(sql));
     disconnect(primary);
     CHECK(run(end_request()) == request_outcome::connection_lost);
@@ -74,6 +75,7 @@ TEST_CASE_METHOD(
     "When a standby fails in a transaction, ReadyForQuery waits until the primary has failed too")
 {
     begin_transaction();
+    session.work->reads.note_effect();
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
     say(standby, completed("BEGIN", 'T'));
