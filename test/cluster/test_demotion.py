@@ -73,13 +73,19 @@ def test_slots_are_created_only_those_are_dropped_and_failover_still_works():
         until_healed(gate, 2, 0, 1)
         gate.until(lambda: not slots(servers[1]), "the slots on node 1 are dropped")
         assert slots(servers[2]) == {"pgtorii_node0", "standby1"} and slots(servers[0]) == {"standby1", "standby2"}
+        servers[1].set("primary_slot_name", "")
+        gate.until(lambda: servers[2].one("SELECT NOT bool_and(active) FROM pg_replication_slots"), "a slot is unused")
+        wait_for_sender(servers[1], servers[2].port)
+        gate.restart()
+        gate.until(lambda: slots(servers[2]) == {"pgtorii_node0"}, "the unused slot is dropped")
         kill(servers[2])  # pgtorii must know the synchronous standbys by their names
         gate.until(lambda: gate.primary() in (0, 1), "a former primary is promoted")
 
 
 def test_the_replication_login_is_tried_first():
     with restartable(1) as ((old, new), gate, _):
-        gate.cluster.run("SET password_encryption = 'scram-sha-256'; CREATE ROLE r LOGIN REPLICATION PASSWORD 'hunter2'")
+        gate.cluster.run("SET password_encryption = 'scram-sha-256';"
+                         "CREATE ROLE r LOGIN REPLICATION PASSWORD 'hunter2'")
         new.write_hba("host replication all 127.0.0.1/32 scram-sha-256")
         if (gate.cluster.programs / "psql").exists():
             old.set("primary_conninfo", "user=r password=outdated")
