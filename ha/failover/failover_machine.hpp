@@ -100,7 +100,7 @@ private:
     };
     struct slot_check {
         clock::time_point due{};
-        bool was_obsolete = false;
+        std::pair<bool, bool> state{};  // at the last check: it is obsolete; its standby streams
     };
     /// pcp_promote_node
     struct named_candidate {

@@ -82,12 +82,13 @@ void failover_machine::drop_slots()
         if (!seen_.find(slot.node)->answers || is_busy(slot.node) || is_moving) continue;
         auto& timer = slot_checks_[{slot.node, slot.name}];
         const bool drops = is_obsolete(slot);
-        if (std::exchange(timer.was_obsolete, drops) == drops && !has_passed(timer.due)) continue;
+        const bool streams = !drops && sender_of(record_, seen_, *seen_.find(slot.standby));
+        const std::pair state{drops, streams};
+        if (std::exchange(timer.state, state) == state && !has_passed(timer.due)) continue;
         timer.due = when_.now + (drops ? slot_retry_pause : slot_check_period);
         give({.what = drops ? drop_slot : check_slot,
               .node = slot.node,
-              .other =
-                  drops || sender_of(record_, seen_, *seen_.find(slot.standby)) ? slot.standby : -1,
+              .other = drops || streams ? slot.standby : -1,
               .text = slot.name});
     }
 }
