@@ -206,7 +206,13 @@ def test_a_crashed_primary_is_rewound_and_keeps_its_own_files():
 def test_a_primary_whose_wal_was_replicated_only_follows():
     with Cluster(wal_log_hints="off") as cluster:
         cluster.old.run("SELECT pg_create_physical_replication_slot('left_over', true)")
-        cluster.fail_over(signal.SIGINT)
+        with pcp.Pcp(cluster.gate.pcp_port) as connection:
+            assert connection.log_in().ask("U")[1] == ["CommandComplete"]  # pcp_pause_failover
+            cluster.old.stop()
+            harness.wait_until(lambda: not cluster.shown(cluster.old)[1], "pgtorii has no primary")
+            cluster.leaves_alone(cluster.old, 2, "pgtorii has no primary", "--timeout=600")
+            assert connection.ask("u")[1] == ["CommandComplete"]
+        cluster.fail_over()
         cluster.heals(cluster.old, "follow")
         assert not cluster.old.one("SELECT count(*) FROM pg_replication_slots")
 
