@@ -20,17 +20,16 @@ namespace {
 
 constexpr std::chrono::seconds pcp_limit{3};
 
-/// Sends the request of one of the pcp_* programs, and returns the rows of the answer.
-std::vector<pcp_client::row_reader> ask_as(std::string_view program, const init::address& proxy,
-                                           const std::string& user)
+/// Returns the rows of the answer.
+std::vector<pcp_client::row_reader>
+send_request(pcp_client::request wanted, const init::address& proxy, const std::string& user)
 {
     using namespace pcp_client;
     const auto server = connect_to(proxy.host, proxy.port, pcp_limit);
     std::ostringstream warnings;
     const auto file = password_file_path();
     const auto password = read_password(file, server.host, proxy.port, user, warnings);
-    conversation exchange{user, password ? password->copy() : config::secret{},
-                          make_request(*find_program(program), {})};
+    conversation exchange{user, password ? password->copy() : config::secret{}, std::move(wanted)};
     run_conversation(exchange, server.socket, nullptr);
     send_terminate(server.socket, nullptr);
     if (exchange.failure().empty()) return {exchange.rows().begin(), exchange.rows().end()};
@@ -39,9 +38,17 @@ std::vector<pcp_client::row_reader> ask_as(std::string_view program, const init:
         fmt::format("{}\"{}\" has no password for PCP user \"{}\"", warnings.view(), file, user)};
 }
 
+/// Sends the request of one of the pcp_* programs.
+std::vector<pcp_client::row_reader> ask_as(std::string_view program, const init::address& proxy,
+                                           const std::string& user)
+{
+    return send_request(pcp_client::make_request(*pcp_client::find_program(program), {}), proxy,
+                        user);
+}
+
 proxy_report ask_proxy(const init::address& proxy, const std::string& user)
 {
-    proxy_report report;
+    proxy_report report{.proxy = proxy, .user = user};
     // The history comes first: a failover that ends in between then shows its new primary.
     for (const auto& event : ask_as("pcp_failover_history", proxy, user)) {
         if ((event[1] == "failover" || event[1] == "switchover") && event[7] == "in progress")
@@ -58,8 +65,9 @@ proxy_report ask_proxy(const init::address& proxy, const std::string& user)
         for (const auto& [name, value] : settings) {
             if (!name.starts_with(prefix) || value != node[0]) continue;
             const auto id = name.substr(prefix.size());
-            if (settings["backend_port" + id] == node[1])
-                found.application_name = settings["backend_application_name" + id];
+            if (settings["backend_port" + id] != node[1]) continue;
+            found.id = id;
+            found.application_name = settings["backend_application_name" + id];
         }
         report.backends.push_back(std::move(found));
     }
@@ -96,6 +104,16 @@ const backend* proxy_report::local_backend(const std::string& port) const
         found = &each;
     }
     return found;
+}
+
+bool proxy_report::hand_over_slot(const backend& standby) const
+{
+    try {
+        send_request({.type = 'S', .body = standby.id + '\0', .answer = 's'}, proxy, user);
+        return true;
+    } catch (const pcp_client::refused&) {
+        return false;
+    }
 }
 
 proxy_report ask_proxies(const options& asked)

@@ -10,13 +10,18 @@ namespace pgtorii::admin::rejoin {
 /// The cluster, as one pgtorii reports it by PCP. Unlike its SQL port, PCP answers during a
 /// failover.
 struct proxy_report {
-    std::vector<backend> backends;
+    init::address proxy;
+    std::string user;
+    std::vector<backend> backends{};
     bool is_changing = false;  ///< A failover or switchover is in progress, and not blocked.
 
     /// Returns null if there is none.
     const backend* primary() const;
     /// Returns the only backend with this port and an address of this host, or null.
     const backend* local_backend(const std::string& port) const;
+    /// Asks that pgtorii to drop the standby's new slot once it is obsolete. Returns false on
+    /// failure.
+    bool hand_over_slot(const backend& standby) const;
 };
 
 /// Returns the first report that names a primary, or else the last one. Throws no_primary if no

@@ -189,7 +189,15 @@ private:
         if (chosen.what == action::nothing) return true;
         if (!own && !standby.conninfo.contains("application_name"))
             terminal_ << "WARNING:  the standby has no name of its own; use --application-name\n";
-        return perform(chosen.what, {asked_, server, local, source, primary, standby, terminal_});
+        const bool creates_slot =
+            !asked_.is_dry_run && !standby.slot.empty() && !source.has_slot(standby.slot);
+        if (!perform(chosen.what, {asked_, server, local, source, primary, standby, terminal_}))
+            return false;
+        if (creates_slot && !(own && report.hand_over_slot(*own)))
+            terminal_ << fmt::format("WARNING:  pgtorii has not recorded replication slot \"{}\", "
+                                     "and will not drop it\n",
+                                     standby.slot);
+        return true;
     }
 
     bool perform(action what, const action_context& context)

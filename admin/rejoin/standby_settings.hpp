@@ -15,6 +15,7 @@ struct backend {
     std::string application_name{};
     bool is_up = false;
     bool is_primary = false;
+    std::string id{};
 };
 
 struct standby_settings {

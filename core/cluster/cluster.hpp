@@ -96,6 +96,7 @@ public:
     runtime::awaitable<ha::outcome> promote(int node,
                                             std::chrono::milliseconds until_left) override;
     runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) override;
+    runtime::awaitable<ha::outcome> adopt_slot(int node) override;
     runtime::awaitable<ha::outcome> recover(int node) override;
     void pause(const std::string& database) override;
     void resume(const std::string& database) override;

@@ -128,6 +128,13 @@ awaitable<ha::outcome> cluster::set_failover_paused(bool is_paused)
     return decide({.what = is_paused ? kind::pause : kind::resume});
 }
 
+awaitable<ha::outcome> cluster::adopt_slot(int node)
+{
+    if (node < 0 || static_cast<std::size_t>(node) >= view()->nodes.size())
+        co_return ha::refusal{.message = fmt::format("node id {} is not valid", node)};
+    co_return co_await decide({.what = ha::proposal::kind::adopt_slot, .node = node});
+}
+
 awaitable<ha::outcome> cluster::decide(ha::proposal wanted)
 {
     if (!process_.watchdog) co_return co_await decide_here(wanted);
@@ -140,11 +147,12 @@ awaitable<ha::outcome> cluster::decide_here(ha::proposal wanted)
 {
     using kind = ha::admin_request::kind;
     return failover_->request(
-        {.what = wanted.what == ha::proposal::kind::promote  ? kind::promote
-                 : wanted.what == ha::proposal::kind::detach ? kind::detach
-                 : wanted.what == ha::proposal::kind::pause  ? kind::pause
-                 : wanted.what == ha::proposal::kind::resume ? kind::resume
-                                                             : kind::attach,
+        {.what = wanted.what == ha::proposal::kind::promote      ? kind::promote
+                 : wanted.what == ha::proposal::kind::detach     ? kind::detach
+                 : wanted.what == ha::proposal::kind::pause      ? kind::pause
+                 : wanted.what == ha::proposal::kind::resume     ? kind::resume
+                 : wanted.what == ha::proposal::kind::adopt_slot ? kind::adopt_slot
+                                                                 : kind::attach,
          .node = wanted.node,
          .until_left = wanted.is_forced ? forced_promotion_limit : settings_->recovery_timeout});
 }

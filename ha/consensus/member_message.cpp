@@ -264,7 +264,7 @@ void put(writer& out, const message::proposal_request& what)
 void take(reader& in, message::proposal_request& what)
 {
     what.number = in.number<std::uint64_t>(bad_proposal);
-    what.wanted.what = in.choice(bad_proposal, proposal::kind::resume);
+    what.wanted.what = in.choice(bad_proposal, proposal::kind::adopt_slot);
     what.wanted.node = in.small(bad_proposal, -1, report_count_max - 1);
     what.wanted.is_forced = in.flag(bad_proposal);
 }

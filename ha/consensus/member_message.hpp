@@ -42,7 +42,15 @@ struct server_report {
 
 /// What an administrator, or a member by itself, wants to be decided.
 struct proposal {
-    enum class kind : std::uint8_t { detach, attach, promote, fail_back, pause, resume };
+    enum class kind : std::uint8_t {
+        detach,
+        attach,
+        promote,
+        fail_back,
+        pause,
+        resume,
+        adopt_slot
+    };
 
     kind what = kind::detach;
     int node = -1;

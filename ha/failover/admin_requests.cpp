@@ -26,6 +26,8 @@ bool failover_machine::take_request(const admin_request& asked, clock::time_poin
         result.emplace(set_paused(asked.what == admin_request::kind::pause));
     } else if (!server) {
         result.emplace(not_promotable(fmt::format("node id {} is not valid", asked.node)));
+    } else if (asked.what == admin_request::kind::adopt_slot) {
+        result.emplace(adopt_slot(asked.node));
     } else if (asked.what == admin_request::kind::detach) {
         detach(asked.node);
         result.emplace();

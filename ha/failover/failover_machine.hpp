@@ -236,6 +236,7 @@ private:
 
     // slot_upkeep.cpp
     void note_slots(const running_order& ended);
+    outcome adopt_slot(int standby);
     std::vector<std::string> slots_of(int standby, int node) const;
     bool is_obsolete(const created_slot& slot) const;
     void drop_slots();

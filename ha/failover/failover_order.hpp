@@ -51,11 +51,12 @@ struct order_result {
     std::string conninfo{};      ///< Of `follow`: the previous primary_conninfo.
     std::string created_slot{};  ///< On `other`; also if the order has failed.
     bool is_slot_gone = false;   ///< Of `check_slot` and `drop_slot`.
+    std::string slot_name{};  ///< Of `check_slot` without a name: the standby's primary_slot_name.
 };
 
 /// An administrator's command.
 struct admin_request {
-    enum class kind : std::uint8_t { detach, attach, promote, pause, resume };
+    enum class kind : std::uint8_t { detach, attach, promote, pause, resume, adopt_slot };
     kind what;
     int node = -1;
     std::chrono::milliseconds until_left{};  ///< `promote`: how long open transactions may take.

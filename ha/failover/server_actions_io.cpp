@@ -142,6 +142,13 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
 /// Carries out check_slot and drop_slot.
 awaitable<order_result> review_slot(const order_target& target, const failover_order& order)
 {
+    if (order.text.empty()) {
+        sql_action standby{target, target.other};
+        auto name = co_await standby.ask("SELECT current_setting('primary_slot_name')::name");
+        auto result = standby.result();
+        result.slot_name = std::move(name);
+        co_return result;
+    }
     sql_action server{target, target.node};
     const auto row = "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
                      sql_text(order.text);

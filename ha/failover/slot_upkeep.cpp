@@ -28,6 +28,15 @@ void failover_machine::note_slots(const running_order& ended)
             return each.node == node && each.name == name;
         });
     };
+    if (order.what == failover_order::kind::check_slot && order.text.empty()) {
+        if (!result.is_done) return;
+        std::erase(record_.slots, created_slot{.node = order.node, .standby = order.other});
+        if (result.slot_name.empty()) return;
+        forget(order.node, result.slot_name);
+        record_.slots.push_back(
+            {.node = order.node, .standby = order.other, .name = result.slot_name});
+        return;
+    }
     // A standby that is no longer a backend keeps the slot that it is using.
     const bool is_released =
         order.what == failover_order::kind::drop_slot && result.is_done && !seen_.find(order.other);
@@ -45,11 +54,24 @@ void failover_machine::note_slots(const running_order& ended)
                     order.other, order.node));
 }
 
+/// pgtorii rejoin has created the slot that this standby will use on the primary.
+outcome failover_machine::adopt_slot(int standby)
+{
+    if (!rules().is_managed || !primary() || standby == record_.primary ||
+        record_.slots.size() >= cluster_record::slot_count_max)
+        return refusal{.message =
+                           fmt::format("could not record a replication slot for node {}", standby)};
+    const created_slot unnamed{.node = record_.primary, .standby = standby};
+    if (std::ranges::count(record_.slots, unnamed) == 0) record_.slots.push_back(unnamed);
+    return std::nullopt;
+}
+
 std::vector<std::string> failover_machine::slots_of(int standby, int node) const
 {
     std::vector<std::string> names;
     for (const auto& each : record_.slots) {
-        if (each.standby == standby && each.node == node) names.push_back(each.name);
+        if (each.standby == standby && each.node == node && !each.name.empty())
+            names.push_back(each.name);
     }
     return names;
 }
@@ -73,6 +95,7 @@ void failover_machine::drop_slots()
         return;
     std::erase_if(record_.slots, [this](const created_slot& each) {
         const auto* const server = seen_.find(each.node);
+        if (each.name.empty() && !seen_.find(each.standby)) return true;
         return !server || (server->answers && is_foreign(record_, server->facts));
     });
     for (const auto& slot : record_.slots) {
@@ -81,6 +104,12 @@ void failover_machine::drop_slots()
             std::ranges::count(record_.moved, slot.standby, &moved_standby::node) > 0;
         if (!seen_.find(slot.node)->answers || is_busy(slot.node) || is_moving) continue;
         auto& timer = slot_checks_[{slot.node, slot.name}];
+        if (slot.name.empty()) {
+            if (!seen_.find(slot.standby)->answers || !has_passed(timer.due)) continue;
+            timer.due = when_.now + slot_retry_pause;
+            give({.what = check_slot, .node = slot.node, .other = slot.standby});
+            continue;
+        }
         const bool drops = is_obsolete(slot);
         const bool streams = !drops && sender_of(record_, seen_, *seen_.find(slot.standby));
         const std::pair state{drops, streams};

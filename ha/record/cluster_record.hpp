@@ -115,9 +115,9 @@ struct moved_standby {
 
 /// A physical replication slot that pgtorii has created, and may therefore drop.
 struct created_slot {
-    int node = -1;     ///< The server that has it.
-    int standby = -1;  ///< The server that it was created for.
-    std::string name{};
+    int node = -1;       ///< The server that has it.
+    int standby = -1;    ///< The server that it was created for.
+    std::string name{};  ///< Empty until the standby has reported it, if pgtorii rejoin created it.
     friend bool operator==(const created_slot&, const created_slot&) = default;
 };
 

@@ -201,6 +201,10 @@ def test_a_crashed_primary_is_rewound_and_keeps_its_own_files():
         assert old.one("SHOW wal_keep_size") == "0" and not (old.directory / "foreign.conf").exists()
         assert (old.directory / "server.crt").is_symlink() and (old.directory / "server.crt").read_text() == old.name
         assert {path.lstat().st_uid for path in old.files()} == {old.directory.stat().st_uid}
+        with pcp.Pcp(cluster.gate.pcp_port) as administrator:
+            assert administrator.log_in().ask("J", "0")[0] == "d"
+        harness.wait_until(lambda: not cluster.new.one("SELECT count(*) FROM pg_replication_slots"),
+                           "pgtorii drops the slot of a standby that has become the primary")
 
 
 def test_a_primary_whose_wal_was_replicated_only_follows():

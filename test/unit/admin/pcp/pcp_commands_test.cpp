@@ -90,6 +90,7 @@ max_pool = 1
     {
         co_return std::nullopt;
     }
+    runtime::awaitable<ha::outcome> adopt_slot(int /*node*/) override { co_return std::nullopt; }
     void pause(const std::string& /*database*/) override {}
     void resume(const std::string& /*database*/) override {}
     runtime::awaitable<bool> wait_until_unused(std::string /*database*/,
