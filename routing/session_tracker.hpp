@@ -62,6 +62,8 @@ public:
     /// So is something that has no text: a FunctionCall, an Execute of a statement that is not
     /// known. A write of everything.
     void sent_unknown();
+    /// The last statement counts as a read, but runs code that may write.
+    void note_hidden_write() { unit_.may_commit |= !unit_.is_open; }
     /// A server has completed a statement with this command tag (empty for EmptyQueryResponse); of
     /// COMMIT the tag "ROLLBACK" means that it failed. Only needed when has_session_effects().
     void completed(const statement_facts& facts, std::string_view tag);

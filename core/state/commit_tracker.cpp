@@ -26,6 +26,7 @@ bool stays_in_transaction(routing::statement_kind kind)
     case set_transaction:
     case set_constraints:
     case show:
+    case explain:
     case notify:
     case lock: return true;
     default: return false;

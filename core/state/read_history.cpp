@@ -27,8 +27,11 @@ void read_history::completed(const routing::statement_facts& facts)
                           savepoints_.end());
     } else if (facts.kind == commit || facts.kind == rollback) {
         savepoints_.clear();
+        is_in_block_ = facts.chain;
     } else if (facts.kind == set_transaction || facts.kind == begin) {
-        if (!savepoints_.empty()) note_effect();  // it would end with the savepoint
+        // The modes for a new BEGIN lack what was set before it, and what a savepoint may undo.
+        is_in_block_ |= facts.kind == begin;
+        if (!is_in_block_ || !savepoints_.empty()) note_effect();
     }
 }
 

@@ -3,6 +3,7 @@
 #include "routing/statement_facts.hpp"
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace pgtorii::core {
@@ -15,6 +16,7 @@ public:
     void begin_transaction()
     {
         has_only_read_ = true;
+        is_in_block_ = false;
         lost_node = -1;
         savepoints_.clear();
     }
@@ -35,6 +37,7 @@ public:
 
 private:
     bool has_only_read_ = true;
+    bool is_in_block_ = false;
     std::vector<std::string> savepoints_;
 };
 

@@ -13,7 +13,7 @@ from run import Skip
 HERE = Path(__file__).parent
 TEST_LIMIT = 600
 # No block on these pages, or another test has them.
-OTHERS = {"architecture.md", "containers.md", "differences.md", "maintenance.md", "notifications.md", "parameters.md",
+OTHERS = {"architecture.md", "containers.md", "differences.md", "commits.md", "maintenance.md", "notifications.md", "parameters.md",
           "rejoin.md", "scripts.md", "testing.md", "troubleshooting.md", "upgrading.md"}
 ENTER = """set -e
 mount -t tmpfs none "$1"

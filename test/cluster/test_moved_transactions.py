@@ -3,7 +3,7 @@
 import signal
 
 from scenario import PORT, Operated, kill, scenario
-from wire import SYNC, Wire, ask, bind, execute, parse, query
+from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
 
@@ -17,10 +17,12 @@ def after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
 
 
 def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
-    for how, settings in ((signal.SIGQUIT, {"load_balance_mode": "off"}), (signal.SIGINT, {"pool_mode": "transaction"})):
+    for how, settings in ((signal.SIGQUIT, {"load_balance_mode": "off"}),
+                          (signal.SIGINT, {"pool_mode": "transaction"})):
         with scenario(1, **settings) as (servers, gate):
             servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO plain;
-                ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON t USING (i = current_setting('app.i')::int)""")
+                ALTER TABLE t ENABLE ROW LEVEL SECURITY;
+                CREATE POLICY own ON t USING (i = current_setting('app.i')::int)""")
             tenant = after(gate, "BEGIN", "SET LOCAL ROLE plain", ask("SELECT set_config('app.i', $1, true)", "2"),
                            parse("SELECT i FROM t", "own") + SYNC, READ)
             writer = after(gate, *["BEGIN", "COMMIT"] * 3, "BEGIN", READ)
@@ -60,6 +62,20 @@ def test_a_read_under_way_is_run_again():
                 assert client.query("COMMIT").tags == ["COMMIT"]
 
 
+def test_the_loss_of_the_primary_during_a_checkout():
+    with scenario(1, weights=(1, 0), pool_mode="transaction") as (servers, gate):
+        prepared = after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ)
+        after(gate, "DEALLOCATE ALL", "SET app.other = 1")
+        exchanging = after(gate, "BEGIN")  # its next statement needs a connection without app.other
+        prepared.query("BEGIN")  # its connection has yet to describe the statement
+        servers[0].freeze()
+        exchanging.send(query("SELECT current_setting('app.other', true)"))
+        prepared.send(bind(statement="s") + execute() + SYNC)
+        gate.primary()
+        servers[0].stop(signal.SIGKILL)
+        assert [each.answer().rows for each in (exchanging, prepared)] == [[(None,)], [("0",)]]
+
+
 def test_other_transactions_fail():
     with scenario(1, weights=(1, 0), num_init_children=30) as (servers, gate):
         servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); CREATE VIEW locking AS SELECT * FROM t FOR SHARE;
@@ -74,6 +90,7 @@ def test_other_transactions_fail():
             "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "SAVEPOINT s; SET LOCAL work_mem = '7MB'",
             parse("SELECT * FROM t") + bind(portal="p") + execute("p", 1) + SYNC)}
         clients["the role's level"] = after(gate, "BEGIN", "SELECT 1", user="plain")
+        clients["a level before BEGIN"] = after(gate, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; BEGIN", READ)
         suspended = after(gate, "BEGIN", parse("SELECT * FROM t") + bind() + execute(rows=1) + SYNC)
         kill(servers[0])
         gate.until_primary(1)

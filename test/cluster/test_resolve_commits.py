@@ -30,6 +30,7 @@ UNMARKED_FORMS = [
     [parse(INSERT, "named") + SYNC, bind(statement="named") + execute() + FLUSH + SYNC],
     [query(f"PREPARE p AS {INSERT}"), query("EXECUTE p")],
     [query(f"WITH made AS ({INSERT}) SELECT repeat('x', 100000) FROM made")],
+    [ask("SELECT hides_write()")],
     [run("BEGIN", INSERT, "COMMIT") + SYNC],
     [query(f"BEGIN; {INSERT}"), query("COMMIT")],
     [query("BEGIN"), query("DELETE FROM t WHERE false"), query(f"SELECT 1; {INSERT}"), ask("END")],
@@ -37,7 +38,8 @@ UNMARKED_FORMS = [
 FORMS = [
     *UNMARKED_FORMS,
     [query("BEGIN"), query(INSERT), query("COMMIT")],
-    [ask("BEGIN"), ask(INSERT), parse("COMMIT", "c") + describe_statement("c") + bind(statement="c") + execute() + SYNC],
+    [ask("BEGIN"), ask(INSERT),
+     parse("COMMIT", "c") + describe_statement("c") + bind(statement="c") + execute() + SYNC],
     [query("BEGIN"), query("SAVEPOINT s"), query(INSERT), query("ROLLBACK TO s"), query(INSERT), ask("COMMIT")],
 ]
 
@@ -74,6 +76,8 @@ def lossy(standbys: int = 1, synchronous: str = "", **settings):
     settings = {"resolve_commits": "on", "num_init_children": 30, **settings}
     with (prepared(harness.Cluster(standbys), synchronous) as cluster, Line(cluster.primary.port) as line,
           Operated(cluster, backend_port0=line.port, weights=(1, *[0] * standbys), **settings) as gate):
+        cluster.run(f"CREATE FUNCTION writes() RETURNS int LANGUAGE sql AS '{INSERT}';"
+                    "CREATE FUNCTION hides_write() RETURNS int STABLE LANGUAGE sql AS 'SELECT writes()'")
         yield cluster, gate, line
 
 
@@ -111,7 +115,7 @@ def test_a_replicated_commit_gets_the_answer_that_was_lost():
                     expected.append([seen(oracle.ask(request)) for request in form][-1])
             clients = [line.interrupt(gate.wire(), form) for form in FORMS]
             assert not any(client.has_unread() for client in clients[:4])
-            setter = line.interrupt(gate.wire(), [query("BEGIN"), query("SET work_mem = '7MB'"), ask(INSERT), ask("END")])
+            setter = line.interrupt(gate.wire(), [ask("BEGIN"), ask("SET work_mem = '7MB'"), ask(INSERT), ask("END")])
             cluster.wait_for_replay()
             kill(cluster.primary)
             for client, answer in zip(clients, expected, strict=True):
@@ -232,7 +236,8 @@ def test_marks_are_invisible_to_clients_and_spare_reads():
         "BEGIN", "INSERT INTO d VALUES (1), (1)", "COMMIT", "BEGIN", INSERT, "SELECT 1 / 0", INSERT, "COMMIT",
         "SELECT count(*) FROM pg_prepared_statements", "VACUUM t", INSERT, "DEALLOCATE ALL", INSERT, "SELECT drops()",
         INSERT, "PREPARE pgtorii_mark AS SELECT 7", INSERT, "EXECUTE pgtorii_mark", "DISCARD ALL", INSERT)]
-    requests += [query(INSERT), bind() + execute() + SYNC, query("BEGIN"), query(INSERT), execute() + SYNC, query("END")]
+    requests += [query(INSERT), bind() + execute() + SYNC,
+                 query("BEGIN"), query(INSERT), execute() + SYNC, query("END")]
     with prepared(harness.Cluster(0)) as cluster, Gate(cluster, weights=(1,), resolve_commits="on") as gate:
         cluster.run("""CREATE TABLE d (i int UNIQUE INITIALLY DEFERRED);
             CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE NOTICE ''late''; RETURN NULL; END';

@@ -5,8 +5,12 @@
 #include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/route/router.hpp"
+#include "core/state/loss.hpp"
 
 namespace pgtorii::core {
 
@@ -25,6 +29,24 @@ bool is_as_left(const session_record& record, const transaction& transaction, co
                             link.custom_names == record.custom_names;
     return is_free && is_brought &&
            (link.node() == lease.main_node() || link.isolation == link_isolation::read_committed);
+}
+
+/// The link is lost while nothing of the unit has been sent: tells the client what that means.
+void report_lost_link(loss_parts session, server_link& link)
+{
+    auto& client = session.client();
+    const int node = link.node();
+    const protocol::pg_error lost{.sqlstate = "08006",
+                                  .message = fmt::format("connection to server {} was lost", node)};
+    if (is_bound(session.lease(), session.pinning())) {
+        client.send_fatal(lost);
+        client.is_ending = true;
+        return;
+    }
+    const bool has_transaction = session.transaction().status() != 'I';
+    client.send_error(has_transaction ? rolled_back_error(node) : lost);
+    drop_link(client, session.lease(), session.work(), link);
+    if (has_transaction) lose_transaction(session);
 }
 
 }  // namespace
@@ -86,7 +108,7 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
 {
     auto& client = session.client();
     session.work().way.carries_begin = false;  // what is replayed belongs in the transaction
-    for (;;) {
+    for (bool has_lost_link = false;;) {
         auto* const link = co_await check_out_link(session, route);
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that came meanwhile has nothing on the server to cancel, and would
@@ -97,6 +119,18 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
         }
         if (!must_check_result_type(session, what, *link)) co_return link;
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
+        if (link->is_spoiled) {
+            // The second loss may be the statement's own doing.
+            if (std::exchange(has_lost_link, true) ||
+                is_bound(session.lease(), session.pinning()) ||
+                session.work().portals.has_named()) {
+                report_lost_link(session, *link);
+                co_return nullptr;
+            }
+            drop_lost_link(session, *link);
+            (void)co_await is_gone(client, session.lease(), route.node);  // for the view to show it
+            continue;
+        }
         if (!has_moved(client, session.transaction(), session.lease(), route, *link))
             co_return link;
         route.node = -1;

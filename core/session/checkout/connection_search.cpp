@@ -160,7 +160,7 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
 }
 
 /// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
-/// sees them from now on. Null: there is none now; or, in a transaction, the session is over.
+/// sees them from now on. Null: there is none now.
 task<server_link*> leave_names(connection_parts session, server_link& link)
 {
     auto& lease = session.lease();
@@ -182,17 +182,13 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
         co_return &link;
     }
     lease.log_foreign_names();
-    drop_link(client, lease, session.work(), link);
+    drop_lost_link(session, link);
     session.transaction().is_fixed = false;
     const auto outcome = co_await lease.obtain(node, false, false);
     auto* const other = lease.link_to(node);
     const bool is_open = outcome.what == opening::outcome::ready && other;
     if (is_open && co_await repeat_transaction(session, *other)) co_return other;
-    if (!client.is_over()) {
-        client.send_fatal({.sqlstate = "08006",
-                           .message = fmt::format("connection to server {} was lost", node)});
-        client.is_ending = true;
-    }
+    if (other) drop_lost_link(session, *other);
     co_return nullptr;
 }
 
@@ -201,7 +197,7 @@ struct link_search {
     clock::time_point until;
     bool is_read;  ///< Any standby may be tried.
     bool must_be_unused = false;
-    bool has_moved_transaction = false;
+    bool is_only_begun = false;  ///< The transaction was, when its connection was lost.
     protocol::pg_error why_not{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
@@ -259,24 +255,27 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
     return reroute(session, route, failed);
 }
 
-/// Returns true if the transaction can go on although `link` was lost during its checkout.
-bool may_move(inspect_parts session, const server_link& link, bool is_only_begun)
+/// The transaction has lost its connection to the primary before the request was sent. Returns
+/// false if the client is gone or has received an error.
+task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_search& search)
 {
-    if (&link != session.lease().main_link() || session.client().is_over()) return false;
     const bool is_unsent =
         !session.transaction().is_in_unit() || session.work().repair.runs_again();
-    return is_only_begun || (is_unsent && may_move_transaction(session));
-}
-
-/// Returns false if the client is gone or has received an error.
-task<bool> leave_lost_primary(connection_parts session, server_link& link, bool is_only_begun)
-{
-    const int node = link.node();
-    drop_link(session.client(), session.lease(), session.work(), link);
-    (void)co_await is_gone(session.client(), session.lease(), node);  // for the view to show it
-    if (is_only_begun) co_return co_await move_to_next_primary(session) != nullptr;
-    displace_transaction(session, node);
-    co_return co_await move_transaction(session);
+    const bool is_begun = std::exchange(search.is_only_begun, false);
+    const bool may_move = is_begun || (is_unsent && may_move_transaction(session));
+    if (!may_move || session.home().loop.now() >= search.until)
+        co_return reroute(session, route, {});
+    (void)co_await is_gone(session.client(), session.lease(),
+                           route.node);  // for the view to show it
+    bool is_moved = false;
+    if (is_begun) {
+        is_moved = co_await move_to_next_primary(session) != nullptr;
+    } else {
+        displace_transaction(session, route.node);
+        is_moved = co_await move_transaction(session);
+    }
+    route.node = session.lease().main_node();
+    co_return is_moved;
 }
 
 /// Closes a connection that did not take the session's channels. Returns as leave_unfit() does.
@@ -327,6 +326,12 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
         auto* link = lease.link_to(route.node);
+        const bool has_transaction =
+            session.transaction().status() != 'I' && route.node == lease.main_node();
+        if (!link && has_transaction) {
+            if (!co_await leave_lost_primary(session, route, search)) co_return nullptr;
+            continue;
+        }
         // A listener's transaction is pinned, and cannot leave foreign names behind later.
         const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
@@ -349,10 +354,10 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         }
         const bool is_begun = is_only_begun(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
-        if (state == readiness_of_link::lost && may_move(session, *link, is_begun) &&
-            !std::exchange(search.has_moved_transaction, true)) {
-            if (!co_await leave_lost_primary(session, *link, is_begun)) co_return nullptr;
-            route.node = lease.main_node();
+        if (state == readiness_of_link::lost && has_transaction &&
+            !is_bound(lease, session.pinning())) {
+            search.is_only_begun = is_begun;
+            drop_lost_link(session, *link);
             continue;
         }
         if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {

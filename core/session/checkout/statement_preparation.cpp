@@ -113,24 +113,6 @@ void prepare_and_describe(analysis_parts session, server_link& link,
     session.work().own.shape = 0;
 }
 
-/// The link is lost while nothing of the unit has been sent: tells the client what that means.
-void report_lost_link(loss_parts session, server_link& link)
-{
-    auto& client = session.client();
-    const int node = link.node();
-    const protocol::pg_error lost{.sqlstate = "08006",
-                                  .message = fmt::format("connection to server {} was lost", node)};
-    if (is_bound(session.lease(), session.pinning())) {
-        client.send_fatal(lost);
-        client.is_ending = true;
-        return;
-    }
-    const bool has_transaction = session.transaction().status() != 'I';
-    client.send_error(has_transaction ? rolled_back_error(node) : lost);
-    drop_link(client, session.lease(), session.work(), link);
-    if (has_transaction) lose_transaction(session);
-}
-
 }  // namespace
 
 task<bool> replay_statements(loss_parts session, server_link& link)
@@ -206,10 +188,7 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
         const auto statement = *wanted;  // the client may go meanwhile, but not its unit
         const bool is_there = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
-        if (link.is_spoiled) {
-            report_lost_link(session, link);
-            co_return false;
-        }
+        if (link.is_spoiled) co_return true;
         if (!is_there) {
             co_await report_replay_failure(session);
             co_return false;

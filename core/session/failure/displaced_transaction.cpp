@@ -25,6 +25,13 @@ bool may_move_transaction(inspect_parts session)
            session.record().settings.is_certain();
 }
 
+void drop_lost_link(connection_parts session, server_link& link)
+{
+    if (session.transaction().status() != 'I' && !may_move_transaction(session))
+        session.work().reads.note_effect();
+    drop_link(session.client(), session.lease(), session.work(), link);
+}
+
 void displace_transaction(loss_parts session, int node)
 {
     // One of the standbys may be the next primary.

@@ -9,6 +9,10 @@ namespace pgtorii::core {
 /// Returns true if the open transaction has nothing on a server that could not be made again.
 bool may_move_transaction(inspect_parts session);
 
+/// Closes a connection during a checkout. A transaction that could not move before, for what was on
+/// that connection, cannot move afterwards.
+void drop_lost_link(connection_parts session, server_link& link);
+
 /// Records that a transaction that may move has lost its connection to the primary `node`.
 void displace_transaction(loss_parts session, int node);
 

@@ -453,7 +453,9 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
             if (reply.is_fatal) (void)on_error(session, link, body, reply);
             return std::nullopt;
         }
-        if (work.repair.may_run_again() && ends_hold(header->type)) release_held(client, work);
+        if (work.repair.may_run_again() && ends_hold(header->type) &&
+            reply.what == protocol::verdict::forward)
+            release_held(client, work);
         bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
                               ? true
                               : on_reply(session, link, header->type, body, reply);

@@ -113,7 +113,13 @@ void act_on(send_parts session, server_link& link, const routing::verdict& found
     if (!found.only_reads || found.leaves(~unsigned{routing::verdict::recorded_settings}))
         work.reads.note_effect();
     if (link.node() != session.lease().main_node()) return;
-    if (work.commit.is_enabled()) work.commit.note_verdict(found);
+    if (work.commit.is_enabled()) {
+        work.commit.note_verdict(found);
+        if (found.runs_code && found.writes != routing::extent::nothing) {
+            session.record().tracker.note_hidden_write();
+            work.repair.forbid_repetition();
+        }
+    }
     session.transaction().touches_data |= found.touches_data;
     note_written(session, found);
 }

@@ -32,9 +32,9 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     const bool is_plain =
         !session.cluster().cache && !is_logged(*session.client().settings) &&
         (makes_it || !lacks_statement(session.record(), link, statement, statement.link_name()));
-    const auto& facts = statement.facts->first();
-    const bool may_need_mark =
-        work.commit.is_enabled() && !facts.is_read && facts.kind != routing::statement_kind::begin;
+    const bool may_need_mark = work.commit.is_enabled() &&
+                               statement.facts.get() != work.way.plain_read &&
+                               statement.facts->first().kind != routing::statement_kind::begin;
     if (!is_plain || may_need_mark) return false;
     auto& ledger = link.ledger;
     if (makes_it) {
