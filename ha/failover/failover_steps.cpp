@@ -421,9 +421,8 @@ bool failover_machine::finish(const server_evidence& server)
     say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
     if (rules().follow_primary_command.empty() && old >= 0 && old != server.id() && !follows) {
         say(message_level::log, fmt::format("node {} stays down until it is a standby", old), {},
-            fmt::format(
-                "Stop it, and run pcp_recovery_node {}; or use pg_rewind and standby.signal.",
-                old));
+            fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
+                        old));
     }
     return false;  // the evidence is older than this record
 }

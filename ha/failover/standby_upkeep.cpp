@@ -162,7 +162,7 @@ void failover_machine::end_order(const running_order& ended)
                  : order.what == unfence
                      ? "Run ALTER SYSTEM RESET default_transaction_read_only there, and reload."
                      : fmt::format("Point its primary_conninfo at node {}. If its WAL has "
-                                   "diverged, use pg_rewind or pcp_recovery_node.",
+                                   "diverged, use pgtorii rejoin or pcp_recovery_node.",
                                    record_.primary);
     say(message_level::warning, message, result.cause, event.hint);
 }
