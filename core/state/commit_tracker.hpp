@@ -52,6 +52,9 @@ public:
     const commit_mark& mark() const { return mark_; }
     const side_effects& effects() const { return effects_; }
 
+    /// The client has been told of a parameter value that may end with the transaction.
+    bool has_reported_parameter = false;
+
 private:
     struct request {
         bool is_provable = true;

@@ -123,6 +123,7 @@ public:
     bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
     bool awaits_bind = false;  ///< The query cache gets the next segment: see only_describes().
     bool is_marked = false;    ///< It carries a mark of resolve_commits, and is not answered.
+    bool has_carried_begin = false;  ///< A deferred BEGIN has been sent in front of it.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
     bool settings_changed = false;

@@ -1,5 +1,6 @@
 """A READ COMMITTED transaction that has only read goes on at another server. Any other gets 40001."""
 
+import itertools
 import signal
 
 from scenario import PORT, Operated, kill, scenario
@@ -62,18 +63,41 @@ def test_a_read_under_way_is_run_again():
                 assert client.query("COMMIT").tags == ["COMMIT"]
 
 
+def test_role_and_settings_survive_a_loss_at_any_step():
+    who = "SELECT current_user || current_setting('app.i'), count(*) FROM t"
+    steps = ["BEGIN", "SET LOCAL ROLE plain", "SELECT set_config('app.i', '7', true)", who, who, "COMMIT"]
+    for mode, lost, weights in (("session", 0, (1, 0)), ("transaction", 0, (1, 0)), ("transaction", 0, (0, 1)),
+                                ("transaction", 1, (0, 1))):
+        with scenario(1, weights=weights, pool_mode=mode, num_init_children=30) as (servers, gate):
+            servers[0].cluster.run("GRANT ALL ON t TO plain")
+            # After several transactions, BEGIN is deferred.
+            cases = [(after(gate, *map(form, steps * earlier + steps[:step])), form, steps[step:])
+                     for step, form, earlier in itertools.product(range(5, -1, -1), (query, ask), (1, 5))]
+            servers[lost].freeze()
+            for client, form, rest in cases:
+                client.send(form(rest[0]))
+            gate.primary()
+            servers[lost].stop(signal.SIGKILL)
+            for client, form, rest in cases:
+                for sql, answer in zip(rest, [client.answer(), *(client.ask(form(each)) for each in rest[1:])]):
+                    assert not answer.error and (sql != who or answer.rows == [("plain7", "0")]), (rest, answer)
+
+
 def test_the_loss_of_the_primary_during_a_checkout():
+    other = "SELECT current_setting('app.other', true)"
     with scenario(1, weights=(1, 0), pool_mode="transaction") as (servers, gate):
-        prepared = after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ)
+        prepared = after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ, other)
+        looking_up = after(gate, "BEGIN", READ)  # its next statement waits for the catalog
         after(gate, "DEALLOCATE ALL", "SET app.other = 1")
         exchanging = after(gate, "BEGIN")  # its next statement needs a connection without app.other
         prepared.query("BEGIN")  # its connection has yet to describe the statement
         servers[0].freeze()
-        exchanging.send(query("SELECT current_setting('app.other', true)"))
+        looking_up.send(query("SELECT abs(1)"))
+        exchanging.send(query(other))
         prepared.send(bind(statement="s") + execute() + SYNC)
         gate.primary()
         servers[0].stop(signal.SIGKILL)
-        assert [each.answer().rows for each in (exchanging, prepared)] == [[(None,)], [("0",)]]
+        assert [each.answer().rows for each in (exchanging, prepared, looking_up)] == [[(None,)], [("0",)], [("1",)]]
 
 
 def test_other_transactions_fail():

@@ -15,7 +15,8 @@ from wire import FLUSH, SYNC, Answer, Wire, ask, bind, cancel_request, describe_
 INSERT = "INSERT INTO t VALUES (1) RETURNING i"
 MARK = "pg_logical_emit_message(true"
 # The replies to a COMMIT or a Sync, and the row of a mark.
-ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0)*Z\0\0\0\x05I\Z")
+ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0|S\0\0\0.TimeZone\0UTC.1\0)*"
+                            rb"Z\0\0\0\x05I\Z")
 MARK_ROW = re.compile(rb"D.{4}\0\x02.{4}\d+.{4}[0-9A-F]+/[0-9A-F]+C", re.DOTALL)
 
 
@@ -115,13 +116,17 @@ def test_a_replicated_commit_gets_the_answer_that_was_lost():
                     expected.append([seen(oracle.ask(request)) for request in form][-1])
             clients = [line.interrupt(gate.wire(), form) for form in FORMS]
             assert not any(client.has_unread() for client in clients[:4])
-            setter = line.interrupt(gate.wire(), [ask("BEGIN"), ask("SET work_mem = '7MB'"), ask(INSERT), ask("END")])
+            setter = line.interrupt(gate.wire(), [ask(each) for each in (
+                "BEGIN", "SET work_mem = '7MB'", "SET TIME ZONE 'UTC+1'", "SET LOCAL TIME ZONE 'UTC+2'", INSERT, "END")
+            ])
             cluster.wait_for_replay()
             kill(cluster.primary)
             for client, answer in zip(clients, expected, strict=True):
                 assert seen(client.answer()) == answer
                 assert client.query("SELECT count(*) FROM t").one == str(2 * len(FORMS) + 1)
-            assert setter.answer().tags == ["COMMIT"] and setter.query("SHOW work_mem").one == "7MB"
+            answer = setter.answer()
+            assert ("S", b"TimeZone\0UTC+1\0") in seen(answer)
+            assert answer.tags == ["COMMIT"] and setter.query("SHOW work_mem").one == "7MB"
             assert f'commits_total{{outcome="committed"}} {len(FORMS) + 1}\n' in Web(gate).get("/metrics").text
 
 

@@ -2,6 +2,9 @@
 
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/state_check.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/internal_query.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
 
@@ -10,6 +13,27 @@
 namespace pgtorii::core {
 
 using runtime::task;
+
+namespace {
+
+/// A lookup may have failed because the primary has. Once a statement without facts was sent there,
+/// its transaction could no longer move. Without the connection, the checkout moves it.
+task<> notice_lost_primary(connection_parts session, const unit_route& route)
+{
+    auto* const link = session.lease().main_link();
+    if (!link || link->node() != route.node || session.transaction().is_in_unit() ||
+        !may_move_transaction(session))
+        co_return;
+    send_internal_sync(session.home(), *link);
+    (void)co_await finish_internal(session, *link);
+    if (!link->is_spoiled) co_return;
+    // Any error but a shutdown, such as a timeout of the transaction, must fail it.
+    const auto& said = session.work().own.error;
+    if (said && !said->sqlstate.starts_with("57P0")) session.work().reads.note_effect();
+    drop_lost_link(session, *link);
+}
+
+}  // namespace
 
 task<unit_route> wait_to_route(connection_parts session, unit& what)
 {
@@ -37,6 +61,7 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     }
     work.way.has_waited = true;
     if (must_answer_locally(work, route)) route = analyze_and_route(session, what);
+    if (work.question && !client.is_over()) co_await notice_lost_primary(session, route);
     co_return route;
 }
 

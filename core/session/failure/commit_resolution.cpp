@@ -5,10 +5,13 @@
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
+#include "routing/lexer.hpp"
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
+#include <iterator>
 #include <utility>
 
 namespace pgtorii::core {
@@ -73,6 +76,27 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
                       "has confirmed it.");
 }
 
+/// Adds the ParameterStatus messages that follow the commit. To learn the values, the settings of
+/// the session and of its transaction are replayed. Returns false if that fails.
+task<bool> add_parameters(replay_parts session, server_link& link, protocol::message_buffer& out)
+{
+    auto& settings = session.record().settings;
+    auto statements = session_settings::statements_between(link.settings, settings.link_settings());
+    statements.emplace_back("BEGIN");
+    std::ranges::move(settings.transaction_statements(0), std::back_inserter(statements));
+    statements.emplace_back("COMMIT");
+    for (const auto& each : statements) {
+        if (!co_await ask_primary(session, link, each)) co_return false;
+    }
+    for (const auto& [name, at_login] : link.parameters) {
+        if (name == "application_name" || !std::ranges::all_of(name, routing::is_word_part))
+            continue;
+        if (!co_await ask_primary(session, link, "SHOW " + name)) co_return false;
+        out.parameter_status(name, session.work().own.value);
+    }
+    co_return true;
+}
+
 /// Adds the next reply that a COMMIT or a Sync would have got.
 void add_owed_reply(protocol::message_buffer& out, const protocol::reply_ledger& owed)
 {
@@ -97,16 +121,22 @@ void add_owed_reply(protocol::message_buffer& out, const protocol::reply_ledger&
 }
 
 /// Lets `link` stand in for the lost connection, so that the commit has its usual effects on the
-/// session. The link's record is wrong afterwards. Returns false if the replies do not fit.
-bool complete_request(connection_parts session, server_link& link, protocol::reply_ledger owed)
+/// session. The link's record is wrong afterwards. Returns false if the session cannot go on.
+task<bool> complete_request(connection_parts session, server_link& link,
+                            protocol::reply_ledger owed)
 {
+    protocol::message_buffer parameters;
+    const bool has_parameters = !session.work().commit.has_reported_parameter ||
+                                co_await add_parameters(session, link, parameters);
+    link.skip_bytes = 0;
     link.ledger = std::move(owed);
     session.transaction().is_at(link.node());
     session.transaction().touches_data = true;
     while (link.ledger.size() > 0) {
         protocol::message_buffer reply;
+        if (link.ledger.size() == 1) reply.raw(parameters.take());
         add_owed_reply(reply, link.ledger);
-        if (!apply_replies(session, link, reply.bytes())) return false;
+        if (!apply_replies(session, link, reply.bytes())) co_return false;
     }
     if (session.work().now.awaits_catalog_check()) {
         session.work().now.begin_catalog_check();
@@ -114,7 +144,7 @@ bool complete_request(connection_parts session, server_link& link, protocol::rep
         session.home().replies.ready_for_query('I');
         session.client().send_replies();
     }
-    return true;
+    co_return has_parameters;
 }
 
 task<commit_finding> resolve_on_primary(connection_parts session, primary_run before,
@@ -123,7 +153,8 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
     auto& client = session.client();
     auto& lease = session.lease();
     const scoped_timeout timeout{client, client.settings->failover_hold_timeout};
-    commit_finding found{commit_outcome::in_progress, "No primary server became available."};
+    commit_finding found{commit_outcome::in_progress,
+                         "No primary server was available before the wait ended."};
     while (found.outcome == commit_outcome::in_progress &&
            co_await lease.wait_for_primary(clock::time_point::max())) {
         // A new connection has no role or setting of any session.
@@ -140,7 +171,8 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
             found = co_await inquire(session, *link, before);
             if (found.outcome == commit_outcome::in_progress) co_await pause_resolving(client);
         }
-        if (found.outcome == commit_outcome::committed && !complete_request(session, *link, owed))
+        if (found.outcome == commit_outcome::committed &&
+            !co_await complete_request(session, *link, owed))
             client.is_gone = true;
         drop_link(client, lease, session.work(), *link);
     }

@@ -73,7 +73,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, what, true);
     const bool is_in_transaction = session.transaction().status() != 'I';
-    const bool begins = is_in_transaction && work.way.carries_begin;
+    const bool begins = work.now.has_carried_begin;
     work.now.is_marked = false;
     server_link* link = nullptr;
     if (begins)

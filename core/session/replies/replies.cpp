@@ -179,6 +179,7 @@ bool on_parameter(reply_parts session, server_link& link, std::span<const std::b
     if (session.work().own.is_at_work || is_ours) return false;
     session.client().note_parameter(told->name, told->value);
     session.transaction().needs_primary = true;  // to report the value after the transaction
+    session.work().commit.has_reported_parameter = true;
     if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
         note_text_setting_changed(session.record(), session.lease());
     const bool is_main = &link == session.lease().main_link();

@@ -115,7 +115,8 @@ void act_on(send_parts session, server_link& link, const routing::verdict& found
     if (link.node() != session.lease().main_node()) return;
     if (work.commit.is_enabled()) {
         work.commit.note_verdict(found);
-        if (found.runs_code && found.writes != routing::extent::nothing) {
+        if ((found.runs_code || !routing::is_unlikely(found.doubt)) &&
+            found.writes != routing::extent::nothing) {
             session.record().tracker.note_hidden_write();
             work.repair.forbid_repetition();
         }

@@ -87,6 +87,7 @@ void queue_begin(send_parts session, server_link& link)
     const auto& items = session.work().items;
     if (!items.empty() && items.front().type != 'P') link.statements.erase(std::string{});
     session.transaction().is_deferred = false;
+    session.work().now.has_carried_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);
 }
 
