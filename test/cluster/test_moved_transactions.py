@@ -3,7 +3,9 @@
 import itertools
 import signal
 
-from scenario import PORT, Operated, kill, scenario
+import harness
+from restarts import Restarts
+from scenario import PORT, Operated, kill, prepared, scenario
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
@@ -98,6 +100,23 @@ def test_the_loss_of_the_primary_during_a_checkout():
         gate.primary()
         servers[0].stop(signal.SIGKILL)
         assert [each.answer().rows for each in (exchanging, prepared, looking_up)] == [[(None,)], [("0",)], [("1",)]]
+
+
+def test_a_waiting_write_notices_that_its_server_was_restarted():
+    with prepared(harness.Cluster(2)) as cluster, Restarts(cluster) as restarts, \
+            Operated(cluster, restart_command=restarts.command) as gate:
+        client = after(gate, "INSERT INTO t VALUES (1)")
+        stop = cluster.primary.stop
+
+        def write_and_stop(*how):
+            cluster.primary.stop = stop
+            client.send(query("INSERT INTO t VALUES (1)"))
+            gate.primary()
+            stop(*how)
+            kill(cluster.servers[1])
+        cluster.primary.stop = write_and_stop
+        assert "no longer available" in gate.refusal("J", 1)
+        assert client.answer().tags == ["INSERT 0 1"]
 
 
 def test_other_transactions_fail():

@@ -2,7 +2,6 @@
 
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/lost_transaction.hpp"
-#include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/connection_loss.hpp"

@@ -3,7 +3,6 @@
 #include "core/base/counted.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
-#include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
@@ -12,6 +11,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/transaction_replay.hpp"
@@ -215,6 +215,10 @@ task<bool> find_server(connection_parts session, unit_route& route, const link_s
     if (search.is_read && serve_elsewhere(session, route)) co_return true;
     route.node = session.lease().main_node();
     if (session.transaction().is_in_unit()) session.transaction().move_unit(route.node);
+    // The server may have restarted during the wait. Find that out before the request is sent.
+    auto* const held = session.lease().main_link();
+    if (held && held->ledger.is_idle() && held->transport.is_readable())
+        send_internal_sync(session.home(), *held);
     co_return true;
 }
 
@@ -253,6 +257,26 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
     }
     drop_link(session.client(), session.lease(), session.work(), link);
     return reroute(session, route, failed);
+}
+
+task<bool> begin_on_next_primary(connection_parts session)
+{
+    auto& client = session.client();
+    const auto until = session.home().loop.now() + client.settings->failover_hold_timeout;
+    while (co_await session.lease().wait_for_primary(until)) {
+        auto* const link = co_await move_to_next_primary(session);
+        if (!link) co_return false;
+        if (co_await begin_again(session, *link)) co_return true;
+        // The view may still show the lost server as the primary.
+        const int node = link->node();
+        const bool is_lost = link->is_spoiled || !may_begin_on(session.cluster(), *link);
+        drop_link(client, session.lease(), session.work(), *link);
+        if (!is_lost || session.home().loop.now() >= until) break;
+        (void)co_await is_gone(client, session.lease(), node);
+    }
+    client.send_refusal(rolled_back_error(session.work().reads.lost_node));
+    lose_transaction(session);
+    co_return false;
 }
 
 /// The transaction has lost its connection to the primary before the request was sent. Returns
@@ -408,6 +432,19 @@ task<server_link*> move_to_next_primary(connection_parts session)
     transaction.is_at(link->node());
     transaction.is_deferred = true;
     co_return link;
+}
+
+task<bool> move_transaction(connection_parts session)
+{
+    auto& work = session.work();
+    auto& transaction = session.transaction();
+    transaction.is_displaced = false;
+    // They must be prepared under the settings of the transaction.
+    auto needed = std::exchange(work.needed_statements, {});
+    const bool is_moved = co_await begin_on_next_primary(session);
+    work.needed_statements = std::move(needed);
+    if (!is_moved && sole_end(work)) transaction.end_gone();
+    co_return is_moved;
 }
 
 }  // namespace pgtorii::core

@@ -20,4 +20,8 @@ runtime::task<server_link*> check_out_link(connection_parts session, unit_route&
 /// Returns null if the client is gone or has received an error, which fails the transaction.
 runtime::task<server_link*> move_to_next_primary(connection_parts session);
 
+/// Begins a displaced transaction again on the primary, for the analyzed request. Returns false if
+/// the client is gone or has received an error, which fails the transaction.
+runtime::task<bool> move_transaction(connection_parts session);
+
 }  // namespace pgtorii::core

@@ -93,4 +93,17 @@ task<bool> replace_lost_transaction(connection_parts session, unit& what)
     co_return false;
 }
 
+task<bool> move_before_request(connection_parts session, unit& what)
+{
+    (void)analyze_and_route(session, what);
+    const auto* const end = what.is_whole ? sole_end(session.work()) : nullptr;
+    if (end && end->kind == routing::statement_kind::rollback) {
+        lose_transaction(session, session.work().reads.lost_node);
+        co_return true;
+    }
+    if (co_await move_transaction(session)) co_return true;
+    if (!session.client().is_over()) skip_request(session, what);
+    co_return false;
+}
+
 }  // namespace pgtorii::core

@@ -11,6 +11,7 @@
 #include "core/session/replies/transaction_replay.hpp"
 #include "core/state/loss.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace pgtorii::core {
@@ -254,6 +255,15 @@ task<bool> lose_link(connection_parts session, server_link& link)
         forget_transaction(session);
     drop_lost_rest(session);
     co_return true;
+}
+
+const routing::statement_facts* sole_end(const unit_at_work& work)
+{
+    if (work.items.empty()) return plain_end(work);
+    if (std::ranges::count(work.items, 'E', &unit_item::type) != 1) return nullptr;
+    const auto& run = std::ranges::find(work.items, 'E', &unit_item::type)->statement;
+    const auto* const facts = run && run->facts ? &run->facts->first() : nullptr;
+    return facts && ends_transaction(*facts) && !facts->chain ? facts : nullptr;
 }
 
 }  // namespace pgtorii::core

@@ -35,6 +35,8 @@ runtime::task<bool> fail_for_certain(loss_parts session);
 runtime::task<> fail_own_transaction(loss_parts session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.
 const routing::statement_facts* plain_end(const unit_at_work& work);
+/// Works like plain_end(), for either protocol.
+const routing::statement_facts* sole_end(const unit_at_work& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.
 runtime::task<bool> lose_link(connection_parts session, server_link& link);

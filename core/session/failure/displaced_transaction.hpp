@@ -3,7 +3,7 @@
 #include "core/session/parts/stage_parts.hpp"
 
 // A READ COMMITTED transaction that has only read survives the loss of its server. It is displaced
-// until checkout/moved_transaction.hpp begins it again elsewhere.
+// until move_transaction() begins it again elsewhere.
 namespace pgtorii::core {
 
 /// Returns true if the open transaction has nothing on a server that could not be made again.

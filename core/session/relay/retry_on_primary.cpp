@@ -3,7 +3,6 @@
 #include "core/cache/query_cache.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
-#include "core/session/checkout/moved_transaction.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"

@@ -52,4 +52,14 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     co_return true;
 }
 
+task<bool> begin_again(replay_parts session, server_link& link)
+{
+    if (!co_await replay_transaction(session, link)) co_return false;
+    // The level may come from the defaults of the role or the database.
+    const auto sql = session.work().reads.savepoint_statements() + "SHOW transaction_isolation";
+    if (!co_await run_internal(session, link, sql)) co_return false;
+    const auto& level = session.work().own.value;
+    co_return level == "read committed" || level == "read uncommitted";
+}
+
 }  // namespace pgtorii::core
