@@ -52,7 +52,8 @@ fs::path make_save_directory(const action_context& context)
     const auto contains_parent = [&](const fs::path& each) { return is_within(parent, each); };
     if (contains_parent(directory) ||
         std::ranges::any_of(linked_directories(directory), contains_parent))
-        throw failure{"--save-dir must be outside the data directory, pg_wal and the tablespaces"};
+        throw failure{"--save-dir must be outside the data directory, pg_wal and the tablespaces",
+                      "Specify another directory."};
     std::error_code cause;
     fs::create_directories(parent, cause);
     auto name =

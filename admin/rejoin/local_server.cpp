@@ -2,6 +2,7 @@
 
 #include "admin/rejoin/child_process.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/standby_settings.hpp"
 #include "config/text/text.hpp"
 
 #include <fmt/format.h>
@@ -69,8 +70,8 @@ command show_setting(const fs::path& bin, const std::vector<std::string>& argume
 fs::path find_data_directory(const options& asked)
 {
     if (fs::exists(asked.directory / "PG_VERSION")) return fs::canonical(asked.directory);
-    std::string errors;
     if (fs::exists(asked.directory / "postgresql.conf")) {
+        std::string errors;
         for (const auto& bin : installations(asked, {})) {
             const auto shown =
                 child_process{show_setting(bin, {"-D", asked.directory}, "data_directory")}
@@ -79,8 +80,11 @@ fs::path find_data_directory(const options& asked)
                 return fs::canonical(shown.output);
             errors = shown.errors;
         }
+        if (!errors.empty())
+            throw failure{"could not read data_directory from postgresql.conf: " + errors,
+                          "Check that file, and --bindir."};
     }
-    throw failure{fmt::format("\"{}\" is not a data directory", asked.directory.c_str()), errors};
+    throw failure{fmt::format("\"{}\" is not a data directory", asked.directory.c_str())};
 }
 
 /// After a restart of the host, the IDs in postmaster.pid may belong to anything.
@@ -241,7 +245,15 @@ void local_server::read_settings(const options& asked, const start_options& last
         if (!leads_here(run_checked(show("data_directory"))))
             throw failure{"data_directory in postgresql.conf names another directory"};
     }
+    settings_.clear();
     for (const auto* const name : setting_names) settings_[name] = run_checked(show(name)).output;
+    if (is_standby()) return;  // its recovery target is deliberate
+    const auto add_if_set = [&](const char* name) {
+        if (const auto value = run_checked(show(name)).output; !value.empty())
+            settings_[name] = value;
+    };
+    for (const auto* const name : recovery_targets) add_if_set(name);
+    if (major_ < 16) add_if_set("promote_trigger_file");
 }
 
 }  // namespace pgtorii::admin::rejoin

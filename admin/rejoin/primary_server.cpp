@@ -130,6 +130,14 @@ bool primary_server::has_slot(const std::string& name) const
     return query("SELECT wal_status IS DISTINCT FROM 'lost' " + slot_row(name)) == "t";
 }
 
+bool primary_server::is_slot_in_use(const std::string& name, const std::string& own_name) const
+{
+    return query(fmt::format("SELECT slot_type <> 'physical' OR application_name <> {}::name"
+                             " FROM pg_replication_slots LEFT JOIN pg_stat_replication"
+                             " ON pid = active_pid WHERE slot_name = {}",
+                             ha::sql_text(own_name), ha::sql_text(name))) == "t";
+}
+
 void primary_server::check_replication(ha::conninfo_options standby) const
 {
     if (standby.contains("sslpassword")) return;

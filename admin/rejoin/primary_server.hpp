@@ -24,6 +24,8 @@ public:
     /// Whether the WAL file exists, and has other bytes at `offset`.
     bool wal_differs(const std::string& name, std::uint64_t offset, std::string_view bytes) const;
     bool has_slot(const std::string& name) const;
+    /// Whether the slot is logical, or active for a client that is not named `own_name`.
+    bool is_slot_in_use(const std::string& name, const std::string& own_name) const;
     /// Verifies that a standby with this primary_conninfo is admitted.
     void check_replication(ha::conninfo_options standby) const;
 

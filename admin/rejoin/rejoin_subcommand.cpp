@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <array>
+#include <csignal>
 #include <cstdlib>
 #include <ostream>
 #include <thread>
@@ -67,8 +68,45 @@ bool differs_before(timeline fork, const wal_directory& wal, const local_facts& 
     const auto id = segment_at(local.history, page, control.segment_bytes).timeline_id;
     if (!ends_later && !wal.has_page(id, page)) return false;
     const auto file = segment_at(primary.history, page, control.segment_bytes);
-    return source.wal_differs(segment_name(file, control.segment_bytes), page - file.start,
-                              wal.read(id, page, end - page));
+    auto bytes = wal.read(id, page, end - page);
+    // After a rewind, the minimum recovery point can lie beyond the WAL that was copied.
+    if (control.state == server_state::in_recovery) bytes.resize(bytes.find_last_not_of('\0') + 1);
+    return source.wal_differs(segment_name(file, control.segment_bytes), page - file.start, bytes);
+}
+
+/// Whether another client of the primary has the slot.
+bool is_slot_taken(const local_server& server, const primary_server& source,
+                   const standby_settings& standby)
+{
+    if (standby.slot.empty()) return false;
+    if (!server.is_standby()) return source.is_slot_in_use(standby.slot, {});
+    // The primary may not have noticed yet that this standby is gone.
+    const auto name = standby.conninfo.find("application_name");
+    return name != standby.conninfo.end() && source.is_slot_in_use(standby.slot, name->second);
+}
+
+/// Whether the slot is that of one of this server's standbys, which has yet to be repointed.
+bool is_slot_awaited(const local_server& server, const primary_server& source,
+                     const std::string& slot)
+{
+    return !slot.empty() && !server.is_standby() &&
+           fs::exists(server.directory() / "pg_replslot" / slot) && !source.has_slot(slot);
+}
+
+/// Throws failure if the server would not stream, or would not stay a standby.
+void check_standby(const action_context& context)
+{
+    context.source.check_replication(context.standby.conninfo);
+    if (is_slot_taken(context.server, context.source, context.standby))
+        throw failure{fmt::format("replication slot \"{}\" is in use", context.standby.slot),
+                      "Name another one with --slot."};
+    const auto& settings = context.server.settings();
+    const auto trigger = settings.find("promote_trigger_file");
+    std::error_code unreadable;
+    if (trigger != settings.end() &&
+        fs::exists(context.server.directory() / trigger->second, unreadable))
+        throw failure{fmt::format("promote_trigger_file \"{}\" exists", trigger->second),
+                      "Remove the file: it would promote the server."};
 }
 
 local_facts inspect(const local_server& server, const primary_server& source,
@@ -127,7 +165,7 @@ private:
     };
 
     /// Returns nullopt if this server is the primary. Throws no_primary.
-    std::optional<found_primary> find_primary(const local_server& server) const
+    std::optional<found_primary> find_primary(const local_server& server)
     {
         const auto deadline = clock::now() + asked_.wait;
         for (bool is_first = true;; is_first = false) {
@@ -143,8 +181,15 @@ private:
                                      "If this server was the primary and has not been replaced, "
                                      "start it. See pcp_failover_history."};
                 }
-                if (primary == report.local_backend(server.setting("port")) && !server.unfinished())
-                    return std::nullopt;
+                const auto* const own = report.local_backend(server.setting("port"));
+                forbids_start_ = forbids_start_ || (own && own != primary && !server.is_standby());
+                if (primary == own && !server.unfinished()) {
+                    // pgtorii may be about to notice that the server has stopped.
+                    if (is_needed || !(report.is_changing || is_first) || clock::now() >= deadline)
+                        return std::nullopt;
+                    std::this_thread::sleep_for(retry_interval);
+                    continue;
+                }
                 may_change = !is_needed;
                 primary_server source{server, asked_, primary->address};
                 auto facts = source.read_facts();
@@ -167,9 +212,14 @@ private:
         auto& [report, source, primary] = *found;
         const auto& address = report.primary()->address;
         const auto* const own = report.local_backend(server.setting("port"));
-        const auto standby =
+        auto standby =
             make_standby_settings(server.settings(), asked_, with_environment(asked_.source),
                                   address, own ? own->application_name : "");
+        // primary_slot_name may be a copy of another standby's. A switchover uses the same name.
+        if (own && asked_.slot.empty() &&
+            (is_slot_taken(server, source, standby) ||
+             is_slot_awaited(server, source, standby.slot)))
+            standby.slot = "pgtorii_node" + own->id;
         auto local = inspect(server, source, primary);
         local.rewind_has_failed = failed_source_ == primary.identity();
         local.sender = find_upstream(server.settings(), standby, report.backends);
@@ -187,6 +237,10 @@ private:
                             action_names.at(static_cast<std::size_t>(chosen.what)), chosen.reason)
              << std::flush;
         if (chosen.what == action::nothing) return true;
+        for (const auto& [name, value] : standby.changes(server.settings())) {
+            if (name != "primary_conninfo")
+                out_ << fmt::format("New setting: {} = '{}'\n", name, value);
+        }
         if (!own && !standby.conninfo.contains("application_name"))
             terminal_ << "WARNING:  the standby has no name of its own; use --application-name\n";
         const bool creates_slot =
@@ -202,7 +256,7 @@ private:
 
     bool perform(action what, const action_context& context)
     {
-        context.source.check_replication(context.standby.conninfo);
+        check_standby(context);
         const bool copies = what == action::rewind || what == action::base_backup;
         if (copies) check_tablespaces(context);
         if (asked_.is_dry_run) {
@@ -249,6 +303,8 @@ private:
 
 int run_rejoin(std::span<const std::string> arguments, std::ostream& out, std::ostream& terminal)
 {
+    // If an ssh session or a script that reads the output ends, the server is started all the same.
+    static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
     try {
         auto asked = rejoin::parse_options(arguments);
         if (!asked.wants_help) return rejoin::rejoiner{std::move(asked), out, terminal}.run();

@@ -31,6 +31,9 @@ standby_settings::changes(const ha::conninfo_options& current) const
     if (slot != current.at("primary_slot_name")) lines["primary_slot_name"] = slot;
     if (current.at("recovery_target_timeline") != "latest")
         lines["recovery_target_timeline"] = "latest";
+    for (const auto* const name : recovery_targets) {
+        if (current.contains(name)) lines[name] = "";
+    }
     return lines;
 }
 

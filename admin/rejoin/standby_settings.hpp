@@ -9,6 +9,11 @@
 /// The replication settings that the server gets. No I/O.
 namespace pgtorii::admin::rejoin {
 
+/// A primary ignores these. As a standby it would stop its replay, or promote itself.
+inline constexpr const char* recovery_targets[] = {"recovery_target", "recovery_target_lsn",
+                                                   "recovery_target_name", "recovery_target_time",
+                                                   "recovery_target_xid"};
+
 /// A backend, as pgtorii reports it.
 struct backend {
     init::address address;

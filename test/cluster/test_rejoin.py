@@ -187,9 +187,10 @@ def test_a_crashed_primary_is_rewound_and_keeps_its_own_files():
         old.run("SELECT pg_switch_wal()")  # plain crash recovery would now recycle the segment with the fork
         old.run("TRUNCATE t")
         cluster.fail_over()
-        cluster.leaves_alone(old, 2, "password authentication failed", "-t0", password="wrong")
+        cluster.leaves_alone(old, 3, "password authentication failed", "-t0", password="wrong")
         cluster.leaves_alone(old, 3, "replication connection", "--replication-user=nobody")
         cluster.leaves_alone(old, 3, "must be outside", f"--save-dir={old.directory}/saved")
+        assert "pg_basebackup" not in cluster.rejoin(old, f"--save-dir={old.directory}", "--allow-basebackup").actions
         (old.directory / "keys").mkdir(0o555)
         cluster.leaves_alone(old, 3, "is not writable")
         (old.directory / "keys").rmdir()
@@ -217,8 +218,30 @@ def test_a_primary_whose_wal_was_replicated_only_follows():
             cluster.leaves_alone(cluster.old, 2, "pgtorii has no primary", "--timeout=600")
             assert connection.ask("u")[1] == ["CommandComplete"]
         cluster.fail_over()
-        cluster.heals(cluster.old, "follow")
-        assert not cluster.old.one("SELECT count(*) FROM pg_replication_slots")
+        old = cluster.old
+        with (old.directory / "postgresql.conf").open("a") as file:
+            file.write("recovery_target_time = '2020-01-01'\nrecovery_target_action = promote\n"
+                       "primary_slot_name = left_over\n")
+            if int((old.directory / "PG_VERSION").read_text()) < 16:
+                print("promote_trigger_file = trigger", file=file, flush=True)
+                trigger = write_private(old.directory / "trigger", "")
+                cluster.leaves_alone(old, 3, "it would promote the server")
+                trigger.unlink()
+        assert cluster.rejoin(old, "--dry-run", launcher=("bash", "-c", 'exec "$@" > >(true)', "-")).status == 0
+        cluster.heals(old, "follow")
+        assert old.one("SHOW primary_slot_name") == "pgtorii_node0"
+        assert not old.one("SELECT count(*) FROM pg_replication_slots")
+
+        # As after a rewind, the WAL ends before the minimum recovery point.
+        old.run("CHECKPOINT")
+        end = old.one("SELECT min_recovery_end_lsn FROM pg_control_recovery()")
+        name, offset = (cluster.new.one(f"SELECT {column} FROM pg_walfile_name_offset('{end}')")
+                        for column in ("file_name", "file_offset"))
+        old.stop(signal.SIGQUIT)
+        with (old.directory / "pg_wal" / name).open("r+b") as file:
+            file.seek(offset - 24)
+            file.write(bytes(8192))
+        cluster.leaves_alone(old, 0, "Action: nothing")
 
 
 def test_standbys_with_wal_past_the_fork():
@@ -238,6 +261,10 @@ def test_standbys_with_wal_past_the_fork():
             server.stop(signal.SIGQUIT)
         cluster.fail_over()
         for server, action in (replayed, "pg_rewind"), (received, "follow"):
+            with (server.directory / "postgresql.auto.conf").open("a") as file:
+                file.write("primary_slot_name = copied\n")
+            if server is received:
+                cluster.leaves_alone(server, 1, "is in use", "--slot=copied")
             cluster.heals(server, action)
             assert b"only on the old primary" in server.saved_wal()
             assert "s3cr3t" not in server.one("SHOW primary_conninfo")
@@ -256,6 +283,7 @@ def test_debian_layout_with_a_tablespace_and_a_linked_pg_wal():
             file.write(f"data_directory = '{old.directory}'\nhba_file = '{etc}/pg_hba.conf'\n"
                        f"ident_file = '{etc}/pg_ident.conf'\n")
         old.options = ["-c", f"config_file={etc}/postgresql.conf"]
+        cluster.leaves_alone(old, 1, "and --bindir", "-D", etc, f"--bindir={etc}")
         cluster.heals(old, "pg_rewind", "-D", etc, f"--bindir={cluster.programs}")
 
         old.stop()
