@@ -112,8 +112,13 @@ bool failover_machine::await_restart(const server_evidence& old)
     event.outcome = cause;
     event.hint = fmt::format(
         "Start node {}. If it does not stream then, stop it and run pgtorii rejoin.", old.id());
-    say(config::message_level::warning,
-        fmt::format("the switchover continues without node {}", old.id()), cause, event.hint);
+    const auto message = fmt::format("the switchover continues without node {}", old.id());
+    say(config::message_level::warning, message, cause, event.hint);
+    if (!synchronous_objection(false).empty())
+        answer(refusal{
+            .message = message,
+            .detail = fmt::format("{}; commits on node {} will wait until node {} streams from it",
+                                  cause, record_.plan.candidate, old.id())});
     enter(plan_step::fencing);
     record_.plan.restarts = false;
     return take_candidate(*planned());
@@ -171,6 +176,7 @@ void failover_machine::undo_demotions()
 {
     if (record_.plan.is_restarting()) return;
     for (const auto& each : seen_.servers) {
+        if (primary() && primary()->is_writable()) timers(each.id()).last_commit_lsn = 0;
         if (!record_.node(each.id()).has_standby_signal) continue;
         if (each.is_standby() && each.id() != record_.primary)
             record_.edit(each.id()).has_standby_signal = false;

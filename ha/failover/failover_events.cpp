@@ -125,7 +125,11 @@ void failover_machine::report_loss(const server_evidence& successor)
     const auto& plan = record_.plan;
     // A restart hides where a candidate forked, but no client has written since it was checked.
     auto& safe_in_plan = timers(successor.id()).safe_in_plan;
-    if (safe_in_plan == plan.event && !loss.is_known && !is_foreign(record_, successor.facts) &&
+    const auto last_commit = timers(successor.id()).last_commit_lsn;
+    const bool was_checked = loss.is_known
+                                 ? last_commit != 0 && successor.facts.fork_lsn >= last_commit
+                                 : last_commit != 0 || safe_in_plan == plan.event;
+    if (was_checked && !is_foreign(record_, successor.facts) &&
         successor.facts.timeline > record_.timeline)
         loss.synchronous_risk.clear();
     safe_in_plan = loss.synchronous_risk.empty() ? plan.event : 0;

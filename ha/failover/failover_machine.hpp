@@ -79,6 +79,8 @@ private:
         bool is_unfenced = false;        // and a probe has yet to confirm it
         bool is_reserved = false;        // a publisher that was detached, until it serves again
         std::uint64_t safe_in_plan = 0;  // change_plan::event: it had all synchronous commits
+        /// change_plan::end_lsn of its canceled switchover, while the old primary cannot commit.
+        std::uint64_t last_commit_lsn = 0;
         std::optional<clock::time_point> streaming_since{};
         std::optional<clock::time_point> failed_back_at{};
     };

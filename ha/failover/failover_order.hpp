@@ -35,7 +35,9 @@ struct failover_order {
     int port = 0;
     std::chrono::milliseconds limit{};
     std::vector<std::string> names{};  ///< The standbys or slots concerned.
-    int sender = -1;  ///< `follow`: a running primary whose stream to `names` has to be ended.
+    /// `follow`: a running primary whose stream to `names` has to be ended.
+    /// `drop_slot`: the server that `other` seems to have moved to.
+    int sender = -1;
     std::uint64_t fork_lsn = 0;  ///< `follow`: where the timeline of `other` began, if known.
     std::string conninfo{};      ///< `restore`: the whole previous value, if it is still known.
     bool is_queued = false;      ///< Queued commands run one after the other.

@@ -187,6 +187,11 @@ bool failover_machine::await_promotion(const server_evidence& next)
 bool failover_machine::give_up_candidate(const std::string& why)
 {
     if (planned()) record_.edit(planned()->id()).was_abandoned = true;
+    // A primary that has stopped with standby.signal commits nothing more.
+    if (const auto* const old = primary(); record_.plan.is_switchover && planned() && old &&
+                                           record_.node(old->id()).has_standby_signal &&
+                                           (old->is_absent || old->is_standby()))
+        timers(planned()->id()).last_commit_lsn = record_.plan.end_lsn;
     if (record_.plan.is_switchover) return call_off(why);
     say(message_level::warning,
         fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);

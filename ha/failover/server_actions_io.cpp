@@ -139,6 +139,24 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
     co_return candidate.result();
 }
 
+/// Whether the standby streams from the server in its primary_conninfo. After a change of that
+/// setting, the old WAL receiver runs until replay has caught up, and probes show it even longer.
+awaitable<bool> has_settled(const order_target& target)
+{
+    sql_action standby{target, target.other};
+    const std::string row = " FROM pg_stat_wal_receiver WHERE status = 'streaming'";
+    const auto host = co_await standby.ask("SELECT sender_host" + row);
+    const auto port = co_await standby.ask("SELECT sender_port" + row);
+    const auto setting = co_await standby.ask("SELECT current_setting('primary_conninfo')");
+    auto options = read_conninfo(setting).value_or(conninfo_options{});
+    options.try_emplace("port", "5432");
+    const auto lists = [&](const char* name, const std::string& value) {
+        return ("," + options[name] + ",").find("," + value + ",") != std::string::npos;
+    };
+    co_return !host.empty() && (lists("host", host) || lists("hostaddr", host)) &&
+        lists("port", port);
+}
+
 /// Carries out check_slot and drop_slot.
 awaitable<order_result> review_slot(const order_target& target, const failover_order& order)
 {
@@ -160,6 +178,7 @@ awaitable<order_result> review_slot(const order_target& target, const failover_o
             "SELECT current_setting('primary_slot_name') <> " + sql_text(order.text));
         drops = names_other == "t";
     }
+    if (drops && order.sender >= 0) drops = co_await has_settled(target);
     if (drops) co_await server.run("SELECT pg_drop_replication_slot(slot_name) " + row);
     auto result = server.result();
     result.is_slot_gone = result.is_done && (drops || is_active.empty());

@@ -111,14 +111,17 @@ void failover_machine::drop_slots()
             continue;
         }
         const bool drops = is_obsolete(slot);
-        const bool streams = !drops && sender_of(record_, seen_, *seen_.find(slot.standby));
+        const auto* const standby = seen_.find(slot.standby);
+        const auto* const sender = standby ? sender_of(record_, seen_, *standby) : nullptr;
+        const bool streams = !drops && sender;
         const std::pair state{drops, streams};
         if (std::exchange(timer.state, state) == state && !has_passed(timer.due)) continue;
         timer.due = when_.now + (drops ? slot_retry_pause : slot_check_period);
         give({.what = drops ? drop_slot : check_slot,
               .node = slot.node,
               .other = drops || streams ? slot.standby : -1,
-              .text = slot.name});
+              .text = slot.name,
+              .sender = drops && sender ? sender->id() : -1});
     }
 }
 

@@ -45,13 +45,16 @@ void failover_machine::undo_changes()
     }
     std::erase_if(record_.moved, [this](const auto& each) { return !seen_.find(each.node); });
     for (const auto& each : record_.moved) {
+        // drop_slots() sees to the slots on a candidate that is down.
+        const auto* const holder = seen_.find(each.candidate);
         if (is_idle && may_retry(*seen_.find(each.node)))
             give({.what = restore,
                   .node = each.node,
                   .other = each.candidate,
                   .text = each.host,
                   .port = each.port,
-                  .names = slots_of(each.node, each.candidate),
+                  .names = holder && holder->answers ? slots_of(each.node, each.candidate)
+                                                     : std::vector<std::string>{},
                   .conninfo = conninfos_[each.node]});
     }
     const bool is_undoing = std::ranges::any_of(running_, [](const auto& each) {

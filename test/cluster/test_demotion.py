@@ -1,6 +1,8 @@
 """With restart_command, a switchover leaves the old primary as a standby of the new one."""
 
 import contextlib
+import os
+import signal
 import threading
 
 import harness
@@ -35,8 +37,8 @@ def slots(server: harness.Server) -> set[str]:
 
 
 def test_two_synchronous_nodes_switch_there_and_back_under_load():
-    with restartable(1, "primary, standby1", fence_command="false", pool_mode="transaction") as (servers, gate, _), \
-            gate.session() as listener:
+    with restartable(1, "primary, standby1", fence_command="false", pool_mode="transaction") as (
+            servers, gate, restarts), gate.session() as listener:
         listener.run("LISTEN news")
         done, written = threading.Event(), []
 
@@ -58,15 +60,32 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         assert row_count(servers[0]) == len(written) + 1
         assert listener.one("SELECT pg_listening_channels()") == "news"
         assert [(each["kind"], each["outcome"]) for each in gate.events()] == [("switchover", "done")] * 2
+        restarts.starts = False
+        gate.reload(fence_command="true")
+        assert "commits on node 1 will wait until node 0 streams" in gate.refusal("J", 1)
+        gate.until_primary(1)
 
 
 def test_slots_are_created_only_those_are_dropped_and_failover_still_works():
-    with restartable(synchronous="ANY 1 (*)") as (servers, gate, _):
+    with restartable(synchronous="ANY 1 (*)") as (servers, gate, restarts):
         for standby in servers[1:]:
             give_slot(standby, servers[0])
         assert gate.ask("J", 1) == DONE
         until_healed(gate, 1, 0, 2)
         assert slots(servers[1]) == {"pgtorii_node0", "standby2"}
+        # After a canceled switchover, node 0 is slow to leave the candidate. It still needs its slot on node 1.
+        servers[2].run("SELECT pg_create_physical_replication_slot('pgtorii_node0', true)")
+        startup = servers[0].one("SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'")
+        gate.reload(restart_command=f"kill -STOP {startup}; sleep 1; exit 3")
+        try:
+            assert "exit code 3" in gate.refusal("J", 2)
+            gate.until(lambda: "SELECT sender_host FROM" in servers[0].log.since() or len(slots(servers[1])) < 2,
+                       "the slot is reviewed")
+        finally:
+            os.kill(startup, signal.SIGCONT)
+        assert "pgtorii_node0" in slots(servers[1])
+        until_healed(gate, 1, 0, 2)
+        gate.reload(restart_command=restarts.command)
         gate.restart("-D")
         gate.until_primary(1)
         assert gate.ask("J", 2) == DONE
@@ -122,11 +141,14 @@ def test_an_old_primary_that_does_not_start_is_replaced():
 
 def test_the_old_primary_is_promoted_again_if_the_candidate_dies():
     with restartable(synchronous="ANY 1 (*)") as (servers, gate, restarts):
+        give_slot(servers[2], servers[0])
         restarts.while_stopped = lambda: kill(servers[1])
         assert "node 1 is no longer available" in gate.refusal("J", 1)
         until_healed(gate, 0, 2)
         servers[1].start()
         until_healed(gate, 0, 1, 2)
+        gate.until(lambda: not slots(servers[1]), "the slot on the candidate is dropped")
+        assert "could not undo" not in gate.log.since()
 
 
 def test_scripts_promote_and_repoint_only_the_other_standbys():

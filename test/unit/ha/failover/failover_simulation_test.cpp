@@ -197,6 +197,13 @@ TEST_CASE("A candidate that is lost during its promotion turns out to be promote
     CHECK_NOTHROW(fault_schedule{seed}.run());
 }
 
+TEST_CASE("The candidate of a canceled switchover with a restart turns out to be promoted")
+{
+    fault_schedule schedule{GENERATE(1940U, 2257U)};
+    schedule.add_maintenance();
+    CHECK_NOTHROW(schedule.run());
+}
+
 TEST_CASE(
     "However servers, scripts and administrators fail: no commit is lost unreported, and no hang")
 {
