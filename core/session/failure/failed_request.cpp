@@ -78,6 +78,7 @@ void abandon_request(refusal_parts session)
     work.now.fail();
     drop_unended_parts(session);
     work.now.stop_sending();
+    work.now.is_marked = false;
     session.stream().drop_until_sync();
 }
 
