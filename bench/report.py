@@ -177,7 +177,7 @@ def summary(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
                         for column in SUMMARY_COLUMNS)]
                      for workload in workloads if (workload.key, kind.key) in results.samples
                      and (workload.key, kind.key) not in results.failures]
-    title = "### summary: ratios to PgBouncer in the same pool mode"
+    title = "### summary: ratios to PgBouncer in the same pool mode; of resolve_commits, to pgtorii without it"
     return "\n".join([title, "", *_markdown(rows)]) if len(rows) > 1 else ""
 
 
