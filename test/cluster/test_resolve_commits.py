@@ -233,6 +233,16 @@ def test_what_the_transaction_id_does_not_prove_stays_unknown():
         assert pinned.answer().error["C"] == "57P01"
 
 
+def test_a_terminated_request_that_may_have_committed_is_not_called_retryable():
+    with prepared(harness.Cluster(0)) as cluster, Gate(cluster, weights=(1,), resolve_commits="on") as gate:
+        for sql, sqlstate, rows in (("INSERT INTO t SELECT 1 FROM pg_sleep(60)", "57P01", 0),
+                                    (f"BEGIN; {INSERT}; COMMIT; SELECT pg_sleep(60)", "08007", 1)):
+            client = gate.wire().send(query(sql))
+            harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it sleeps")
+            cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+            assert (client.answer().error["C"], count(cluster.primary)) == (sqlstate, rows)
+
+
 def test_marks_are_invisible_to_clients_and_spare_reads():
     requests = [form(sql) for form in (query, ask) for sql in (
         "INSERT INTO d VALUES (1), (1) RETURNING i", "INSERT INTO d VALUES (2)", "DELETE FROM d",

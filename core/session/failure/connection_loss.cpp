@@ -239,7 +239,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
     send_results_before_error(client, session.caching(), work);
     const auto told = error_of_loss(now, node);
     if (ends) {
-        const bool is_doubtful = now.may_be_committed && !is_by_hand;
+        const bool is_doubtful = now.may_be_committed && (!is_by_hand || !now.why_unknown.empty());
         client.send_fatal(is_doubtful ? told : said ? *said : state_lost);
         co_return false;
     }
