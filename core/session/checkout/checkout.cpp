@@ -126,7 +126,7 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
                 report_lost_link(session, *link);
                 co_return nullptr;
             }
-            drop_lost_link(session, *link);
+            drop_link_at_checkout(session, *link);
             (void)co_await is_gone(client, session.lease(), route.node);  // for the view to show it
             continue;
         }

@@ -1,9 +1,11 @@
 #include "core/session/checkout/connection_search.hpp"
 
 #include "core/base/counted.hpp"
+#include "core/session/checkout/connection_exchange.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/release.hpp"
+#include "core/session/checkout/rerouting.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/state_replay.hpp"
@@ -12,14 +14,10 @@
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
-#include "core/session/replies/internal_query.hpp"
-#include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/loss.hpp"
 
-#include <algorithm>
-#include <array>
 #include <utility>
 
 namespace pgtorii::core {
@@ -28,168 +26,12 @@ using runtime::task;
 
 namespace {
 
-/// An error that is no trouble of the server or of the connection to it.
-bool is_statement_error(std::string_view sqlstate)
-{
-    constexpr std::array<std::string_view, 5> troubles{"08", "53", "57", "58", "XX"};
-    return std::ranges::find(troubles, sqlstate.substr(0, 2)) == troubles.end();
-}
-
 /// Waits for a primary; a read also takes any standby. False: there is none by `until`.
 task<bool> wait_for_server(route_parts session, clock::time_point until, bool is_read)
 {
     std::function<bool()> or_else;
     if (is_read) or_else = [&session] { return spare_reader(session) >= 0; };
     co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
-}
-
-/// A server that is there doesn't let the session have what it has set up elsewhere.
-bool has_refused_state(const transaction& transaction, const pinning& pinning,
-                       const unit_at_work& work, const server_link& link)
-{
-    return work.own.error && is_statement_error(work.own.error->sqlstate) &&
-           transaction.status() == 'I' && !link.is_spoiled && !pinning.is_pinned() &&
-           !pinning.has_state();
-}
-
-/// The unit does nothing but bring these settings to their defaults; none: the role and its like.
-bool resets(const unit_at_work& work, const std::vector<std::string>& names)
-{
-    using routing::setting_change;
-    const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
-        if (!facts || facts->is_multi()) return false;
-        const auto& first = facts->first();
-        if (first.change == setting_change::discard_all) return true;
-        if (names.empty()) {
-            return first.change == setting_change::reset &&
-                   (first.name == "role" || first.name == "session_authorization");
-        }
-        return first.change == setting_change::reset_all ||
-               (first.change == setting_change::reset && names == std::vector{first.name});
-    };
-    if (work.items.empty()) return is_reset(work.facts);
-    return std::ranges::all_of(work.items, [&is_reset](const unit_item& item) {
-        return !item.statement || is_reset(item.statement->facts);
-    });
-}
-
-/// No server lets the session have a setting any more. True: the unit at hand ends it anyway.
-/// False: the client has been told, and goes on without it; but not as another user than it wants
-/// to be.
-bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
-{
-    auto told = *work.own.error;
-    told.severity = "ERROR";
-    if (!work.own.refused_setting.empty()) {
-        const auto lost = record.settings.give_up(work.own.refused_setting);
-        if (resets(work, lost)) {
-            if (lost.empty()) record.settings.forget_identity();
-            return true;
-        }
-        told.hint = lost.empty() ? "The session can no longer use this role. Run RESET ROLE, RESET "
-                                   "SESSION AUTHORIZATION or DISCARD ALL."
-                                 : "The setting could not be restored on another server "
-                                   "connection, and has been reset to its default.";
-    }
-    client.send_refusal(told);
-    return false;
-}
-
-/// The link of `route` can't be had. Finds another way: false when there is none, and the client
-/// has been told.
-bool reroute(connection_parts session, unit_route& route, const opening& outcome)
-{
-    auto& lease = session.lease();
-    auto& client = session.client();
-    if (client.is_over()) return false;
-    const bool is_reader = route.node != lease.main_node();
-    const bool has_transaction = session.transaction().status() != 'I';
-    const bool has_room = outcome.what != opening::outcome::no_room;
-    if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
-    if (is_reader) {
-        route = resolve(session, {routing::target::primary, routing::reason::no_standby});
-        return true;
-    }
-    auto told = outcome.error;
-    if (told.message.empty()) {
-        told = {.sqlstate = "08006",
-                .message = fmt::format("failed to create a backend {} connection", route.node)};
-    }
-    if (has_transaction && !is_bound(lease, session.pinning())) {
-        client.send_error(rolled_back_error(route.node));
-        lose_transaction(session);
-        return false;
-    }
-    if (has_transaction || lease.is_exclusive) {
-        // What the transaction had done went with its link.
-        client.send_fatal(told);
-        client.is_ending = true;
-        return false;
-    }
-    if (outcome.what == opening::outcome::unreachable) {
-        // Until the control plane has seen it too, and perhaps found another. Nothing of a unit
-        // that is being served can be on a primary that there is no link to.
-        route.node = -1;
-        session.transaction().move_unit(-1);
-        return true;
-    }
-    told.severity = "ERROR";
-    client.send_error(told);
-    return false;
-}
-
-/// Brings a new link to where the session's bare transaction stands.
-task<bool> repeat_transaction(replay_parts session, server_link& link)
-{
-    auto& record = session.record();
-    bool goes_on =
-        co_await learn_defaults(session, link) && co_await replay_settings(session, link);
-    if (goes_on && lacks_run(session.client(), session.lease(), link))
-        goes_on = co_await learn_run(session, link);
-    if (goes_on && lacks_name(session.client(), link))
-        goes_on = co_await run_internal(session, link, name_statement(session.client()));
-    if (goes_on) co_await replay_names(session, link);
-    if (!goes_on) co_return false;
-    if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);
-    if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
-        co_return false;
-    (void)co_await run_internal(
-        session, link,
-        "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on another connection\"");
-    co_return !link.is_spoiled && link.status == 'E';
-}
-
-/// The link is exchanged for one that knows nobody else's names. Where that can't be, the session
-/// sees them from now on. Null: there is none now.
-task<server_link*> leave_names(connection_parts session, server_link& link)
-{
-    auto& lease = session.lease();
-    auto& client = session.client();
-    const int node = link.node();
-    // A reader has nothing of a transaction but the portals that were opened there.
-    const bool is_spare =
-        node != lease.main_node()
-            ? link.status == 'I' || !needs_portal_on(session.work(), node)
-            : link.status == 'I' && session.transaction().status() == 'I' &&
-                  !may_have_state(session.record(), lease, session.pinning(), link);
-    if (is_spare) {
-        lease.log_foreign_names();
-        drop_link(client, lease, session.work(), link);
-        co_return nullptr;
-    }
-    if (!is_bare_transaction(session, link)) {
-        session.record().custom_names.add_all(link.custom_names);
-        co_return &link;
-    }
-    lease.log_foreign_names();
-    drop_lost_link(session, link);
-    session.transaction().is_fixed = false;
-    const auto outcome = co_await lease.obtain(node, false, false);
-    auto* const other = lease.link_to(node);
-    const bool is_open = outcome.what == opening::outcome::ready && other;
-    if (is_open && co_await repeat_transaction(session, *other)) co_return other;
-    if (other) drop_lost_link(session, *other);
-    co_return nullptr;
 }
 
 /// What is wanted of a link, and what has come of it so far.
@@ -220,43 +62,6 @@ task<bool> find_server(connection_parts session, unit_route& route, const link_s
     if (held && held->ledger.is_idle() && held->transport.is_readable())
         send_internal_sync(session.home(), *held);
     co_return true;
-}
-
-/// The link of `route` doesn't serve the unit as it is. Finds another way: false when there is
-/// none, and the client has been told.
-bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
-                 readiness_of_link state, link_search& search)
-{
-    if (state == readiness_of_link::not_shareable) {
-        session.record().tracker.keep_transaction();
-        route =
-            resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
-        return true;
-    }
-    const bool is_main = route.node == session.lease().main_node();
-    if (is_main &&
-        has_refused_state(session.transaction(), session.pinning(), session.work(), link)) {
-        // What earlier sessions have left there may be the reason (of temp_buffers it is).
-        search.must_be_unused = !search.must_be_unused && link.lease_count > 1;
-        drop_link(session.client(), session.lease(), session.work(), link);
-        return search.must_be_unused ||
-               is_served_without_setting(session.client(), session.record(), session.work());
-    }
-    // A prelude that fails is never shown as the client's error: the link goes, and the primary
-    // serves.
-    opening failed;
-    failed.error = {.sqlstate = "08006",
-                    .message = fmt::format("connection to server {} was lost", route.node)};
-    if (is_main && is_bound(session.lease(), session.pinning())) {
-        // Temporary tables, locks and the like went with it: on another link the client would go on
-        // without them and not know it.
-        if (session.work().lost_error) failed.error = *session.work().lost_error;
-        session.client().send_fatal(failed.error);
-        session.client().is_ending = true;
-        return false;
-    }
-    drop_link(session.client(), session.lease(), session.work(), link);
-    return reroute(session, route, failed);
 }
 
 task<bool> begin_on_next_primary(connection_parts session)
@@ -300,21 +105,6 @@ task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_
     }
     route.node = session.lease().main_node();
     co_return is_moved;
-}
-
-/// Closes a connection that did not take the session's channels. Returns as leave_unfit() does.
-bool leave_without_channels(connection_parts session, unit_route& route, server_link& link,
-                            link_search& search)
-{
-    const auto error = std::move(session.work().own.error);
-    const bool is_refused =
-        error && !link.is_spoiled && !is_bound(session.lease(), session.pinning());
-    link.is_spoiled = true;
-    if (session.client().is_over()) return false;
-    if (!is_refused) return leave_unfit(session, route, link, readiness_of_link::lost, search);
-    drop_link(session.client(), session.lease(), session.work(), link);
-    session.client().send_refusal(*error);
-    return false;
 }
 
 }  // namespace
@@ -381,7 +171,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         if (state == readiness_of_link::lost && has_transaction &&
             !is_bound(lease, session.pinning())) {
             search.is_only_begun = is_begun;
-            drop_lost_link(session, *link);
+            drop_link_at_checkout(session, *link);
             continue;
         }
         if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
@@ -390,7 +180,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         }
         if (state == readiness_of_link::ready && must_reclaim_channels(session, route.node)) {
             if (co_await reclaim_channels(session, *link)) continue;
-            if (!leave_without_channels(session, route, *link, search)) co_return nullptr;
+            if (!leave_without_channels(session, route, *link, search.must_be_unused))
+                co_return nullptr;
             continue;
         }
         if (state == readiness_of_link::ready) {
@@ -398,7 +189,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             if (client.is_over() || !is_served) co_return nullptr;
             if (!link->is_spoiled) co_return link;
         }
-        if (client.is_over() || !leave_unfit(session, route, *link, state, search))
+        if (client.is_over() || !leave_unfit(session, route, *link, state, search.must_be_unused))
             co_return nullptr;
     }
     co_return nullptr;

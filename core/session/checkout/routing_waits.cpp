@@ -30,7 +30,7 @@ task<> notice_lost_primary(connection_parts session, const unit_route& route)
     // Any error but a shutdown, such as a timeout of the transaction, must fail it.
     const auto& said = session.work().own.error;
     if (said && !said->sqlstate.starts_with("57P0")) session.work().reads.note_effect();
-    drop_lost_link(session, *link);
+    drop_link_at_checkout(session, *link);
 }
 
 }  // namespace

@@ -25,7 +25,7 @@ bool may_move_transaction(inspect_parts session)
            session.record().settings.is_certain();
 }
 
-void drop_lost_link(connection_parts session, server_link& link)
+void drop_link_at_checkout(connection_parts session, server_link& link)
 {
     if (session.transaction().status() != 'I' && !may_move_transaction(session))
         session.work().reads.note_effect();

@@ -11,7 +11,7 @@ bool may_move_transaction(inspect_parts session);
 
 /// Closes a connection during a checkout. A transaction that could not move before, for what was on
 /// that connection, cannot move afterwards.
-void drop_lost_link(connection_parts session, server_link& link);
+void drop_link_at_checkout(connection_parts session, server_link& link);
 
 /// Records that a transaction that may move has lost its connection to the primary `node`.
 void displace_transaction(loss_parts session, int node);

@@ -29,6 +29,18 @@ std::string with_own_name(std::span<const std::byte> error, const prepared_state
     return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
 }
 
+/// Reports a server's error as 40001, because a retry of the transaction will avoid it.
+void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& said,
+                         std::string_view detail, std::string_view hint)
+{
+    auto told = said.to_error();
+    told.sqlstate = "40001";
+    told.detail = detail;
+    told.hint = hint;
+    work.tell_instead(told);
+    client.note_error(told.sqlstate);
+}
+
 /// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
 /// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
 /// Its query goes to the primary from now on, and the client is told that it may try again.
@@ -40,12 +52,10 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
     for (const auto& each : away) {
         if (each) remember_write(client, record, each->text);
     }
-    auto told = said.to_error();
-    told.sqlstate = "40001";
-    told.detail = "A cursor that was opened with the extended query protocol is on a standby.";
-    told.hint = "Retry the transaction. Its cursor will then be opened on the primary.";
-    work.tell_instead(told);
-    client.note_error(told.sqlstate);
+    report_as_retryable(
+        client, work, said,
+        "A cursor that was opened with the extended query protocol is on a standby.",
+        "Retry the transaction. Its cursor will then be opened on the primary.");
 }
 
 /// A server ends the connection. Whether the client hears it in the server's words.
@@ -101,12 +111,9 @@ void report_refused_mark(client& client, unit_at_work& work, server_link& link,
 {
     link.run.reset();
     link.doubt_mark_statement();
-    auto told = said.to_error();
-    told.sqlstate = "40001";
-    told.detail = "The error is from a statement that pgtorii added for resolve_commits.";
-    told.hint = "Run the transaction again.";
-    work.tell_instead(told);
-    client.note_error(told.sqlstate);
+    report_as_retryable(client, work, said,
+                        "The error is from a statement that pgtorii added for resolve_commits.",
+                        "Run the transaction again.");
 }
 
 void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,

@@ -1,0 +1,71 @@
+#include "core/session/checkout/connection_exchange.hpp"
+
+#include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/state_replay.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
+#include "core/session/parts/connections.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/primary_identity.hpp"
+#include "core/session/replies/transaction_replay.hpp"
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Brings a new link to where the session's bare transaction stands.
+task<bool> repeat_transaction(replay_parts session, server_link& link)
+{
+    auto& record = session.record();
+    bool goes_on =
+        co_await learn_defaults(session, link) && co_await replay_settings(session, link);
+    if (goes_on && lacks_run(session.client(), session.lease(), link))
+        goes_on = co_await learn_run(session, link);
+    if (goes_on && lacks_name(session.client(), link))
+        goes_on = co_await run_internal(session, link, name_statement(session.client()));
+    if (goes_on) co_await replay_names(session, link);
+    if (!goes_on) co_return false;
+    if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);
+    if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
+        co_return false;
+    (void)co_await run_internal(
+        session, link,
+        "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on another connection\"");
+    co_return !link.is_spoiled && link.status == 'E';
+}
+
+}  // namespace
+
+task<server_link*> leave_names(connection_parts session, server_link& link)
+{
+    auto& lease = session.lease();
+    auto& client = session.client();
+    const int node = link.node();
+    // A reader has nothing of a transaction but the portals that were opened there.
+    const bool is_spare =
+        node != lease.main_node()
+            ? link.status == 'I' || !needs_portal_on(session.work(), node)
+            : link.status == 'I' && session.transaction().status() == 'I' &&
+                  !may_have_state(session.record(), lease, session.pinning(), link);
+    if (is_spare) {
+        lease.log_foreign_names();
+        drop_link(client, lease, session.work(), link);
+        co_return nullptr;
+    }
+    if (!is_bare_transaction(session, link)) {
+        session.record().custom_names.add_all(link.custom_names);
+        co_return &link;
+    }
+    lease.log_foreign_names();
+    drop_link_at_checkout(session, link);
+    session.transaction().is_fixed = false;
+    const auto outcome = co_await lease.obtain(node, false, false);
+    auto* const other = lease.link_to(node);
+    const bool is_open = outcome.what == opening::outcome::ready && other;
+    if (is_open && co_await repeat_transaction(session, *other)) co_return other;
+    if (other) drop_link_at_checkout(session, *other);
+    co_return nullptr;
+}
+
+}  // namespace pgtorii::core

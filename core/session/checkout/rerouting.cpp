@@ -1,0 +1,170 @@
+#include "core/session/checkout/rerouting.hpp"
+
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/parts/connections.hpp"
+#include "core/session/route/router.hpp"
+#include "core/state/loss.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// An error that is no trouble of the server or of the connection to it.
+bool is_statement_error(std::string_view sqlstate)
+{
+    constexpr std::array<std::string_view, 5> troubles{"08", "53", "57", "58", "XX"};
+    return std::ranges::find(troubles, sqlstate.substr(0, 2)) == troubles.end();
+}
+
+/// A server that is there doesn't let the session have what it has set up elsewhere.
+bool has_refused_state(const transaction& transaction, const pinning& pinning,
+                       const unit_at_work& work, const server_link& link)
+{
+    return work.own.error && is_statement_error(work.own.error->sqlstate) &&
+           transaction.status() == 'I' && !link.is_spoiled && !pinning.is_pinned() &&
+           !pinning.has_state();
+}
+
+/// The unit does nothing but bring these settings to their defaults; none: the role and its like.
+bool resets(const unit_at_work& work, const std::vector<std::string>& names)
+{
+    using routing::setting_change;
+    const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
+        if (!facts || facts->is_multi()) return false;
+        const auto& first = facts->first();
+        if (first.change == setting_change::discard_all) return true;
+        if (names.empty()) {
+            return first.change == setting_change::reset &&
+                   (first.name == "role" || first.name == "session_authorization");
+        }
+        return first.change == setting_change::reset_all ||
+               (first.change == setting_change::reset && names == std::vector{first.name});
+    };
+    if (work.items.empty()) return is_reset(work.facts);
+    return std::ranges::all_of(work.items, [&is_reset](const unit_item& item) {
+        return !item.statement || is_reset(item.statement->facts);
+    });
+}
+
+/// No server lets the session have a setting any more. True: the unit at hand ends it anyway.
+/// False: the client has been told, and goes on without it; but not as another user than it wants
+/// to be.
+bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
+{
+    auto told = *work.own.error;
+    told.severity = "ERROR";
+    if (!work.own.refused_setting.empty()) {
+        const auto lost = record.settings.give_up(work.own.refused_setting);
+        if (resets(work, lost)) {
+            if (lost.empty()) record.settings.forget_identity();
+            return true;
+        }
+        told.hint = lost.empty() ? "The session can no longer use this role. Run RESET ROLE, RESET "
+                                   "SESSION AUTHORIZATION or DISCARD ALL."
+                                 : "The setting could not be restored on another server "
+                                   "connection, and has been reset to its default.";
+    }
+    client.send_refusal(told);
+    return false;
+}
+
+}  // namespace
+
+bool reroute(connection_parts session, unit_route& route, const opening& outcome)
+{
+    auto& lease = session.lease();
+    auto& client = session.client();
+    if (client.is_over()) return false;
+    const bool is_reader = route.node != lease.main_node();
+    const bool has_transaction = session.transaction().status() != 'I';
+    const bool has_room = outcome.what != opening::outcome::no_room;
+    if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
+    if (is_reader) {
+        route = resolve(session, {routing::target::primary, routing::reason::no_standby});
+        return true;
+    }
+    auto told = outcome.error;
+    if (told.message.empty()) {
+        told = {.sqlstate = "08006",
+                .message = fmt::format("failed to create a backend {} connection", route.node)};
+    }
+    if (has_transaction && !is_bound(lease, session.pinning())) {
+        client.send_error(rolled_back_error(route.node));
+        lose_transaction(session);
+        return false;
+    }
+    if (has_transaction || lease.is_exclusive) {
+        // What the transaction had done went with its link.
+        client.send_fatal(told);
+        client.is_ending = true;
+        return false;
+    }
+    if (outcome.what == opening::outcome::unreachable) {
+        // Until the control plane has seen it too, and perhaps found another. Nothing of a unit
+        // that is being served can be on a primary that there is no link to.
+        route.node = -1;
+        session.transaction().move_unit(-1);
+        return true;
+    }
+    told.severity = "ERROR";
+    client.send_error(told);
+    return false;
+}
+
+bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
+                 readiness_of_link state, bool& must_be_unused)
+{
+    if (state == readiness_of_link::not_shareable) {
+        session.record().tracker.keep_transaction();
+        route =
+            resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
+        return true;
+    }
+    const bool is_main = route.node == session.lease().main_node();
+    if (is_main &&
+        has_refused_state(session.transaction(), session.pinning(), session.work(), link)) {
+        // What earlier sessions have left there may be the reason (of temp_buffers it is).
+        must_be_unused = !must_be_unused && link.lease_count > 1;
+        drop_link(session.client(), session.lease(), session.work(), link);
+        return must_be_unused ||
+               is_served_without_setting(session.client(), session.record(), session.work());
+    }
+    // A prelude that fails is never shown as the client's error: the link goes, and the primary
+    // serves.
+    opening failed;
+    failed.error = {.sqlstate = "08006",
+                    .message = fmt::format("connection to server {} was lost", route.node)};
+    if (is_main && is_bound(session.lease(), session.pinning())) {
+        // Temporary tables, locks and the like went with it: on another link the client would go on
+        // without them and not know it.
+        if (session.work().lost_error) failed.error = *session.work().lost_error;
+        session.client().send_fatal(failed.error);
+        session.client().is_ending = true;
+        return false;
+    }
+    drop_link(session.client(), session.lease(), session.work(), link);
+    return reroute(session, route, failed);
+}
+
+bool leave_without_channels(connection_parts session, unit_route& route, server_link& link,
+                            bool& must_be_unused)
+{
+    const auto error = std::move(session.work().own.error);
+    const bool is_refused =
+        error && !link.is_spoiled && !is_bound(session.lease(), session.pinning());
+    link.is_spoiled = true;
+    if (session.client().is_over()) return false;
+    if (!is_refused)
+        return leave_unfit(session, route, link, readiness_of_link::lost, must_be_unused);
+    drop_link(session.client(), session.lease(), session.work(), link);
+    session.client().send_refusal(*error);
+    return false;
+}
+
+}  // namespace pgtorii::core
