@@ -38,6 +38,8 @@ void cluster_state::note_addresses(record& node, const observation& seen)
         if (!node.is_several) tell(cluster_event::kind::node_renamed, node);
         node.successor_generation = node.generation = ++node.generation_max;
         node.has_moved = true;
+        // Only an answer can show that the new addresses lead to the same server.
+        if (seen.verdict != verdict::answered) close_old_connections(node, std::nullopt);
     }
     node.addresses = seen.addresses;
 }
@@ -57,14 +59,22 @@ void cluster_state::note_identity(record& node, const server_facts& facts)
     const bool has_moved = std::exchange(node.has_moved, false);
     const auto successor = std::exchange(node.successor_generation, std::nullopt);
     node.was_writable = node.was_writable || !facts.in_recovery;
-    if (!node.has_facts || facts.start_time == before.start_time) return;
-    // A plain restart has ended the old connections by itself, and newer ones are good.
-    const bool is_other = has_moved || facts.timeline != before.timeline ||
-                          facts.system_identifier != before.system_identifier ||
-                          facts.in_recovery != before.in_recovery;
-    if (!is_other || node.config.id != primary_ || is_raw()) return;
+    const bool is_same_run = node.has_facts && facts.start_time == before.start_time;
+    const bool differs = node.has_facts && (facts.timeline != before.timeline ||
+                                            facts.system_identifier != before.system_identifier ||
+                                            facts.in_recovery != before.in_recovery);
+    // At the same address, a plain restart has ended the old connections by itself, and a promotion
+    // keeps them valid. At another address, the server must prove to be the same.
+    const bool is_other = has_moved ? !is_same_run || differs : !is_same_run && differs;
+    if (is_other) close_old_connections(node, facts.in_recovery ? std::nullopt : successor);
+}
+
+/// Closes the connections to the primary at once, except those of generation `kept` and later.
+void cluster_state::close_old_connections(record& node, std::optional<std::uint32_t> kept)
+{
+    if (node.config.id != primary_ || is_raw()) return;
     node.generation = ++node.generation_max;
-    node.generation_min = successor && !facts.in_recovery ? *successor : node.generation;
+    node.generation_min = std::max(node.generation_min, kept.value_or(node.generation));
     if (!node.config.always_primary) return;
     // Connections through a reader endpoint may lead to the new primary, or to the former one.
     for (auto& other : records_) {

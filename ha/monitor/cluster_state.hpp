@@ -144,6 +144,7 @@ private:
     void note_addresses(record& node, const observation& seen);
     void expect_successor(record& node) const;
     void note_identity(record& node, const server_facts& facts);
+    void close_old_connections(record& node, std::optional<std::uint32_t> kept);
     void note_progress(record& node, const server_facts& facts);
     bool counts_as_failure(const observation& seen) const;
     void note_start(record& node);

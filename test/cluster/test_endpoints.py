@@ -93,6 +93,23 @@ def test_writes_follow_a_name_while_the_old_primary_runs_on():
             assert row_count(old) == 2
 
 
+def test_nothing_commits_at_the_old_address_if_a_probe_cannot_tell_the_servers_apart():
+    for unknown in (0, 1):
+        with prepared(harness.Cluster(1)) as cluster:
+            old, new = cluster.servers
+            cluster.servers[unknown].write_hba("host all monitor 127.0.0.0/8 reject")
+            with named(cluster, sr_check_user="monitor", **shipped(AURORA)) as (gate, move), gate.session() as inside:
+                inside.run("BEGIN")
+                inside.run("INSERT INTO t VALUES (2)")
+                new.promote()
+                move(1, 1)
+                gate.log.wait_for("addresses of .* have changed", alive=gate.process)
+                gate.primary()  # a round trip, after which the workers have the new view
+                assert gate.one(WRITE) == new.port
+                inside.fails("40001", "COMMIT")
+                assert old.one("SELECT count(*) FROM t WHERE i = 2") == 0
+
+
 def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_afterwards():
     port = "SELECT current_setting('port')::int"
     with prepared(harness.Cluster(2)) as cluster, named(cluster, **shipped(AURORA)) as (gate, move):

@@ -586,6 +586,55 @@ TEST_CASE("Addresses are published, and kept while the name does not resolve")
     CHECK(cluster.log().front() == "addresses of node 1 (server1:5432) have changed");
 }
 
+TEST_CASE("Connections to the primary survive a change of address only if the server is the same")
+{
+    auto config = three_nodes();
+    config.nodes[0].always_primary = true;
+    world cluster{config};
+    const auto at = [](std::uint32_t address, observation seen, const char* start_time = "") {
+        seen.addresses.push_back({.length = address});
+        seen.facts.start_time = start_time;
+        return seen;
+    };
+    const auto survives = [&cluster](observation before, observation after) {
+        cluster.see_all({std::move(before), standby(1), standby(2)});
+        REQUIRE(cluster.view().primary == 0);
+        const auto generation = cluster.node(0).generation_max;
+        cluster.see(std::move(after));
+        CHECK(cluster.view().is_valid(0, cluster.node(0).generation_max));
+        return cluster.view().is_valid(0, generation);
+    };
+    SECTION("the same server")
+    {
+        CHECK(survives(at(1, primary(0), "10"), at(2, primary(0), "10")));
+    }
+    SECTION("another start time")
+    {
+        CHECK_FALSE(survives(at(1, primary(0), "10"), at(2, primary(0), "11")));
+    }
+    SECTION("another timeline, and by chance the same start time")
+    {
+        CHECK_FALSE(survives(at(1, primary(0), "10"), at(2, primary(0, 2), "10")));
+    }
+    SECTION("the old server has never answered")
+    {
+        CHECK_FALSE(survives(at(1, refused(0, "28000")), at(2, primary(0), "10")));
+    }
+    SECTION("the new server does not answer")
+    {
+        CHECK_FALSE(survives(at(1, primary(0), "10"), at(2, refused(0, "28000"))));
+    }
+    SECTION("new connections stay when the new server answers later")
+    {
+        CHECK_FALSE(survives(at(1, primary(0), "10"), at(2, refused(0, "28000"))));
+        CHECK(survives(at(2, refused(0, "28000")), at(2, primary(0, 2), "11")));
+    }
+    SECTION("a refused probe at the same address")
+    {
+        CHECK(survives(at(1, primary(0), "10"), at(1, refused(0, "28000"))));
+    }
+}
+
 TEST_CASE("Every event has a text of its own")
 {
     lines seen;
