@@ -42,6 +42,13 @@ relation_cache::space_of(std::string_view key, std::string_view database,
     return made;
 }
 
+void relation_cache::resume_look_ups()
+{
+    for (const auto& [key, known] : spaces_) {
+        if (const auto space = known.lock()) space->refused_until = {};
+    }
+}
+
 void relation_cache::forget_unused_spaces()
 {
     std::erase_if(spaces_, [](const auto& each) { return each.second.expired(); });

@@ -104,6 +104,9 @@ public:
                                         clock::time_point now);
     std::vector<std::uint64_t> failed(std::uint64_t id, look_up_failure why, clock::time_point now);
 
+    /// Ends the pauses after failed lookups, because another server can be asked.
+    void resume_look_ups();
+
     /// A name in this text behind which code runs, and is due for a study. Nullopt: there is none,
     /// or one was begun a moment ago.
     std::optional<catalog_name> begin_study(const catalog_namespace_ptr& space,

@@ -41,6 +41,14 @@ bool is_of_no_matter(std::string_view name)
         known, [name](std::string_view each) { return equals_ignoring_case(name, each); });
 }
 
+/// Returns the primary if it accepts connections and passes its health check, or -1.
+int open_primary(const ha::cluster_view& view)
+{
+    if (!view.is_valid(view.primary)) return -1;
+    const auto& node = view.nodes[static_cast<std::size_t>(view.primary)];
+    return node.is_closed || node.is_doubtful ? -1 : view.primary;
+}
+
 /// The key of a namespace: what the start-up message says of it, and the statements since.
 std::string key_of(const pool& of, const std::vector<std::string>& statements)
 {
@@ -67,6 +75,7 @@ catalog_service::catalog_service(link_home& home, catalog_generations& generatio
       on_answered_(std::move(on_answered)),
       on_changed_(std::move(on_changed)),
       known_primary_(home.view->primary),
+      open_primary_(open_primary(*home.view)),
       random_(std::random_device{}()),
       cache_(limits_of(*home.settings))
 {
@@ -334,6 +343,10 @@ void catalog_service::on_view_changed()
     // A new primary may lack DDL of the old one, and have some that a standby lacked when asked.
     const int primary = home_.view->primary;
     if (std::exchange(known_primary_, primary) != primary && primary >= 0) generations_.doubt_all();
+    // Sessions that have waited for the primary go on now. Without facts, their reads would count
+    // as unknown functions.
+    const int open = open_primary(*home_.view);
+    if (std::exchange(open_primary_, open) != open && open >= 0) cache_.resume_look_ups();
 }
 
 void catalog_service::on_told(std::uint64_t id, const routing::catalog_question& question,

@@ -108,6 +108,7 @@ private:
     std::function<void()> on_changed_;
     std::unordered_map<const database_catalog*, std::vector<deferred>> checks_;  // under way
     int known_primary_;
+    int open_primary_;  // the same, or -1 while it does not accept connections
     mutable std::minstd_rand random_;
     routing::relation_cache cache_;
     /// Of the last session that had set nothing.

@@ -250,6 +250,12 @@ TEST_CASE("After a failure nothing is asked for a while")
         it.now += relation_cache::refusal_time;
         it.learn(other);
     }
+    SECTION("a primary has become available: the pause ends")
+    {
+        it.cache.failed(it.started.id, look_up_failure::no_server, it.now);
+        it.cache.resume_look_ups();
+        it.learn(other);
+    }
     SECTION("the user is not let in: nobody asks for longer")
     {
         it.cache.failed(it.started.id, look_up_failure::not_admitted, it.now);
