@@ -102,6 +102,46 @@ def test_the_loss_of_the_primary_during_a_checkout():
         assert [each.answer().rows for each in (exchanging, prepared, looking_up)] == [[(None,)], [("0",)], [("1",)]]
 
 
+def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
+    with scenario(1, weights=(1, 0), pool_mode="transaction") as (servers, gate):
+        client = after(gate, f"PREPARE s AS {READ}", "EXECUTE s")
+        servers[0].terminate("SELECT pid FROM pg_stat_activity WHERE application_name <> 'harness'"
+                             " AND backend_type = 'client backend'")
+        assert client.query("BEGIN").status == "T"
+        servers[0].freeze()
+        client.send(query("EXECUTE s"))
+        gate.primary()
+        servers[0].stop(signal.SIGKILL)
+        assert client.answer().rows == [("0",)]
+
+
+def test_a_read_is_run_again_while_the_health_check_still_retries():
+    with scenario(1, weights=(1, 0), failover_on_backend_error="off", health_check_max_retries=100) as (servers, gate):
+        client = after(gate, "BEGIN", READ)
+        servers[0].freeze()
+        client.send(query(READ))
+        gate.primary()
+        servers[0].stop(signal.SIGKILL)
+        gate.log.wait_for("health check failed on node 0", alive=gate.process)
+        gate.until_probed(servers[1])
+        servers[0].start()
+        assert client.answer().rows == [("0",)]
+
+
+def test_a_transaction_right_after_a_failover_can_move_again():
+    """Without the catalog's facts, its read would count as an unknown function."""
+    with scenario(1, weights=(1, 0), worker_threads=1) as (servers, gate):
+        client, looking_up = after(gate, "SELECT 1"), after(gate, "SELECT 1")
+        servers[0].freeze()
+        looking_up.send(query("SELECT abs(1)"))
+        gate.primary()
+        servers[0].stop(signal.SIGKILL)
+        looking_up.answer()
+        assert client.query("BEGIN").status == client.query(READ).status == "T"
+        servers[1].terminate("SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'")
+        assert client.query("SELECT 1").rows == [("1",)]
+
+
 def test_a_waiting_write_notices_that_its_server_was_restarted():
     with prepared(harness.Cluster(2)) as cluster, Restarts(cluster) as restarts, \
             Operated(cluster, restart_command=restarts.command) as gate:

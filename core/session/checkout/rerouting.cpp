@@ -1,6 +1,7 @@
 #include "core/session/checkout/rerouting.hpp"
 
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/loss.hpp"
@@ -147,6 +148,10 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
         session.client().send_fatal(failed.error);
         session.client().is_ending = true;
         return false;
+    }
+    if (is_main && session.transaction().status() != 'I') {
+        drop_link_at_checkout(session, link);
+        return true;  // the search moves the transaction, or fails it
     }
     drop_link(session.client(), session.lease(), session.work(), link);
     return reroute(session, route, failed);

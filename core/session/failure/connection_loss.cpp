@@ -102,7 +102,9 @@ task<bool> is_gone(client& client, lease& lease, int node)
     auto& home = client.home;
     client.cluster().report_trouble(node);
     const auto is_away = [&, node] {
-        return !client.cluster().view->is_valid(node) || lease.lets_nobody_in(node);
+        const auto& view = *client.cluster().view;
+        return !view.is_valid(node) || lease.lets_nobody_in(node) ||
+               view.nodes[static_cast<std::size_t>(node)].is_doubtful;
     };
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
