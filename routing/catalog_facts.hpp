@@ -11,7 +11,8 @@ namespace pgtorii::routing {
 struct catalog_facts {
     /// A name resolves to nothing. To the session it may: a temporary object, or a new one.
     bool has_unresolved_name = false;
-    /// A function, operator or cast of the text, or of a view that it reads, is VOLATILE.
+    /// A function, operator or cast of the text, or of a view that it reads, is VOLATILE, or is
+    /// seen to notify or write by a builtin function.
     bool calls_volatile_function = false;
     /// A function, operator or cast of users that the text names, or may mean, may leave something
     /// with its session, whatever its volatility.

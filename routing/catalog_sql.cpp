@@ -124,6 +124,14 @@ constexpr std::string_view sets_state =
 /// nobody on the primary.
 constexpr std::string_view takes_lock = "({0} OPERATOR(pg_catalog.~*) 'advisory_xact_lock')";
 
+/// Whether the text {0} names a builtin function that notifies or writes. PostgreSQL lets a STABLE
+/// or IMMUTABLE function call those.
+constexpr std::string_view notifies_or_writes =
+    "({0} OPERATOR(pg_catalog.~*) '[[:<:]](pg_notify|pg_logical_emit_message[a-z_]*|txid_current"
+    "|pg_current_xact_id|(be_)?(lowrite|lo_(creat|from_bytea|import|put|truncate|unlink)[a-z0-9_]*)"
+    ")"
+    "[[:>:]]')";
+
 /// Whether the text {0} may run code without calling it by name: by a view that reads another view;
 /// by a view or the condition of a domain that calls a function of users, or a builtin one of the
 /// names {1}; by a policy that calls such a builtin one, or one of users that is volatile or names
@@ -522,6 +530,13 @@ std::string is_seen_in_code(std::string_view condition)
         holds("q"));
 }
 
+/// Whether the function in pg_proc's row `p` is volatile, or is seen to act like one.
+std::string acts_as_volatile()
+{
+    return fmt::format("({} OR {} AND {})", is_volatile, is_of_users,
+                       is_seen_in_code(notifies_or_writes));
+}
+
 std::string asks_of_server()
 {
     return fmt::format(fmt::runtime(function_asks_of_server), text_of_function("p"), is_of_users);
@@ -607,7 +622,7 @@ std::string make_relation_sql()
         fmt::format(fmt::runtime(only_computes), functions_called_by("p.prosrc", "q"));
     return fmt::format(
                fmt::runtime(rows_of_called), function_with("p", "c.function"), leaves_state(),
-               asks_of_server(), computes, is_of_users, is_volatile, keeps_state(),
+               asks_of_server(), computes, is_of_users, acts_as_volatile(), keeps_state(),
                may_answer_otherwise(), fmt::format(fmt::runtime(value_keeps_state), keeps_state()),
                is_seen_in_code(sets_state), is_seen_in_code(takes_lock), is_stateless_library) +
            fmt::format(fmt::runtime(rows_of_relations), cascades,
@@ -618,7 +633,7 @@ std::string make_relation_sql()
 std::string make_function_sql(const std::string& source)
 {
     return fmt::format(fmt::runtime(rows_of_functions), source, is_of_users, leaves_state(),
-                       uses_cursor, asks_of_server(), is_volatile, may_answer_otherwise(),
+                       uses_cursor, asks_of_server(), acts_as_volatile(), may_answer_otherwise(),
                        is_seen_in_code(sets_state), is_seen_in_code(takes_lock));
 }
 
