@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <array>
+#include <utility>
 
 namespace pgtorii::routing {
 
@@ -134,6 +135,20 @@ const std::string& stamp_sql(bool with_columns)
 bool tells_of_folded_settings(std::string_view stamp)
 {
     return stamp.starts_with(folding_mark);
+}
+
+bool has_same_objects(std::string_view stamp, std::string_view other)
+{
+    // The hash of the roles precedes the first part of a catalog, which has a colon.
+    static_assert(watched_catalogs[watched_catalogs.size() - 2].catalog == "pg_auth_members");
+    const auto without_roles = [](std::string_view text) {
+        const auto first = text.rfind(' ', text.find(':'));
+        if (first == std::string_view::npos) return std::pair{text, std::string_view{}};
+        const auto last = text.rfind(' ');
+        const auto parts = text.substr(first, last - first);
+        return std::pair{parts.substr(0, parts.rfind(' ')), text.substr(last)};
+    };
+    return !stamp.empty() && without_roles(stamp) == without_roles(other);
 }
 
 const std::string& aftermath::sql()

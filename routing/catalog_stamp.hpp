@@ -17,6 +17,8 @@ namespace pgtorii::routing {
 const std::string& stamp_sql(bool with_columns);
 /// Whether a stamp tells of an IMMUTABLE function that reads a setting or the role.
 bool tells_of_folded_settings(std::string_view stamp);
+/// Returns true if two stamps are equal, or differ only in roles and their memberships.
+bool has_same_objects(std::string_view stamp, std::string_view other);
 
 /// An expression for the values of the settings by which names resolve.
 inline constexpr std::string_view namespace_signature_sql =

@@ -31,6 +31,7 @@ database_catalog::finding database_catalog::end_check(const check& asked, std::s
     auto found = finding::first;
     if (stamp_) found = stamp == *stamp_ && !stamp.empty() ? finding::same : finding::changed;
     if (found == finding::changed) ++generation;
+    if (stamp_ && !routing::has_same_objects(stamp, *stamp_)) changed_at_ = clock::now();
     stamp_hash = std::hash<std::string>{}(stamp);
     folds_settings = routing::tells_of_folded_settings(stamp);
     stamp_ = std::move(stamp);
@@ -38,6 +39,12 @@ database_catalog::finding database_catalog::end_check(const check& asked, std::s
     confirmed_until_ = std::max(confirmed_until_.load(), asked.began + 2 * interval);
     due_at_ = confirmed_until_.load() - interval;
     return found;
+}
+
+bool database_catalog::is_unchanged_since(clock::time_point since, std::string_view stamp) const
+{
+    const std::lock_guard guard{mutex_};
+    return changed_at_ < since && (!stamp_ || routing::has_same_objects(stamp, *stamp_));
 }
 
 bool database_catalog::has_counters(std::string_view counters) const
@@ -71,6 +78,7 @@ void database_catalog::changed()
     expire();
     stamp_.reset();
     ++generation;
+    changed_at_ = clock::now();
 }
 
 void database_catalog::note_shared_version(std::string_view version)

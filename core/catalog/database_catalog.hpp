@@ -46,6 +46,9 @@ public:
     /// empty stamp, of a server that refuses to tell, equals none.
     finding end_check(const check& asked, std::string stamp, clock::duration interval);
 
+    /// Returns true if all facts that were used since `since` belong to this current `stamp`.
+    bool is_unchanged_since(clock::time_point since, std::string_view stamp) const;
+
     /// See routing::aftermath. Counters are kept once a stamp that was taken after them is
     /// compared.
     bool has_counters(std::string_view counters) const;
@@ -74,6 +77,7 @@ private:
     std::optional<std::string> stamp_;
     std::string counters_;
     std::string shared_version_;
+    clock::time_point changed_at_ = clock::time_point::min();  // when a change became known
 };
 
 }  // namespace pgtorii::core

@@ -164,9 +164,14 @@ def test_other_transactions_fail():
         servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); CREATE VIEW locking AS SELECT * FROM t FOR SHARE;
             CREATE FUNCTION locks() RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(2)';
             CREATE FUNCTION writes() RETURNS void LANGUAGE sql AS 'INSERT INTO t VALUES (3)';
+            CREATE FUNCTION notifies() RETURNS void STABLE LANGUAGE sql AS $$SELECT pg_notify('c', '')$$;
+            CREATE VIEW notifying AS SELECT notifies()::text;
+            CREATE FUNCTION calls() RETURNS void STABLE LANGUAGE sql AS 'SELECT writes()';
+            CREATE FUNCTION stores() RETURNS oid STABLE LANGUAGE sql AS 'SELECT lo_create(0)';
             ALTER ROLE plain SET default_transaction_isolation = 'repeatable read'""")
         clients = {each: after(gate, "BEGIN", each, "SELECT 1") for each in (
             "INSERT INTO t VALUES (3)", "SELECT * FROM t FOR SHARE", "SELECT * FROM locking", "SELECT locks()",
+            "SELECT notifies()", "SELECT * FROM notifying", "SELECT calls()", "SELECT stores()",
             "SELECT writes()", "LOCK t IN ACCESS SHARE MODE", "SELECT pg_advisory_xact_lock(1)", "NOTIFY c",
             "SELECT pg_notify('c', '')", "SELECT txid_current()", "SELECT pg_export_snapshot()",
             "DECLARE c CURSOR FOR SELECT 1", "SET CONSTRAINTS ALL DEFERRED", "EXPLAIN ANALYZE INSERT INTO t VALUES (3)",
@@ -181,6 +186,25 @@ def test_other_transactions_fail():
         for what, client in clients.items():
             answer = client.query("COMMIT")
             assert answer.error and answer.error["C"] == "40001" and answer.status == "I", (what, answer)
+
+
+def test_a_write_behind_outdated_facts_is_not_dropped():
+    for is_noticed in (False, True):
+        with scenario(1, weights=(1, 0), worker_threads=1) as (servers, gate):
+            servers[0].cluster.run("CREATE FUNCTION f() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
+            backends = "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"
+            client = after(gate, "BEGIN", "SELECT f()")
+            servers[0].terminate(backends)
+            assert client.query("COMMIT").tags == ["COMMIT"]
+
+            servers[0].cluster.run("CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql"
+                                   " AS 'INSERT INTO t VALUES (1) RETURNING i'")
+            client = after(gate, "BEGIN", "SELECT f()")
+            if is_noticed:
+                after(gate, "CREATE TABLE other ()", READ)
+            servers[0].terminate(backends)
+            answer = client.query("COMMIT")
+            assert answer.error and answer.error["C"] == "40001", answer
 
 
 def test_the_default_isolation_level_of_the_lost_server_counts():

@@ -1,6 +1,7 @@
 #include "core/session/replies/transaction_replay.hpp"
 
 #include "core/session/replies/internal_query.hpp"
+#include "routing/catalog_stamp.hpp"
 
 #include <string>
 #include <utility>
@@ -8,6 +9,24 @@
 namespace pgtorii::core {
 
 using runtime::task;
+
+namespace {
+
+/// Cached facts showed that the transaction only read. After DDL that bypassed pgtorii they may
+/// have been outdated, and a function or view may have written. Returns true if they were current.
+task<bool> confirm_facts(replay_parts session, server_link& link)
+{
+    auto& client = session.client();
+    if (!session.transaction().reader_has_queried || client.catalog().stamp_hash == 0)
+        co_return true;
+    if (!co_await run_internal(session, link,
+                               routing::stamp_sql(client.settings->memory_cache_enabled)))
+        co_return false;
+    const auto& work = session.work();
+    co_return client.catalog().is_unchanged_since(work.transaction_began, work.own.value);
+}
+
+}  // namespace
 
 bool may_begin_on(const cluster_context& cluster, const server_link& link)
 {
@@ -54,7 +73,8 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
 
 task<bool> begin_again(replay_parts session, server_link& link)
 {
-    if (!co_await replay_transaction(session, link)) co_return false;
+    if (!co_await confirm_facts(session, link) || !co_await replay_transaction(session, link))
+        co_return false;
     // The level may come from the defaults of the role or the database.
     const auto sql = session.work().reads.savepoint_statements() + "SHOW transaction_isolation";
     if (!co_await run_internal(session, link, sql)) co_return false;

@@ -13,7 +13,8 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link);
 /// of the transaction that the link lacks. Returns false if the server refuses any of that.
 runtime::task<bool> replay_transaction(replay_parts session, server_link& link);
 
-/// Replays a displaced transaction on the primary. Also returns false if it is not READ COMMITTED.
+/// Replays a displaced transaction on the primary. Also returns false if it is not READ COMMITTED,
+/// or if DDL may have hidden a write of it.
 runtime::task<bool> begin_again(replay_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -44,6 +44,20 @@ TEST_CASE("A catalog is used only while its stamp is recent")
         CHECK_FALSE(catalog.is_confirmed(start));
         CHECK(check("a", 1s) == finding::same);
     }
+    SECTION("a transaction's facts are confirmed unless objects have changed since it began")
+    {
+        check("stamp 7 1:10 2:20 3:30 4:40", 1s);
+        const auto began = pgtorii::clock::now() + 1ns;
+        CHECK(catalog.is_unchanged_since(began, "stamp 7 1:10 2:20 3:30 4:40"));
+        CHECK(catalog.is_unchanged_since(began, "stamp -8 1:10 2:20 4:39 4:40"));  // roles
+        for (const auto* const other :
+             {"stamp 7 1:11 2:20 3:30 4:40", "stamp 7 1:10 2:21 3:30 4:40",
+              "stamp 7 1:10 2:20 3:30 4:41", "stamp", "stamp 7", ""})
+            CHECK_FALSE(catalog.is_unchanged_since(began, other));
+        const auto before_ddl = pgtorii::clock::now();
+        check("stamp 7 1:11 2:20 3:30 4:40", 2s);
+        CHECK_FALSE(catalog.is_unchanged_since(before_ddl, "stamp 7 1:11 2:20 3:30 4:40"));
+    }
     SECTION("known DDL is not found a second time")
     {
         const auto asked = catalog.begin_check(start);
