@@ -9,6 +9,7 @@ from scenario import PORT, Operated, kill, prepared, scenario
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
+PATIENT = {"weights": (1, 0), "catalog_wait_timeout": "60s"}  # a read whose lookup is late cannot move
 
 
 def after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
@@ -103,7 +104,7 @@ def test_the_loss_of_the_primary_during_a_checkout():
 
 
 def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
-    with scenario(1, weights=(1, 0), pool_mode="transaction") as (servers, gate):
+    with scenario(1, pool_mode="transaction", **PATIENT) as (servers, gate):
         client = after(gate, f"PREPARE s AS {READ}", "EXECUTE s")
         servers[0].terminate("SELECT pid FROM pg_stat_activity WHERE application_name <> 'harness'"
                              " AND backend_type = 'client backend'")
@@ -116,7 +117,7 @@ def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
 
 
 def test_a_read_is_run_again_while_the_health_check_still_retries():
-    with scenario(1, weights=(1, 0), failover_on_backend_error="off", health_check_max_retries=100) as (servers, gate):
+    with scenario(1, failover_on_backend_error="off", health_check_max_retries=100, **PATIENT) as (servers, gate):
         client = after(gate, "BEGIN", READ)
         servers[0].freeze()
         client.send(query(READ))
@@ -130,7 +131,7 @@ def test_a_read_is_run_again_while_the_health_check_still_retries():
 
 def test_a_transaction_right_after_a_failover_can_move_again():
     """Without the catalog's facts, its read would count as an unknown function."""
-    with scenario(1, weights=(1, 0), worker_threads=1) as (servers, gate):
+    with scenario(1, worker_threads=1, **PATIENT) as (servers, gate):
         client, looking_up = after(gate, "SELECT 1"), after(gate, "SELECT 1")
         servers[0].freeze()
         looking_up.send(query("SELECT abs(1)"))
@@ -190,7 +191,7 @@ def test_other_transactions_fail():
 
 def test_a_write_behind_outdated_facts_is_not_dropped():
     for is_noticed in (False, True):
-        with scenario(1, weights=(1, 0), worker_threads=1) as (servers, gate):
+        with scenario(1, worker_threads=1, **PATIENT) as (servers, gate):
             servers[0].cluster.run("CREATE FUNCTION f() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
             backends = "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"
             client = after(gate, "BEGIN", "SELECT f()")
