@@ -332,6 +332,18 @@ query_facts analyzer::analyze_statements(std::string_view sql)
     return facts;
 }
 
+std::uint64_t analyzer::fingerprint(std::string_view sql)
+{
+    if (sql.size() > limits_.bytes_max) return unparsed_fingerprint;
+    const auto shape = outline(sql, limits_);
+    const auto readable = shape.is_closed ? readable_part(sql, shape) : std::nullopt;
+    if (!readable) return unparsed_fingerprint;
+    const auto result = pg_query_fingerprint(utf8_text{*readable, buffers_->sql}.c_str());
+    const auto found = result.error ? 0 : result.fingerprint;
+    pg_query_free_fingerprint_result(result);
+    return found == 0 ? unparsed_fingerprint : found;
+}
+
 query_facts_ptr analyze(std::string_view sql, const analyze_limits& limits)
 {
     return std::make_shared<const query_facts>(analyzer(limits).analyze(sql));

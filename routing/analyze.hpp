@@ -9,6 +9,9 @@
 
 namespace pgtorii::routing {
 
+/// The fingerprint of all texts that cannot be parsed.
+inline constexpr std::uint64_t unparsed_fingerprint = ~std::uint64_t{0};
+
 /// Reads the facts out of SQL texts. libpg_query is the only judge of SQL; a text that it refuses,
 /// or that is over the limits, is one statement of kind `unparsed`: for the primary, and with an
 /// unknown verdict. It may also be any number of statements of any kind, unless its tokens show one
@@ -25,6 +28,8 @@ public:
     /// characters have no ASCII bytes (every server encoding has not; SJIS, BIG5, GBK, GB18030,
     /// UHC, JOHAB as client encodings have).
     query_facts analyze(std::string_view sql);
+    /// Returns libpg_query's fingerprint of a statement, within the same limits. Never zero.
+    std::uint64_t fingerprint(std::string_view sql);
 
 private:
     query_facts analyze_text(std::string_view sql);

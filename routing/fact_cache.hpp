@@ -40,6 +40,9 @@ public:
     /// unparsed.
     query_facts_ptr find_or_analyze(std::string_view sql, const text_rules& rules);
 
+    /// See analyzer::fingerprint(). The caller caches the result in the statement's facts.
+    std::uint64_t fingerprint(std::string_view sql) { return analyzer_.fingerprint(sql); }
+
     /// primary_routing_query_pattern_list after a start or reload; null or empty: none. Patterns
     /// see the whole text, with its literals and comments. Forgets what was cached under other
     /// patterns.

@@ -189,6 +189,9 @@ struct statement_facts {
     std::uint32_t text_offset = 0;
     std::uint32_t text_length = 0;
 
+    /// A cache of analyzer::fingerprint() for the query statistics; zero until they need it.
+    mutable std::uint64_t fingerprint = 0;
+
     // Names as written, schema.name where qualified, quotes removed.
     std::vector<std::string> relations;  ///< Read or written; names of WITH queries are none.
     std::vector<std::string> functions;

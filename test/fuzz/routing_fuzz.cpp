@@ -1,5 +1,6 @@
 #include "routing/decision.hpp"
 #include "routing/fact_cache.hpp"
+#include "routing/normalize.hpp"
 #include "routing/rules.hpp"
 #include "routing/session_tracker.hpp"
 #include "test/unit/routing/facts_dump.hpp"
@@ -43,6 +44,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto cached = cache.find_or_analyze(text, {});
     const auto facts = direct.analyze(text);
     require(dump(*cached) == dump(facts));
+    require(direct.fingerprint(text) != 0);
+    require(normalize(text).size() <= normalized_bytes_max + 3);
 
     session_tracker tracker;
     tracker.sent(facts, plain);
