@@ -12,10 +12,11 @@ namespace pgtorii::routing {
 
 namespace {
 
-constexpr std::array<std::string_view, 12> pool_shows{
+constexpr std::array<std::string_view, 13> pool_shows{
     "pool_status",  "pool_pools",    "pool_processes",          "pool_nodes",
     "pool_version", "pool_cache",    "pool_health_check_stats", "pool_backend_stats",
     "pool_pins",    "pool_recovery", "pool_failovers",          "pool_watchdog",
+    "pool_queries",
 };
 
 /// Tokens of one statement, read from left to right.

@@ -1,6 +1,7 @@
 #include "admin/metrics/metrics.hpp"
 
 #include "admin/metrics/metrics_page.hpp"
+#include "admin/metrics/pool_metrics.hpp"
 #include "core/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
@@ -31,6 +32,8 @@ void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
         report.is_escalated);
     add("pgtorii_watchdog_votes_needed", "Number of watchdog nodes required for a quorum.",
         report.votes_needed);
+    add("pgtorii_watchdog_quorum",
+        "Whether this watchdog node knows a leader, which needs a quorum.", report.leader >= 0);
     page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a watchdog node is participating.");
     for (const auto& each : report.members)
         page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.trouble.empty()});
@@ -277,13 +280,16 @@ void add_cache(metrics_page& page, const core::cache_report& cache)
 
 }  // namespace
 
-std::string metrics_of(const core::operations& gate)
+std::string metrics_of(const core::operations& gate, bool includes_pools)
 {
     metrics_page page;
     const auto nodes = nodes_of(gate);
     add_process(page);
     add_clients(page, gate);
     add_databases(page, gate);
+    const auto loads = gate.cluster()->pool_loads();
+    add_longest_wait(page, loads);
+    if (includes_pools) add_pools(page, gate.cluster()->figures().pools(), loads);
     add_states(page, gate, nodes);
     add_connections(page, gate, nodes);
     add_routes(page, gate);

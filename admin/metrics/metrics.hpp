@@ -6,8 +6,9 @@
 
 namespace pgtorii::admin {
 
-/// All metrics in Prometheus' text format. Asks no worker: a scrape holds up no session.
-std::string metrics_of(const core::operations& gate);
+/// All metrics in Prometheus' text format. Asks no worker: a scrape holds up no session. The
+/// metrics of pools have user names as labels, and are left out unless `includes_pools` is true.
+std::string metrics_of(const core::operations& gate, bool includes_pools);
 
 /// One request for the metrics of pgpool2_exporter.
 struct scrape {

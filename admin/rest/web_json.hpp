@@ -10,6 +10,7 @@
 #include <boost/json/value.hpp>
 
 #include <chrono>
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -25,6 +26,13 @@ boost::json::value json_optional(bool is_there, Value&& value)
 {
     return is_there ? boost::json::value(std::forward<Value>(value)) : boost::json::value(nullptr);
 }
+inline double json_seconds(clock::duration time)
+{
+    return std::chrono::duration<double>{time}.count();
+}
+/// Returns the parameter `limit` of a list, or nullopt if it is invalid.
+std::optional<std::size_t> limit_of(const web_request& request);
+web_answer invalid_limit();
 web_answer json_answer(const boost::json::value& what);
 /// How a command went: 200, or 409 with the reason.
 web_answer answer_of(const ha::outcome& how);
@@ -45,9 +53,14 @@ runtime::awaitable<web_answer> get_watchdog(web_call& call);
 // web_sessions.cpp
 runtime::awaitable<web_answer> get_pools(web_call& call);
 runtime::awaitable<web_answer> get_sessions(web_call& call);
+runtime::awaitable<web_answer> cancel_session(web_call& call);
+runtime::awaitable<web_answer> terminate_session(web_call& call);
 runtime::awaitable<web_answer> get_pins(web_call& call);
 runtime::awaitable<web_answer> get_cache(web_call& call);
 runtime::awaitable<web_answer> forget_cache(web_call& call);
+// web_queries.cpp
+runtime::awaitable<web_answer> get_queries(web_call& call);
+runtime::awaitable<web_answer> reset_queries(web_call& call);
 // web_parameters.cpp
 runtime::awaitable<web_answer> get_parameters(web_call& call);
 runtime::awaitable<web_answer> reload_parameters(web_call& call);

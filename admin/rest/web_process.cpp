@@ -8,6 +8,8 @@
 
 #include <boost/json/array.hpp>
 
+#include <algorithm>
+
 namespace pgtorii::admin {
 
 namespace {
@@ -28,6 +30,14 @@ std::string_view unreadiness_of(const web_house& house)
     const bool has_primaries =
         house.gate.settings()->backend_clustering_mode != config::clustering_mode::raw;
     return has_primaries && view.primary < 0 && view.leaving < 0 ? "no primary is known" : "";
+}
+
+bool is_degraded(const ha::cluster_view& view)
+{
+    return std::ranges::any_of(view.nodes, [](const ha::node_view& node) {
+        const bool is_configured = node.port != 0 && node.status != ha::node_status::unused;
+        return is_configured && (!node.is_valid() || node.is_failing);
+    });
 }
 
 }  // namespace
@@ -76,6 +86,7 @@ awaitable<web_answer> get_overview(web_call& call)
     co_return json_answer(json::object{
         {"version", core::pgtorii_version},
         {"ready", unreadiness_of(call.house).empty()},
+        {"degraded", is_degraded(*gate.cluster()->view())},
         {"clients",
          json::object{{"logging_in", figures.session_count(logging_in)},
                       {"active", figures.session_count(serving)},
@@ -124,7 +135,7 @@ awaitable<web_answer> get_metrics(web_call& call)
     const auto& gate = call.house.gate;
     const auto format = call.request.query.find("format");
     if (format == call.request.query.end())
-        co_return web_answer{.body = metrics_of(gate), .type = type};
+        co_return web_answer{.body = metrics_of(gate, call.right >= web_right::read), .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");
     const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
     const auto everybody = co_await call.house.gate.cluster()->take_census();

@@ -4,6 +4,7 @@
 #include "config/text/odd_character.hpp"
 #include "config/text/secret.hpp"
 #include "core/base/ascii.hpp"
+#include "ha/view/number_text.hpp"
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
@@ -31,6 +32,7 @@ constexpr web_route routes[] = {
     {"GET", "/api/watchdog", read, &get_watchdog},
     {"GET", "/api/pools", read, &get_pools},
     {"GET", "/api/sessions", read, &get_sessions},
+    {"GET", "/api/queries", read, &get_queries},
     {"GET", "/api/pins", read, &get_pins},
     {"GET", "/api/cache", read, &get_cache},
     {"GET", "/api/parameters", read, &get_parameters},
@@ -39,6 +41,9 @@ constexpr web_route routes[] = {
     {"POST", "/api/servers/{id}/detach", act, &detach_server, "detach node"},
     {"POST", "/api/servers/{id}/promote", act, &promote_server, "promote node"},
     {"POST", "/api/servers/{id}/recover", act, &recover_server, "recover node"},
+    {"POST", "/api/sessions/{id}/cancel", act, &cancel_session, "cancel the statement of session"},
+    {"POST", "/api/sessions/{id}/terminate", act, &terminate_session, "terminate session"},
+    {"POST", "/api/queries/reset", act, &reset_queries, "reset the query statistics"},
     {"POST", "/api/failover/pause", act, &pause_failover, "pause automatic failover"},
     {"POST", "/api/failover/resume", act, &resume_failover, "resume automatic failover"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
@@ -101,9 +106,9 @@ found_route find_route(const web_request& request)
 }
 
 runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int node,
-                                          const web_request& request)
+                                          const web_request& request, web_right right)
 {
-    web_call call{.house = house, .request = request, .node = node, .body = {}};
+    web_call call{.house = house, .request = request, .node = node, .right = right, .body = {}};
     if (route.method == "POST") {
         // A form of another page can't send this type.
         const auto type = lower_case(request.content_type);
@@ -121,6 +126,20 @@ boost::json::value json_time(std::chrono::system_clock::time_point when)
     if (when == std::chrono::system_clock::time_point{}) return nullptr;
     const auto seconds = std::chrono::floor<std::chrono::seconds>(when);
     return json_text(fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(seconds)));
+}
+
+std::optional<std::size_t> limit_of(const web_request& request)
+{
+    const auto asked = request.query.find("limit");
+    if (asked == request.query.end()) return 1'000;
+    const auto number = ha::number_from<std::size_t>(asked->second, 10);
+    if (!number || *number > 100'000) return std::nullopt;
+    return *number;
+}
+
+web_answer invalid_limit()
+{
+    return web_error(400, "limit must be a number up to 100000");
 }
 
 web_answer json_answer(const boost::json::value& what)

@@ -26,14 +26,15 @@ struct web_house {
 struct web_call {
     web_house& house;
     const web_request& request;
-    int node = -1;             ///< The number in the path.
-    boost::json::object body;  ///< Of a POST.
+    int node = -1;                      ///< The number in the path.
+    web_right right = web_right::none;  ///< Of the client.
+    boost::json::object body;           ///< Of a POST.
 };
 
 /// One row of REST: a new request is a row here, a function, and its place in openapi.json.
 struct web_route {
     std::string_view method;
-    std::string_view path;  ///< "{id}" stands for the id of a server.
+    std::string_view path;  ///< "{id}" stands for the id of a server or session.
     web_right needs;
     runtime::awaitable<web_answer> (*serve)(web_call&);
     /// What an administrator does by it, for the log; empty for what only reads.
@@ -52,6 +53,6 @@ found_route find_route(const web_request& request);
 
 /// Reads the body and serves the request.
 runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int node,
-                                          const web_request& request);
+                                          const web_request& request, web_right right);
 
 }  // namespace pgtorii::admin

@@ -133,11 +133,13 @@ awaitable<web_answer> web_server::answer(client_state& client, const web_request
     auto needs = found.route->needs;
     if (found.route->path == "/metrics" && settings->rest_open_metrics) needs = web_right::none;
     web_visitor visitor;
-    if (needs != web_right::none) {
+    // Open metrics have more to show to a client with credentials.
+    if (found.route->needs != web_right::none) {
         visitor = find_visitor(request.authorization, *settings,
                                [this] { return config::load_pcp_conf(users_file_).users; });
         if (visitor.right < needs) co_return co_await refuse(client, request, visitor);
-        client.connection.is_authenticated = true;
+        if (visitor.is_denied) co_await delay_denial(client, visitor);
+        if (visitor.right != web_right::none) client.connection.is_authenticated = true;
     }
     if (!found.route->deed.empty()) {
         const auto id = found.node < 0 ? std::string{} : fmt::format(" {}", found.node);
@@ -145,23 +147,26 @@ awaitable<web_answer> web_server::answer(client_state& client, const web_request
             client.connection.address(), message_level::log,
             fmt::format("REST user \"{}\" asks to {}{}", visitor.name, found.route->deed, id));
     }
-    co_return co_await serve_call(house_, *found.route, found.node, request);
+    co_return co_await serve_call(house_, *found.route, found.node, request, visitor.right);
 }
 
-/// After wrong credentials, waits for auth_delay before it answers.
 awaitable<web_answer> web_server::refuse(client_state& client, const web_request& request,
                                          const web_visitor& visitor)
 {
     if (visitor.right != web_right::none)
         co_return web_error(403, "permission denied: the token is read-only");
-    if (visitor.is_denied) {
-        log_client(client.connection.address(), message_level::warning,
-                   fmt::format("REST: authentication failed for user \"{}\"", visitor.name));
-        runtime::timer pause{gate_.admin_tasks().home(), gate_.settings()->auth_delay};
-        const auto passed = co_await pause.async_wait(tuple_token);
-        static_cast<void>(passed);
-    }
+    if (visitor.is_denied) co_await delay_denial(client, visitor);
     co_return ask_for_credentials(request);
+}
+
+/// Logs wrong credentials, and waits for auth_delay.
+awaitable<> web_server::delay_denial(client_state& client, const web_visitor& visitor)
+{
+    log_client(client.connection.address(), message_level::warning,
+               fmt::format("REST: authentication failed for user \"{}\"", visitor.name));
+    runtime::timer pause{gate_.admin_tasks().home(), gate_.settings()->auth_delay};
+    const auto passed = co_await pause.async_wait(tuple_token);
+    static_cast<void>(passed);
 }
 
 }  // namespace pgtorii::admin

@@ -27,6 +27,7 @@ private:
     runtime::awaitable<web_answer> answer(client_state& client, const web_request& request);
     runtime::awaitable<web_answer> refuse(client_state& client, const web_request& request,
                                           const web_visitor& visitor);
+    runtime::awaitable<> delay_denial(client_state& client, const web_visitor& visitor);
 
     core::operations& gate_;
     web_house house_;

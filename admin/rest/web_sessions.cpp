@@ -2,10 +2,11 @@
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
-#include "ha/view/number_text.hpp"
 
 #include <boost/json/array.hpp>
+#include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 #include <utility>
 
@@ -19,19 +20,19 @@ using runtime::awaitable;
 /// What a census finds of one user in one database.
 struct pool_sum {
     std::map<core::session_activity, std::size_t> clients;
+    std::size_t waiting_count = 0;
     std::map<int, std::pair<std::size_t, std::size_t>> links;  // by node: in use, and idle
 };
 
-json::string state_text(core::session_activity activity)
+json::value wait_text(core::session_wait wait)
 {
-    switch (activity) {
-    case core::session_activity::logging_in: return "logging in";
-    case core::session_activity::serving: return "active";
-    case core::session_activity::idle: return "idle";
-    case core::session_activity::idle_in_transaction: return "idle in transaction";
-    case core::session_activity::leaving: return "leaving";
+    switch (wait) {
+    case core::session_wait::none: break;
+    case core::session_wait::pool: return "pool";
+    case core::session_wait::pause: return "pause";
+    case core::session_wait::server: return "server";
     }
-    return "";
+    return nullptr;
 }
 
 json::object session_of(const core::session_facts& each)
@@ -45,11 +46,19 @@ json::object session_of(const core::session_facts& each)
             {"application_name", json_text(each.application_name)},
             {"client", json_text(each.client_host)},
             {"client_port", each.client_port},
-            {"state", state_text(each.activity)},
+            {"state", json_text(name_of(each.activity))},
+            {"state_since", json_time(std::chrono::system_clock::now() - each.state_time)},
+            {"state_seconds", json_seconds(each.state_time)},
+            {"waiting_for", wait_text(each.wait)},
+            {"holding_seconds", json_optional(each.has_pool_slot, json_seconds(each.hold_time))},
+            {"transaction_seconds",
+             json_optional(each.transaction_time.count() > 0, json_seconds(each.transaction_time))},
+            {"pin_reason", json_optional(!each.pin_reason.empty(), json_text(each.pin_reason))},
             {"since", json_time(each.began_at)},
             {"idle_seconds", each.idle_duration.count()},
             {"connections", std::move(servers)},
-            {"statement", json_text(each.statement)}};
+            {"statement", json_text(each.statement)},
+            {"last_statement", json_text(each.last_statement)}};
 }
 
 web_answer not_counted()
@@ -74,7 +83,21 @@ json::object pool_of(const std::pair<std::string, std::string>& key, const pool_
             {"active_clients", count(serving) + count(leaving)},
             {"idle_clients", count(idle)},
             {"idle_in_transaction_clients", count(idle_in_transaction)},
+            {"waiting_clients", sum.waiting_count},
             {"connections", std::move(links)}};
+}
+
+awaitable<web_answer> signal_session(web_call& call, core::session_signal what)
+{
+    auto& cluster = *call.house.gate.cluster();
+    const auto pid = static_cast<std::uint32_t>(call.node);
+    const auto everybody = co_await cluster.take_census();
+    if (!everybody) co_return not_counted();
+    // Sessions that are logging in have no pid yet.
+    if (pid == 0 || std::ranges::count(everybody->sessions, pid, &core::session_facts::pid) == 0)
+        co_return web_error(404, fmt::format("session {} does not exist", pid));
+    cluster.signal_session(pid, what);
+    co_return answer_of(std::nullopt);
 }
 
 }  // namespace
@@ -85,8 +108,10 @@ awaitable<web_answer> get_pools(web_call& call)
     if (!everybody) co_return not_counted();
     std::map<std::pair<std::string, std::string>, pool_sum> sums;
     for (const auto& each : everybody->sessions) {
-        if (each.activity == core::session_activity::logging_in) continue;
+        const bool is_waiting = each.wait == core::session_wait::pool;
+        if (each.activity == core::session_activity::logging_in && !is_waiting) continue;
         auto& sum = sums[{each.database, each.user}];
+        if (is_waiting) ++sum.waiting_count;
         ++sum.clients[each.activity];
         for (const auto& link : each.links) ++sum.links[link.node].first;
     }
@@ -102,22 +127,31 @@ awaitable<web_answer> get_pools(web_call& call)
 
 awaitable<web_answer> get_sessions(web_call& call)
 {
-    std::size_t limit = 1'000;
-    if (const auto asked = call.request.query.find("limit"); asked != call.request.query.end()) {
-        const auto number = ha::number_from<std::size_t>(asked->second, 10);
-        if (!number || *number > 100'000)
-            co_return web_error(400, "limit must be a number up to 100000");
-        limit = *number;
-    }
-    const auto everybody = co_await call.house.gate.cluster()->take_census();
+    const auto limit = limit_of(call.request);
+    if (!limit) co_return invalid_limit();
+    const auto order = call.request.query.find("order");
+    const bool has_order = order != call.request.query.end();
+    if (has_order && order->second != "pool") co_return web_error(400, "order must be pool");
+    auto everybody = co_await call.house.gate.cluster()->take_census();
     if (!everybody) co_return not_counted();
+    if (has_order) std::ranges::sort(everybody->sessions, core::precedes_in_pool);
     json::array sessions;
     for (const auto& each : everybody->sessions) {
-        if (sessions.size() == limit) break;
+        if (sessions.size() == *limit) break;
         sessions.push_back(session_of(each));
     }
     co_return json_answer(
         json::object{{"total", everybody->sessions.size()}, {"sessions", std::move(sessions)}});
+}
+
+awaitable<web_answer> cancel_session(web_call& call)
+{
+    return signal_session(call, core::session_signal::cancel);
+}
+
+awaitable<web_answer> terminate_session(web_call& call)
+{
+    return signal_session(call, core::session_signal::terminate);
 }
 
 awaitable<web_answer> get_pins(web_call& call)

@@ -25,6 +25,8 @@ result_table pool_recovery_table(const admin_source& source);
 result_table pool_failovers_table(const admin_source& source);
 /// Our own: a row for each watchdog node, the local one first. No rows while use_watchdog is off.
 result_table pool_watchdog_table(const admin_source& source);
+/// Our own: the statistics of each statement shape, by descending total time.
+result_table pool_queries_table(const admin_source& source);
 result_table pool_cache_table(const admin_source& source);
 result_table pool_status_table(const admin_source& source);
 /// A row for each session, and for each place that is left of num_init_children.

@@ -15,13 +15,13 @@ namespace {
 struct pool_command {
     std::string_view name;
     result_table (*table)(const admin_source&);
-    bool needs_census = false;
+    core::census_scope scope = core::census_scope::none;
 };
 
 constexpr pool_command pool_commands[] = {
     {"pool_status", &pool_status_table},
-    {"pool_pools", &pool_pools_table, true},
-    {"pool_processes", &pool_processes_table, true},
+    {"pool_pools", &pool_pools_table, core::census_scope::sessions},
+    {"pool_processes", &pool_processes_table, core::census_scope::sessions},
     {"pool_nodes", &pool_nodes_table},
     {"pool_version", &pool_version_table},
     {"pool_cache", &pool_cache_table},
@@ -31,6 +31,7 @@ constexpr pool_command pool_commands[] = {
     {"pool_recovery", &pool_recovery_table},
     {"pool_failovers", &pool_failovers_table},
     {"pool_watchdog", &pool_watchdog_table},
+    {"pool_queries", &pool_queries_table, core::census_scope::queries},
 };
 
 protocol::pg_error refusal(std::string_view sqlstate, std::string message, std::string detail = {},
@@ -82,9 +83,21 @@ protocol::pg_error forget_result(const core::local_commands::question& asked)
                                    is_gone ? "deleted." : "does not exist for", sql)};
 }
 
+show_answer reset_queries(const core::local_commands::question& asked, const admin_source& source)
+{
+    if (source.viewer) {
+        return refusal("42501", "permission denied to reset the query statistics",
+                       "Only superusers and the users in admin_users may reset them.");
+    }
+    asked.reset_queries();
+    return done("RESET");
+}
+
 show_answer answer_to(const core::local_commands::question& asked, const admin_source& source)
 {
     const auto& statement = asked.statement;
+    if (statement.kind == routing::statement_kind::pgpool_reset && statement.name == "pool_queries")
+        return reset_queries(asked, source);
     switch (statement.kind) {
     case routing::statement_kind::pool_show: return show_pool(statement.name, source);
     case routing::statement_kind::pgpool_show:
@@ -143,11 +156,11 @@ show_answer change_parameter(const core::local_commands::question& asked)
     return done("SET");
 }
 
-bool show_commands::needs_census(const routing::statement_facts& statement) const
+core::census_scope show_commands::census_for(const routing::statement_facts& statement) const
 {
-    if (statement.kind != routing::statement_kind::pool_show) return false;
+    if (statement.kind != routing::statement_kind::pool_show) return core::census_scope::none;
     const auto found = std::ranges::find(pool_commands, statement.name, &pool_command::name);
-    return found != std::end(pool_commands) && found->needs_census;
+    return found != std::end(pool_commands) ? found->scope : core::census_scope::none;
 }
 
 std::optional<protocol::pg_error> show_commands::answer(const question& asked,

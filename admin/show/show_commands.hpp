@@ -68,7 +68,7 @@ public:
     {
     }
 
-    bool needs_census(const routing::statement_facts& statement) const override;
+    core::census_scope census_for(const routing::statement_facts& statement) const override;
     std::optional<protocol::pg_error> answer(const question& asked,
                                              protocol::message_buffer& out) const override;
 

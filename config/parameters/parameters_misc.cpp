@@ -558,7 +558,8 @@ constexpr parameter pgtorii_rows[] = {
                              "certificate of ssl_cert. Requires ssl.")
         .ours(),
     row<&settings::rest_open_metrics>("rest_open_metrics", "on",
-                                      "Serves /metrics without authentication.")
+                                      "Serves /metrics without authentication, except for the "
+                                      "metrics of pools, which name users.")
         .at_reload()
         .ours(),
     row<&settings::rest_read_token>(
@@ -591,6 +592,20 @@ constexpr parameter pgtorii_rows[] = {
     row<&settings::log_format>("log_format", "text",
                                "Format of log entries. text: lines in Pgpool-II's format. json: "
                                "one JSON object per line, with the keys of PostgreSQL's jsonlog.")
+        .at_reload()
+        .ours(),
+    row<&settings::log_min_duration_statement>(
+        "log_min_duration_statement", "-1",
+        "Logs each completed statement that took at least this long, including the wait for a "
+        "server connection. 0 logs all statements; -1 disables.")
+        .range(-1, int_max)
+        .in_session()
+        .ours(),
+    row<&settings::query_stats_size>(
+        "query_stats_size", "4MB",
+        "Memory of each worker thread for the statistics of SHOW POOL_QUERIES, which take about "
+        "1.3 kB for each statement, user and database. 0 disables them.")
+        .in(unit::bytes)
         .at_reload()
         .ours(),
 };

@@ -465,6 +465,8 @@ struct settings {
     string_list admin_users;
     string_list stats_users;
     log_form log_format{};
+    std::chrono::milliseconds log_min_duration_statement{};  ///< Negative: off.
+    std::int64_t query_stats_size{};                         ///< Of each worker. Zero: off.
     tls_version ssl_min_protocol_version{};
     server_tls backend_ssl_mode{};
     std::string backend_ssl_ca_cert;  ///< Empty: ssl_ca_cert and ssl_ca_cert_dir.

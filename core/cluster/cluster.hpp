@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/cluster/cluster_operations.hpp"
+#include "core/cluster/full_pool_log.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "ha/causal/causal_watch_io.hpp"
@@ -63,8 +64,8 @@ public:
     void use_tls(const runtime::tls_contexts& tls);
     /// Closes all present server connections as soon as they are idle. Any thread.
     void renew_connections();
-    /// Closes ended and expired idle connections, and opens those that min_pool_size requires. Call
-    /// it every sweep_period.
+    /// Closes ended and expired idle connections, and opens those that min_pool_size requires. Logs
+    /// a full pool. Call it every sweep_period.
     void sweep(clock::time_point now);
     static constexpr std::chrono::seconds sweep_period{1};
     void resume_all();
@@ -77,9 +78,12 @@ public:
     /// Carries out a request on this node, which is the leader or has no watchdog.
     runtime::awaitable<ha::outcome> decide_here(ha::proposal wanted);
 
-    // For administrators: cluster_administration.cpp.
+    // For administrators: cluster_administration.cpp and cluster_reports.cpp.
     const ha::cluster_view_ptr& view() const override { return view_; }
     runtime::awaitable<std::optional<census>> take_census() override;
+    runtime::awaitable<std::optional<query_report>> report_queries() override;
+    void reset_queries() override;
+    std::vector<pool_load> pool_loads() const override { return pool_.loads(clock::now(), true); }
     const figures_board& figures() const override { return process_.services.figures; }
     std::vector<node_counts> counters() const override { return status_.counters.snapshot(); }
     link_counts count_links() const override { return pool_.count_links(); }
@@ -105,6 +109,7 @@ public:
                                                std::function<bool()> is_wanted) override;
     void reconnect(const std::string& database) override;
     void end_sessions(const std::string& database) override;
+    void signal_session(std::uint32_t pid, session_signal what) override;
 
 private:
     ha::cluster_view_ptr allowed_view();
@@ -113,6 +118,8 @@ private:
     void recall_idle();
     void leave_database(const std::string& database);
 
+    runtime::awaitable<std::optional<census>> ask_workers(census_scope scope);
+    runtime::awaitable<> log_full_pool(pool_load full);
     runtime::awaitable<ha::outcome> drain(int node);
     runtime::awaitable<> detach_for_all(int node);
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
@@ -147,6 +154,7 @@ private:
     ha::cluster_view_ptr view_;
     std::uint64_t view_count_ = 0;  // of views that the watchdog has restricted
     paused_databases paused_;
+    full_pool_log full_pools_;
     std::vector<cluster_context*> contexts_;     // by worker
     notification_hub* notifications_ = nullptr;  // owned by the first context
     enum class listener_move : std::uint8_t { none, due, running };

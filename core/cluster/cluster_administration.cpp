@@ -3,13 +3,10 @@
 #include "core/cluster/cluster.hpp"
 
 #include "core/runtime/log.hpp"
-#include "core/session/worker/session_census.hpp"
 
 #include <algorithm>
 
 namespace pgtorii::core {
-
-namespace asio = boost::asio;
 
 using runtime::awaitable;
 using runtime::tuple_token;
@@ -216,6 +213,11 @@ void cluster::end_sessions(const std::string& database)
     on_each_context([database](cluster_context& context) { context.end_sessions_of(database); });
 }
 
+void cluster::signal_session(std::uint32_t pid, session_signal what)
+{
+    on_each_context([pid, what](cluster_context& context) { context.signal_session(pid, what); });
+}
+
 /// Waits until the state of every node is known and no failover is running. A command may arrive
 /// right after the administrator has stopped a server.
 awaitable<> cluster::settle()
@@ -286,23 +288,6 @@ awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseco
         const auto passed = co_await pause.async_wait(tuple_token);
         static_cast<void>(passed);
     }
-}
-
-awaitable<std::optional<census>> cluster::take_census()
-{
-    const auto until = clock::now() + census_wait_limit;
-    const auto done = std::make_shared<runtime::timer>(process_.control.get_executor(), until);
-    const auto taking = start_census(process_.services, [this, done] {
-        asio::post(process_.control, [done] { done->cancel(); });
-    });
-    while (!taking->is_complete() && clock::now() < until) {
-        const auto woken = co_await done->async_wait(tuple_token);
-        static_cast<void>(woken);
-    }
-    if (!taking->is_complete()) co_return std::nullopt;
-    co_return census{.sessions = taking->collect(),
-                     .parked = pool_.parked_links(),
-                     .link_count_max = pool_.link_count_max()};
 }
 
 }  // namespace pgtorii::core

@@ -1,8 +1,10 @@
 #pragma once
 
 #include "core/cache/query_cache.hpp"
+#include "core/links/link_pool.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/session/worker/console_question.hpp"
+#include "core/session/worker/hosted_session.hpp"
 #include "core/state/census.hpp"
 #include "core/state/node_counters.hpp"
 #include "core/state/pin_board.hpp"
@@ -30,11 +32,16 @@ public:
     /// Lists the sessions and server connections of all workers. Returns nullopt if a worker does
     /// not answer within ten seconds.
     virtual runtime::awaitable<std::optional<census>> take_census() = 0;
+    /// Sums the query statistics of all workers. Returns nullopt as take_census() does.
+    virtual runtime::awaitable<std::optional<query_report>> report_queries() = 0;
+    virtual void reset_queries() = 0;
 
     virtual const figures_board& figures() const = 0;
     /// Counts of statements sent to servers, indexed by node id.
     virtual std::vector<node_counts> counters() const = 0;
     virtual link_counts count_links() const = 0;
+    /// Lists the pools that have server connections or waiting clients. Asks no worker.
+    virtual std::vector<pool_load> pool_loads() const = 0;
     /// Returns null if memory_cache_enabled is off.
     virtual query_cache* cache() const = 0;
     /// The pinned sessions, oldest first.
@@ -75,6 +82,8 @@ public:
     /// all databases.
     virtual void reconnect(const std::string& database) = 0;
     virtual void end_sessions(const std::string& database) = 0;
+    /// Cancels the statement of the session with this pid, or ends the session. Does not wait.
+    virtual void signal_session(std::uint32_t pid, session_signal what) = 0;
 };
 
 }  // namespace pgtorii::core

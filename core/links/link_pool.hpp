@@ -140,6 +140,17 @@ struct turn_bound {
     std::size_t count = 0;
 };
 
+/// Describes a pool at a moment.
+struct pool_load {
+    std::uintptr_t id = 0;  ///< Its address, only to be compared.
+    std::string user;
+    std::string database;
+    std::size_t link_count = 0;
+    std::size_t waiting_count = 0;  ///< Includes unauthenticated clients.
+    clock::duration longest_wait{};
+    std::optional<turn_bound> limit{};  ///< Set if clients wait because a limit is reached.
+};
+
 /// All links that no session holds, and the budget of links: num_init_children * max_pool for each
 /// node.
 ///
@@ -290,6 +301,8 @@ public:
     std::vector<parked_link_facts> parked_links() const;
 
     link_counts count_links() const;
+    /// Returns the pools that have waiting clients; with `includes_links`, also those with links.
+    std::vector<pool_load> loads(clock::time_point now, bool includes_links) const;
     /// Connections of this database, to whatever server; an empty name stands for all.
     std::size_t link_count_of(std::string_view database) const;
 
@@ -310,6 +323,7 @@ private:
     group_of(std::unordered_map<std::string, std::shared_ptr<turn_group>>& groups,
              const std::unordered_map<std::string, std::size_t>& limits, const std::string& name);
     bool has_turn_for(const pool& of) const;
+    turn_bound bound_of(const pool& of) const;
     std::size_t link_limit_of(int node) const;
     void bound_turns();
     void count_turn(pool& of, int by);

@@ -282,13 +282,48 @@ std::size_t link_pool::count_ahead_of(const waiting_session& who) const
 
 turn_bound link_pool::bound_of(const waiting_session& who) const
 {
-    using enum turn_bound::kind;
     const std::lock_guard guard{mutex_};
-    const auto& of = *who.of;
+    return bound_of(*who.of);
+}
+
+turn_bound link_pool::bound_of(const pool& of) const
+{
+    using enum turn_bound::kind;
     if (of.of_user->is_full()) return {user, of.of_user->count_max};
     if (of.of_database->is_full()) return {database, of.of_database->count_max};
     if (of.turn_count >= limits_.count_max_of_pool) return {pool, limits_.count_max_of_pool};
     return {turn_count_max_ < limits_.count_max ? node : all, turn_count_max_};
+}
+
+std::vector<pool_load> link_pool::loads(clock::time_point now, bool includes_links) const
+{
+    std::vector<pool_load> found;
+    std::unordered_map<const pool*, std::size_t> places;
+    const auto load_of = [&](const pool& of) -> pool_load& {
+        const auto [place, is_new] = places.try_emplace(&of, found.size());
+        if (is_new) {
+            found.push_back({.id = reinterpret_cast<std::uintptr_t>(&of),
+                             .user = of.user,
+                             .database = of.database,
+                             .link_count = of.link_count});
+        }
+        return found[place->second];
+    };
+    const auto add_waiters = [&](const waiting_session& first, std::size_t count) {
+        auto& load = load_of(*first.of);
+        load.waiting_count += count;
+        load.longest_wait = std::max(load.longest_wait, now - first.since);
+        if (!has_turn_for(*first.of)) load.limit = bound_of(*first.of);
+    };
+    const std::lock_guard guard{mutex_};
+    for (const auto* const each : waited_for_)
+        add_waiters(*each->queue.front(), each->queue.size());
+    for (const auto* const each : strangers_) add_waiters(*each, 1);
+    if (!includes_links) return found;
+    for (const auto& [key, each] : pools_) {
+        if (each->link_count > 0) load_of(*each);
+    }
+    return found;
 }
 
 }  // namespace pgtorii::core

@@ -67,7 +67,7 @@ task<bool> client_session::enter()
     const bool is_in = !client.is_over() && co_await client_login::log_in(client, session_.lease);
     home.end_login(client.id);
     if (!is_in) co_return false;
-    client.figures = &home.services.figures.of_database(client.database(), home.loop.index());
+    client.begin_statistics();
     client.note_activity(client.is_replication ? session_activity::serving
                                                : session_activity::idle);
     if (session_.lease.is_exclusive && !client.is_replication) note_unpooled();
@@ -155,6 +155,14 @@ void client_session::evict_if_idle(int node, node_wait awaited)
     const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
                                                             : facts_now().bound_node == node;
     if (holds_up) wake(event_evicted);
+}
+
+void client_session::signal(std::uint32_t pid, session_signal what)
+{
+    if (session_.client.pid != pid) return;
+    // A statement whose client is gone can be canceled only with its session.
+    const bool ends = what == session_signal::terminate || session_.client.is_gone;
+    wake(ends ? event_end | event_stop : event_cancel);
 }
 
 session_facts client_session::facts_now() const

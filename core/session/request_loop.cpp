@@ -41,6 +41,7 @@ task<bool> serve_request(session_state& session, unit what)
     request_result result;
     auto& route = result.route;
     client.begin_request();
+    work.timer.wait_time = {};
     if (session.transaction.status() == 'I') {
         work.commit.begin_transaction(client.settings->resolve_commits);
         work.reads.begin_transaction();
@@ -108,6 +109,8 @@ task<bool> serve_request(session_state& session, unit what)
     bool bypasses_primary = result.was_in_transaction || is_bound(session.lease, session.pinning);
     if (result.is_pending()) {
         bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
+        work.way.reason = route.choice.reason;  // the checkout may have changed the route
+        work.timer.wait_time = client.home.loop.now() - client.state_since;
         result.watch.emplace(client.home.figures, link->node(), route.choice,
                              client.home.loop.now());
         send_request(session, *link, what);

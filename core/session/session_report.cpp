@@ -1,5 +1,8 @@
 #include "core/session/session_report.hpp"
 
+#include "core/session/parts/statement_statistics.hpp"
+
+#include <algorithm>
 #include <chrono>
 #include <string>
 #include <string_view>
@@ -30,6 +33,44 @@ void report_pinning(report_parts session, session_facts& facts)
         facts.bound_by =
             session.pinning().is_pinned() ? session.pinning().pinned_by() : "session state";
     }
+}
+
+session_wait wait_of(report_parts session, session_activity activity)
+{
+    const auto& client = session.client();
+    if (session.lease().waits_since()) return session_wait::pool;
+    if (session.lease().held_since() != clock::time_point{}) return session_wait::pause;
+    const bool has_request = activity == session_activity::serving && !client.is_replication &&
+                             client.output.is_empty() && !client.input.is_empty();
+    return has_request && !session.transaction().is_in_unit() && !client.wants_console()
+               ? session_wait::server
+               : session_wait::none;
+}
+
+/// Adds what the session waits for or holds, and for how long.
+void report_pool_use(report_parts session, session_facts& facts)
+{
+    const auto& client = session.client();
+    const auto now = session.home().loop.now();
+    facts.wait = wait_of(session, facts.activity);
+    if (facts.wait != session_wait::none && facts.activity == session_activity::serving &&
+        !session.transaction().is_in_unit())
+        facts.statement = unsent_text(client, session.record()).substr(0, kept_statement_bytes);
+    facts.has_pool_slot = session.lease().has_turn();
+    facts.pool_id = reinterpret_cast<std::uintptr_t>(client.pool.get());
+    if (const auto* const why = session.pinning().listed_for()) facts.pin_reason = why;
+    const auto& idle = session.idle_time();
+    facts.state_time = now - (idle.is_now() ? idle.since() : client.state_since);
+    for (const auto& link : session.lease().links) {
+        if (link->leased_at != clock::time_point{})
+            facts.hold_time = std::max(facts.hold_time, now - link->leased_at);
+    }
+    if (client.is_served && session.transaction().status() != 'I' &&
+        session.work().transaction_began != clock::time_point{})
+        facts.transaction_time = now - session.work().transaction_began;
+    // No server has seen a deferred BEGIN.
+    if (facts.activity == session_activity::idle_in_transaction && session.work().now.node() >= 0)
+        facts.last_statement = session.work().running_statement();
 }
 
 }  // namespace
@@ -74,6 +115,7 @@ session_facts facts_of(report_parts session)
         facts.statement_node = session.work().now.node();
     }
     report_pinning(session, facts);
+    report_pool_use(session, facts);
     return facts;
 }
 

@@ -18,10 +18,12 @@
 
 namespace pgtorii::core {
 
+using activity_tallies = std::array<tally, 5>;  ///< By session_activity.
+
 /// What the sessions of one worker do and have done. The worker writes, any thread reads.
 struct alignas(64) worker_figures {
-    std::array<tally, 5> sessions;  ///< By session_activity.
-    duration_tally turn_waits;      ///< How long sessions have stood in the queue for a turn.
+    activity_tallies sessions;  ///< Those that have not logged in; see pool_figures.
+    duration_tally turn_waits;  ///< How long sessions have stood in the queue for a turn.
     /// How long servers have worked at units, by node and routing::target.
     std::array<std::array<duration_tally, 2>, node_counters::node_count_max> units;
     std::array<tally, node_counters::node_count_max> busy;  ///< Units under way, by node.
@@ -58,9 +60,10 @@ private:
     clock::time_point began_;
 };
 
-/// What the sessions of one database have done on one worker, as PgBouncer's SHOW STATS counts it:
-/// a query is what ends with a ReadyForQuery.
-struct alignas(64) database_figures {
+/// What the sessions of one database and user have done on one worker, as PgBouncer's SHOW STATS
+/// counts it: a query is what ends with a ReadyForQuery.
+struct alignas(64) pool_figures {
+    activity_tallies sessions;
     tally transactions;
     tally queries;
     tally received_bytes;  ///< From clients.
@@ -70,7 +73,7 @@ struct alignas(64) database_figures {
     tally wait_time;
 };
 
-/// The same of all workers, at a moment.
+/// The same of all workers and users, at a moment.
 struct database_counts {
     std::string name;
     std::uint64_t transactions = 0;
@@ -82,6 +85,13 @@ struct database_counts {
     std::chrono::microseconds wait_time{};
 };
 
+/// The same of one user.
+struct pool_counts {
+    std::string user;
+    database_counts totals;
+    std::array<std::uint64_t, 5> sessions{};  ///< By session_activity.
+};
+
 /// The figures of all sessions since the start. Any thread.
 class figures_board {
 public:
@@ -89,9 +99,11 @@ public:
 
     worker_figures& of_worker(int worker) { return *workers_[static_cast<std::size_t>(worker)]; }
     /// For a session that has logged in. Valid as long as this object. Databases that come when
-    /// there are database_count_max share those of the name "".
-    database_figures& of_database(std::string_view name, int worker);
+    /// there are database_count_max share those of the name "". Likewise the users of a database
+    /// when there are pool_count_max pools.
+    pool_figures& of_pool(std::string_view database, std::string_view user, int worker);
     static constexpr std::size_t database_count_max = 1'000;
+    static constexpr std::size_t pool_count_max = 1'000;
 
     std::uint64_t session_count(session_activity what) const;
     duration_counts turn_waits() const;
@@ -104,12 +116,15 @@ public:
     std::uint64_t commit_count(commit_outcome outcome) const;
     /// By name.
     std::vector<database_counts> databases() const;
+    /// By database and user.
+    std::vector<pool_counts> pools() const;
 
 private:
     std::vector<std::unique_ptr<worker_figures>> workers_;
     mutable std::mutex mutex_;  // for the map; what stands in it never moves
-    std::map<std::string, std::unique_ptr<database_figures[]>, std::less<>>
-        databases_;  // by worker
+    using by_user = std::map<std::string, std::unique_ptr<pool_figures[]>, std::less<>>;
+    std::map<std::string, by_user, std::less<>> databases_;  // each array is by worker
+    std::size_t pool_count_ = 0;
 };
 
 }  // namespace pgtorii::core

@@ -76,6 +76,7 @@ void unit_at_work::clear()
     portals.clear();
     names.clear();
     repair.forget();
+    timer.clear();
     judged = nullptr;
     judged_place = {};
     facts = nullptr;

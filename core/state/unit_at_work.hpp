@@ -8,6 +8,7 @@
 #include "core/state/repair.hpp"
 #include "core/state/request_progress.hpp"
 #include "core/state/sent_notes.hpp"
+#include "core/state/statement_timer.hpp"
 #include "core/state/unit_names.hpp"
 #include "protocol/pg_error.hpp"
 #include "routing/decision.hpp"
@@ -30,9 +31,12 @@ struct unit_item {
     std::uint32_t offset = 0;
     std::uint32_t total = 0;
     std::uint32_t max_rows = 0;
-    std::uint32_t function = 0;    ///< The number of what a FunctionCall calls.
-    std::uint32_t name_bytes = 0;  ///< Length of the name of the statement (P, D, C) or portal
-                                   ///< (B, E): zero is unnamed.
+    std::uint32_t function = 0;     ///< The number of what a FunctionCall calls.
+    std::uint32_t name_bytes = 0;   ///< Length of the name of the statement (P, D, C) or portal
+                                    ///< (B, E): zero is unnamed.
+    std::uint32_t portal_hash = 0;  ///< Of the portal's name; zero for the unnamed one.
+    /// Of an Execute: why its statement needs the primary. read_balanced leaves that to the route.
+    routing::reason reason = routing::reason::read_balanced;
     bool names_portal = false;
     bool is_lost_portal = false;  ///< The unnamed portal, which is not open.
     bool is_broken = false;       ///< The server refuses it before it looks at any name.
@@ -157,6 +161,7 @@ struct unit_at_work {
     request_progress now;
     core::repair repair;
     own_work own;
+    statement_timer timer;
     // These two last as long as the transaction.
     commit_tracker commit;
     read_history reads;

@@ -5,6 +5,7 @@ With PGTORII_SCREENSHOT, a path, the page is kept as a picture there.
 
 import contextlib
 import os
+import re
 
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
@@ -13,6 +14,7 @@ from selenium.webdriver.common.by import By
 import harness
 import pcp
 import web
+import wire
 from gate import Gate
 from test_promotion import FAST
 
@@ -72,8 +74,6 @@ def test_an_administrator_logs_in_and_changes_the_primary():
             page.find_element(By.ID, "sql").send_keys("SELECT 1")
             page.find_element(By.CSS_SELECTOR, "#explain button").click()
             harness.wait_until(lambda: "balanced" in page.find_element(By.ID, "answer").text, "where a query would go")
-            if picture := os.environ.get("PGTORII_SCREENSHOT"):
-                page.save_screenshot(picture)
             # A 401 is logged as an error by the browser itself.
             complaints = [each for each in page.get_log("browser") if "401" not in each["message"]]
             assert not complaints, complaints
@@ -103,3 +103,47 @@ def test_a_blocked_failover_is_shown_while_it_lasts():
                            "the page gives the cause and the way out")
         assert web.Web(gate).post("/api/servers/1/promote").status == 200
         harness.wait_until(lambda: roles(page)[1] == "primary" and not banner.text, "the failover has ended")
+
+
+def rows_of(page, table: str) -> list[str]:
+    script = "return [...document.querySelectorAll(arguments[0] + ' tr')].slice(1).map((row) => row.innerText)"
+    return page.execute_script(script, table)
+
+
+def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
+    with harness.Cluster(2) as cluster, Gate(cluster, pool_mode="transaction", num_init_children=1, **web.ACCESS) as gate, \
+            gate.wire(application_name="forgetful") as holder, contextlib.ExitStack() as stack, browser(height=1560) as page:
+        cluster.run("CREATE TABLE orders AS SELECT n AS id, false AS is_paid FROM generate_series(1, 100) n")
+        waiters = [stack.enter_context(gate.wire(application_name="shop")) for _ in range(3)]
+        for number in range(30):
+            waiters[0].query(f"SELECT is_paid FROM orders WHERE id = {number}")
+        waiters[0].query("SELECT count(*), pg_sleep(1.5) FROM orders WHERE id > 42")
+        holder.query("BEGIN")
+        holder.query("UPDATE orders SET is_paid = true WHERE id = 7")
+        for each in waiters:
+            each.send(wire.query("SELECT is_paid FROM orders WHERE id = 7"))
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        log_in(page, pcp.PASSWORD)
+
+        def waiting_count() -> int:
+            return sum("waiting for the pool" in row for row in rows_of(page, "#sessions"))
+
+        harness.wait_until(lambda: waiting_count() == 3, "the page shows the queue")
+        first = rows_of(page, "#sessions")[0]
+        assert all(part in first for part in ("forgetful", "idle in transaction for", "holding node 0", "UPDATE orders"))
+        assert "ready" in page.find_element(By.ID, "ready").text
+        if picture := os.environ.get("PGTORII_SCREENSHOT"):
+            page.save_screenshot(picture)
+        assert not any(each.has_unread() and each.read().kind != "N" for each in waiters)
+        press(page, "#sessions button.terminate")
+        page.find_element(By.ID, "yes").click()
+        assert [each.answer().one for each in waiters] == ["f"] * 3
+        assert holder.answer().error["C"] == "57P01"
+        harness.wait_until(lambda: waiting_count() == 0 and len(rows_of(page, "#sessions")) == 3, "the queue has drained")
+        assert "SELECT count(*), pg_sleep($1) FROM orders WHERE id > $2" in rows_of(page, "#queries")[0]
+
+        cluster.standbys[1].stop()
+        harness.wait_until(lambda: "degraded" in page.find_element(By.ID, "ready").text, "the head says so")
+        assert re.findall(r"Node (\d)", page.find_element(By.ID, "servers").text) == ["0", "1", "2"]
+        complaints = [each for each in page.get_log("browser") if "401" not in each["message"]]
+        assert not complaints, complaints

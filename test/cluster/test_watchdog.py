@@ -118,6 +118,7 @@ def test_three_have_one_leader_and_all_ways_to_ask_agree(cluster):
             metrics = web.get("/metrics").text
             assert f"\npgtorii_watchdog_leader {int(gate is leader)}\n" in metrics
             assert metrics.count("pgtorii_watchdog_member_up{") == COUNT
+            assert "\npgtorii_watchdog_quorum 1\n" in metrics
         assert "I am the cluster leader node. Starting escalation process" in leader.log.since()
         for gate in trio.others(leader):
             assert "successfully joined the watchdog cluster as standby node" in gate.log.since()
@@ -145,6 +146,7 @@ def test_another_leads_when_the_leader_is_killed_and_none_without_a_majority(clu
         harness.wait_until(lambda: info(last)["QuorumStatus"] == -1, "it misses the others")
         reason = Web(last).get("/api/watchdog").json["why_no_leader"]
         assert reason.startswith("a quorum needs 2 of 3 watchdog nodes, but only this one is alive; 127.0.0.1:"), reason
+        assert "\npgtorii_watchdog_quorum 0\n" in Web(last).get("/metrics").text
         # It comes back with its file.
         first.start(waits=False)
         trio.wait_for_leader()

@@ -222,6 +222,22 @@ def test_operating(cluster):
                 assert machine.run(f"{request} -sSf").startswith(("{", "[")), request
 
 
+def test_performance(cluster):
+    machine = Machine(cluster)
+    show, setting, logged, full, requests = blocks_of(ROOT / "docs/performance.md")
+    machine.play(setting)
+    assert "connection pool is full" in full
+    with machine.served():
+        machine.run("psql -c 'SELECT name FROM items WHERE id = 7'")
+        assert "SELECT name FROM items WHERE id = $1" in machine.run(show)
+        told = machine.play("PGPOOL SET log_min_duration_statement TO 0;\nPGPOOL SET client_min_messages TO log;\n"
+                            "SELECT count(*) FROM items;")
+        assert re.sub(r"[\d.]+", "", logged) in re.sub(r"[\d.]+|psql:typed.sql:", "", told), told
+        listing, _, terminate = requests.splitlines()
+        assert '"sessions"' in machine.run(f"{listing} -sSf")
+        assert "session 81290441 does not exist" in machine.run(f"{terminate} -sS")
+
+
 def test_pcp(cluster):
     machine = Machine(cluster, "health_check_period = 1", f"backend_application_name1 = '{cluster.standbys[0].name}'")
     first, look, form, passwords, *more = blocks_of(ROOT / "docs/pcp.md")

@@ -20,6 +20,11 @@ std::uint32_t function_of(std::span<const std::byte> body)
     return body.size() < sizeof(std::uint32_t) ? 0 : protocol::read_uint32(body.data());
 }
 
+std::uint32_t portal_hash_of(std::string_view name)
+{
+    return name.empty() ? 0 : static_cast<std::uint32_t>(std::hash<std::string_view>{}(name)) | 1U;
+}
+
 /// A Parse makes a statement of a name that may be taken.
 void note_conflict(const session_record& record, const unit_at_work& work, unit_item& item,
                    std::string_view name)
@@ -64,6 +69,7 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
         item.names_portal = true;
         item.name = significant_part(name);
         item.name_bytes = static_cast<std::uint32_t>(name.size());
+        item.portal_hash = portal_hash_of(item.name);
     };
     item.is_broken = true;
     switch (header.type) {
@@ -150,6 +156,7 @@ unit_item read_item_head(const client& client, const session_record& record,
     } else if (const auto bind = protocol::read_bind_names(head); bind && header.type == 'B') {
         item.names_portal = true;
         item.name = significant_part(bind->portal);
+        item.portal_hash = portal_hash_of(item.name);
         item.statement = statement_named(record, work, bind->statement);
         if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
     }

@@ -2,6 +2,7 @@
 
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "protocol/message.hpp"
 
 namespace pgtorii::core {
@@ -17,15 +18,24 @@ const protocol::pg_error shutting_down_in_doubt{
     .message = "terminating connection due to administrator command",
     .detail = "The statement may have been committed, or may still commit."};
 
+/// Returns true if the session is over. Its waiting statement then counts as an error.
+bool ends_before_sending(refusal_parts session)
+{
+    if (!is_session_over(session)) return false;
+    record_refusal(session.client(), session.record());
+    return true;
+}
+
 }  // namespace
 
-void skip_request(read_parts session, const unit& what)
+void skip_request(refusal_parts session, const unit& what)
 {
     auto& work = session.work();
     auto& client = session.client();
     const auto total = what.type == unit::kind::query
                            ? protocol::peek_header(client.input.bytes())->total()
                            : what.bytes;
+    if (!client.last_sqlstate().empty()) record_refusal(client, session.record());
     work.portals.close({});
     client.input.consume(what.bytes);
     // After an error a function call, too, is dropped up to the Sync.
@@ -91,7 +101,7 @@ void report_shutdown(refusal_parts session)
 
 request_outcome refuse_if_canceled(refusal_parts session, const unit& what)
 {
-    if (is_session_over(session)) return request_outcome::session_ended;
+    if (ends_before_sending(session)) return request_outcome::session_ended;
     if (!session.client().wants_cancel) return request_outcome::pending;
     session.client().log_received(session.client().input.bytes().first(what.bytes));
     session.client().send_refusal({});
@@ -101,7 +111,7 @@ request_outcome refuse_if_canceled(refusal_parts session, const unit& what)
 
 request_outcome refuse_request(refusal_parts session, const unit& what)
 {
-    if (is_session_over(session)) return request_outcome::session_ended;
+    if (ends_before_sending(session)) return request_outcome::session_ended;
     if (session.transaction().status() == 'I')
         end_writes(session.client(), session.doubts(), session.caching());  // that were announced
     skip_request(session, what);

@@ -4,6 +4,7 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/finish/catalog_checks.hpp"
 #include "core/session/local/cached_reads.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
 
 #include <chrono>
@@ -153,7 +154,7 @@ request_outcome close_request(session_state& session, server_link* link)
     return request_outcome::answered;
 }
 
-bool finish_request(const client& client, const transaction& transaction, unit_at_work& work,
+bool finish_request(client& client, const transaction& transaction, unit_at_work& work,
                     request_result& result)
 {
     using enum request_outcome;
@@ -165,6 +166,9 @@ bool finish_request(const client& client, const transaction& transaction, unit_a
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
         count_query(client, transaction, work, now, result.was_in_transaction);
     }
+    if (!work.timer.is_empty()) [[unlikely]]
+        end_timing(client, work.timer,
+                   result.outcome == session_ended || !client.last_sqlstate().empty());
     if (client.settings->log_min_messages <= result_level) [[unlikely]]
         log_result(client, result, now);
     return result.outcome != session_ended;

@@ -5,6 +5,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 
@@ -239,6 +240,8 @@ bool build_cached_reply(local_parts session, const cacheable_read& read, const c
     auto& home = session.home();
     add_answer(home, session.record(), session.work(), read, known);
     session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
+    record_without_server(session.client(), session.record(), session.work(), read.sql,
+                          execution_kind::cache, rows_in(known.rows));
     if (!read.statement) end_unnamed(session.record(), session.work());
     if (read.statement && read.wants_description && !read.statement->name.empty() &&
         session.lease().shares_links())

@@ -5,6 +5,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/deferred_transaction.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
 #include "protocol/byte_reader.hpp"
@@ -82,6 +83,8 @@ void answer_control(reply_parts session, server_link& primary, const unit& what,
     const char status = statement.facts->first().kind == statement_kind::begin ? 'T' : 'I';
     if (!work.items.empty() && client.settings->log_statement) client.log_statement(statement.sql);
     work.now = {};
+    work.timer.wait_time = session.home().loop.now() - client.state_since;
+    record_without_server(client, session.record(), work, statement.sql, execution_kind::local, 0);
     session.record().tracker.sent(*statement.facts, *client.rules());
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 

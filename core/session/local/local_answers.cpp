@@ -29,18 +29,20 @@ std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
                            statement.kind == statement_kind::pgpool_reset;
     if (is_change && !client.changed) client.changed = std::make_unique<own_settings>();
     config::session_changes none;
-    const local_commands::question asked{.statement = statement,
-                                         .settings = *client.settings,
-                                         .configured = *home.settings,
-                                         .changes = client.changed ? client.changed->changes : none,
-                                         .view = client.cluster().view,
-                                         .balanced_node = lease.balanced_node,
-                                         .everybody = everybody,
-                                         .cache = client.cluster().cache,
-                                         .user = client.pool->user,
-                                         .database = client.pool->database,
-                                         .login_user = client.login_user(),
-                                         .is_superuser = client.is_superuser};
+    const local_commands::question asked{
+        .statement = statement,
+        .settings = *client.settings,
+        .configured = *home.settings,
+        .changes = client.changed ? client.changed->changes : none,
+        .view = client.cluster().view,
+        .balanced_node = lease.balanced_node,
+        .everybody = everybody,
+        .cache = client.cluster().cache,
+        .user = client.pool->user,
+        .database = client.pool->database,
+        .login_user = client.login_user(),
+        .is_superuser = client.is_superuser,
+        .reset_queries = [&home] { reset_query_statistics(home.services); }};
     auto refused = home.services.commands.answer(asked, out);
     if (!is_change) return refused;
     if (client.changed->changes.empty()) {
@@ -101,7 +103,7 @@ bool needs_census(session_home& home, const transaction& transaction, const unit
                   const unit& what)
 {
     return what.type == unit::kind::query && transaction.status() != 'E' &&
-           home.services.commands.needs_census(work.facts->first());
+           home.services.commands.census_for(work.facts->first()) != census_scope::none;
 }
 
 task<> answer_after_census(local_parts session, const unit& what)
@@ -109,10 +111,11 @@ task<> answer_after_census(local_parts session, const unit& what)
     auto& client = session.client();
     auto& home = session.home();
     const auto& services = home.services;
+    const auto wake = [&services, asker = home.loop.index(), id = client.id] {
+        services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
+    };
     const auto taking =
-        start_census(services, [&services, asker = home.loop.index(), id = client.id] {
-            services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
-        });
+        start_census(services, wake, services.commands.census_for(session.work().facts->first()));
     const scoped_timeout timeout{client, census_wait_limit};
     while (!taking->is_complete() && !client.is_over() && !client.wants_cancel &&
            !client.is_timed_out()) {
@@ -128,7 +131,8 @@ task<> answer_after_census(local_parts session, const unit& what)
     }
     const census seen{.sessions = taking->collect(),
                       .parked = session.cluster().links.parked_links(),
-                      .link_count_max = session.cluster().links.link_count_max()};
+                      .link_count_max = session.cluster().links.link_count_max(),
+                      .queries = taking->collect_queries()};
     answer_locally(session, what, &seen);
 }
 

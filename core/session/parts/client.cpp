@@ -25,12 +25,12 @@ client::client(session_home& where, std::uint64_t number, runtime::descriptor ac
     const auto failure = socket.open(home.loop.source(), std::move(accepted), events,
                                      event_client_in, event_client_out);
     if (failure) is_gone = true;
-    home.figures.of(activity_).add();
+    session_count(activity_).add();
 }
 
 client::~client()
 {
-    home.figures.of(activity_).take();
+    session_count(activity_).take();
 }
 
 session_key client::identity() const
@@ -88,11 +88,21 @@ void client::take_settings()
     settings = changed->values();
 }
 
+void client::begin_statistics()
+{
+    auto& of_pool = home.services.figures.of_pool(database(), user(), home.loop.index());
+    session_count(activity_).take();
+    figures = &of_pool;
+    session_count(activity_).add();
+    query_owner = query_table::owner_of(login_user(), user(), database());
+}
+
 void client::note_activity(session_activity what)
 {
     if (what == activity_) return;
-    home.figures.of(std::exchange(activity_, what)).take();
-    home.figures.of(what).add();
+    session_count(std::exchange(activity_, what)).take();
+    session_count(what).add();
+    if (what != session_activity::serving) state_since = home.loop.now();  // see begin_request()
 }
 
 void client::note(std::uint32_t happened)

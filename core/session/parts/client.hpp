@@ -67,7 +67,7 @@ public:
     // Events.
     bool is_gone = false;
     bool is_ending = false;     ///< pgtorii or an administrator ends the session.
-    bool is_stopped = false;    ///< The process is stopping; running statements are canceled.
+    bool is_stopped = false;    ///< With is_ending: running statements are canceled.
     bool is_finishing = false;  ///< The session ends after its transaction.
     bool wants_cancel = false;  ///< A cancel request with the client's key has arrived.
 
@@ -92,7 +92,9 @@ public:
     std::shared_ptr<core::pool> pool;  ///< Null before the startup message.
     settings_ptr settings;
     std::unique_ptr<own_settings> changed;  ///< Null until the client uses PGPOOL SET.
-    database_figures* figures = nullptr;    ///< Null before the login.
+    pool_figures* figures = nullptr;        ///< Null before the login.
+    std::uint64_t query_owner = 0;          ///< See query_table::owner_of().
+    clock::time_point state_since = began;  ///< When the activity or the current request began.
 
     /// Return the user and database on the servers. During authentication the user is the client's.
     std::string_view user() const { return pool ? std::string_view{pool->user} : ""; }
@@ -127,6 +129,8 @@ public:
         return !settings->console_database.empty() &&
                login_database() == settings->console_database && !is_replication;
     }
+    /// Counts the session for its user and database from now on. Call it once, after the login.
+    void begin_statistics();
     /// Moves the session to another activity in the statistics, which count it once.
     void note_activity(session_activity what);
 
@@ -172,6 +176,7 @@ public:
     {
         wants_cancel = false;  // a cancel request that came too late for the last one
         sqlstate_.front() = 0;
+        state_since = home.loop.now();
         take_settings();  // a reload takes effect between requests
     }
     /// Sends a FATAL error, after which the session ends.
@@ -223,6 +228,11 @@ private:
     std::string_view pool_name() const
     {
         return pool ? std::string_view{pool->application_name} : "";
+    }
+    tally& session_count(session_activity what) const
+    {
+        return (figures ? figures->sessions
+                        : home.figures.sessions)[static_cast<std::size_t>(what)];
     }
     bool is_told_of(config::message_level level) const;
     void log_messages(std::span<const std::byte> bytes);

@@ -44,6 +44,8 @@ public:
     /// Lists a session whose reads stay on the primary. Null ends that.
     void list_unless_pinned(const char* why);
     bool is_listed() const { return listed_ != nullptr; }
+    /// Returns the reason that the pin board shows, or null.
+    const char* listed_for() const { return listed_; }
     /// Returns why the session keeps its connections in any pool mode, or null.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }

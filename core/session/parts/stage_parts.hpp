@@ -8,8 +8,8 @@
 namespace pgtorii::core {
 
 /// Describes a session for SHOW and REST.
-using report_parts = session_view<const client, const transaction, const lease, const pinning,
-                                  const idle_time, const unit_at_work>;
+using report_parts = session_view<const client, const session_record, const transaction,
+                                  const lease, const pinning, const idle_time, const unit_at_work>;
 /// Tests whether a connection or the cache suits the session. Changes nothing.
 using inspect_parts =
     session_view<const client, const session_record, const transaction, const lease, const pinning,

@@ -86,6 +86,11 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
         client.send_replies();
         co_return nullptr;
     }
+    if (work.way.reason == routing::reason::read_balanced) {
+        work.way.reason = work.repair.has_shown_write() ? routing::reason::remembered_write
+                                                        : routing::reason::no_standby;
+    }
+    work.timer.retry(session.home().loop.now());
     begin_unit(work);
     work.now.send_to(link->node());
     session.transaction().move_unit(link->node());

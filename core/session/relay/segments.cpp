@@ -105,7 +105,9 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         // After an error the segment is dropped with the rest.
         if (!co_await settle(session, link)) co_return stopped;
         if (more.bytes == 0) need_statements_of_query(client, session.record(), session.work());
+        const auto wanted_at = session.home().loop.now();
         there = co_await link_elsewhere(session, route);
+        session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
         if (!there) {
             abandon_request(session);

@@ -8,6 +8,7 @@
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
@@ -58,6 +59,11 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
         pin(session, "a text longer than analyze_bytes_max");
     }
     note_sent(session, link, work.facts);
+    if (times_statements(session.client())) {
+        time_query(
+            session.client(), session.record(), work, body,
+            run_by(link.node(), session.lease().main_node(), routing::reason::multi_statement));
+    }
     work.now.has_effects = is_whole && routing::has_session_effects(*work.facts);
     work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
     work.now.statement_index = 0;
@@ -141,6 +147,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         } else {
             item = read_item_head(client, session.record(), work, header);
         }
+        if (work.now.has_executed) item.reason = routing::reason::multi_statement;
         apply_item(work, item);
         work.portals.place(link.node());
         prepare_item(session, link, item, {});

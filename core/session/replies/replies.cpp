@@ -5,6 +5,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
@@ -193,6 +194,8 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
+    if (!work.timer.is_empty())
+        note_completion(session.client(), work, rows_in(protocol::as_text(body)));
     const auto apply = [&](const routing::statement_facts& facts, std::string_view text,
                            std::span<const routing::assignment> assignments) {
         const auto tag = protocol::read_command_complete(body);  // none: an empty statement
@@ -335,6 +338,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
             link.custom_names.doubt(link.names_before, session.record().custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_ours) return false;
+        if (!work.timer.is_empty()) record_statements(session.client(), work.timer);
         return on_ready(session, link, *status);
     }
     case 'C':
@@ -363,6 +367,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         });
         return !is_ours;
     case 's':
+        if (!is_ours) note_completion(session.client(), work, work.timer.row_limit());
         // With a limit of one row, set_config() has run although its statement never completes.
         work.executes.answered(reply.tag, [&](const prepared_ptr& run) {
             if (!is_ours && run && run->facts)
@@ -387,7 +392,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     }
 }
 
-/// For log_backend_messages. What the client is told of the log comes before its ReadyForQuery:
+/// For log_backend_messages and held notices. Notices come before the client's ReadyForQuery:
 /// behind that, it reads no more until its next request.
 void pass_and_log(client& client, cache_state& caching, unit_at_work& work, server_link& link,
                   std::span<const std::byte> passed, std::span<const std::byte> logged)
@@ -481,7 +486,8 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         }
     }
     // Not in the loop: it is the way of every row.
-    if (client.settings->log_backend_messages == config::message_detail::none)
+    if (client.settings->log_backend_messages == config::message_detail::none &&
+        !client.has_held_notices())
         pass(client, session.caching(), work, bytes.subspan(run, at - run));
     else
         pass_and_log(client, session.caching(), work, link, bytes.subspan(run, at - run),

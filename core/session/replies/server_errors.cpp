@@ -2,6 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/state/loss.hpp"
@@ -27,6 +28,13 @@ std::string with_own_name(std::span<const std::byte> error, const prepared_state
     out.head('E', static_cast<std::uint32_t>(told.size() + 4));
     out.raw(std::as_bytes(std::span{told}));
     return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
+}
+
+/// Returns the statement of a Parse or Bind, or null.
+const prepared_ptr* subject_of(unit_at_work& work, const protocol::step& reply)
+{
+    if (reply.kind == protocol::expected_kind::parse) return work.parses.find(reply.tag);
+    return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
 }
 
 /// Reports a server's error as 40001, because a retry of the transaction will avoid it.
@@ -160,6 +168,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     }
     work.now.fail();
     session.client().note_error(code);
+    note_failure(session.client(), session.record(), work, subject_of(work, reply));
     session.record().tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));
     if (link.ledger.is_skipping()) {

@@ -128,6 +128,7 @@ place read_segment(route_parts session, unit& what, bool& has_work)
             if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
                 wish.what = place::kind::main;
             is_next = !where.narrow(wish);
+            if (wish.what == place::kind::main) item.reason = wish.why.reason;
             if (is_next) items.pop_back();
         }
         if (is_next) {
@@ -144,6 +145,19 @@ place read_segment(route_parts session, unit& what, bool& has_work)
         has_changed_record |= changes_record(session.record(), item);
     }
     return where;
+}
+
+/// Gives each Execute in a segment for the primary the reason of its Bind, for the statistics. A
+/// read without one follows the other statements of its request.
+void explain_executes(std::vector<unit_item>& items)
+{
+    const unit_item* bind = nullptr;
+    for (auto& item : items) {
+        if (item.type == 'B') bind = &item;
+        if (item.type != 'E' || !bind || bind->portal_hash != item.portal_hash) continue;
+        item.reason =
+            bind->reason == reason::read_balanced ? reason::multi_statement : bind->reason;
+    }
 }
 
 }  // namespace
@@ -172,6 +186,7 @@ unit_route route_extended(route_parts session, unit& what)
     unit_route route;
     if (!what.is_whole || has_begun_on_main(session.transaction(), session.lease()))
         where.what = std::max(where.what, place::kind::main);
+    if (where.what == place::kind::main) explain_executes(work.items);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {

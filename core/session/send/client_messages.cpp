@@ -12,6 +12,7 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/commit_marks.hpp"
 #include "protocol/message.hpp"
@@ -200,6 +201,13 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
         work.now.may_end_refusal = work.now.has_executed = true;
     }
     if (changes_record(session.record(), item)) work.now.sent_record_change();
+    if (!times_statements(session.client()) || link.ledger.is_skipping()) return;
+    const bool has_reason = item.reason != routing::reason::read_balanced;
+    auto by = run_by(link.node(), session.lease().main_node(),
+                     has_reason ? item.reason : work.way.reason);
+    if (work.timer.continues_portal(item.portal_hash, item.max_rows > 0))
+        by.counts_as = execution_kind::no_call;
+    time_execute(session.client(), session.record(), work, item.statement, by, item.max_rows);
 }
 
 }  // namespace
@@ -322,6 +330,10 @@ void send_query(send_parts session, server_link& link, const unit& what,
         work.long_text.emplace();
         log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
+    if (times_statements(client)) {
+        time_query(client, session.record(), work, begun,
+                   run_by(link.node(), session.lease().main_node(), work.way.reason));
+    }
     if (!link.statements.empty()) {
         link.statements.erase(std::string{});
         close_stale_names(session.home(), session.record(), work, link);
@@ -386,6 +398,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         if (item.statement)
             log_node_statement(session.client(), work, link, prefix_of('B'), item.statement->text);
         note_bind(session, link, item);
+        work.timer.forget_portal(item.portal_hash);
         number = work.bound.add(item.statement);
         if (is_of_journal) work.portals.note_sent('B', link.node(), number);
         link.ledger.expect(expected_kind::bind, number);

@@ -3,6 +3,7 @@
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/statement_replay.hpp"
+#include "core/session/parts/statement_statistics.hpp"
 #include "core/session/send/client_messages.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
@@ -58,6 +59,10 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     session.cluster().counters.count(link.node(), statement.facts->first().stats_class);
     note_sent(session, link, run->facts);
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
+    if (times_statements(session.client())) {
+        time_execute(session.client(), session.record(), work, run,
+                     run_by(link.node(), session.lease().main_node(), work.way.reason));
+    }
     if (is_named_anew) {
         link.is_corked = true;  // one call for all of it
         write_renamed(session.home(), link, first, bytes.first(first.total));

@@ -77,6 +77,11 @@ void cluster_context::end_sessions_of(std::string_view database)
     });
 }
 
+void cluster_context::signal_session(std::uint32_t pid, session_signal what)
+{
+    home_.for_each_session_in(*this, [=](hosted_session& each) { each.signal(pid, what); });
+}
+
 void cluster_context::evict_idle_sessions(int node, node_wait awaited)
 {
     home_.for_each_session_in(*this,

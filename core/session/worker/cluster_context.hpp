@@ -96,6 +96,7 @@ public:
     /// Wakes the sessions in `causal_waiters` and empties it.
     void on_causal_sample();
     void end_sessions_of(std::string_view database);
+    void signal_session(std::uint32_t pid, session_signal what);
     /// See hosted_session::evict_if_idle.
     void evict_idle_sessions(int node, node_wait awaited);
 

@@ -34,7 +34,7 @@ enum session_event : std::uint32_t {
     event_shared = 131072,
     event_finish = 262144,   // the session is to end after its transaction
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
-    event_stop = 1048576,    // with event_end: the process stops
+    event_stop = 1048576,    // with event_end: running statements are canceled
     event_notification = 2097152,
     event_deferred = 4194304,  // unit_at_work::deferral_limit has passed
 };
@@ -44,6 +44,9 @@ enum class node_wait : std::uint8_t {
     transactions,  ///< A switchover: the end of transactions and of session state.
     connections,   ///< A graceful detach: the end of all server connections.
 };
+
+/// Tells what an administrator does to a session, as with PostgreSQL's functions of these names.
+enum class session_signal : std::uint8_t { cancel, terminate };
 
 /// Is the interface of a session to its worker. Only that worker may use it.
 class hosted_session {
@@ -55,6 +58,8 @@ public:
     virtual void on_view_changed() = 0;
     /// Ends the session if it holds up this wait, and is past client_idle_limit_in_recovery.
     virtual void evict_if_idle(int node, node_wait awaited) = 0;
+    /// Does nothing unless this is the session whose client was given `pid`.
+    virtual void signal(std::uint32_t pid, session_signal what) = 0;
     /// Describes the session for the session list.
     virtual session_facts facts_now() const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;

@@ -25,12 +25,14 @@ std::vector<session_facts> facts_of_sessions(const session_home& home)
 
 census_taking::census_taking(int worker_count)
     : parts_(static_cast<std::size_t>(worker_count)),
+      queries_(static_cast<std::size_t>(worker_count)),
       missing_count_(worker_count)
 {
 }
 
-bool census_taking::hand_in(int worker, std::vector<session_facts> sessions)
+bool census_taking::hand_in(int worker, std::vector<session_facts> sessions, query_report queries)
 {
+    queries_[static_cast<std::size_t>(worker)] = std::move(queries);
     parts_[static_cast<std::size_t>(worker)] = std::move(sessions);
     return missing_count_.fetch_sub(1, std::memory_order_acq_rel) == 1;
 }
@@ -47,17 +49,28 @@ std::vector<session_facts> census_taking::collect()
 }
 
 std::shared_ptr<census_taking> start_census(const gate_services& services,
-                                            const std::function<void()>& on_complete)
+                                            const std::function<void()>& on_complete,
+                                            census_scope scope)
 {
     auto taking = std::make_shared<census_taking>(services.worker_count);
     for (int worker = 0; worker < services.worker_count; ++worker) {
-        services.run_on(worker, [taking, on_complete](session_home& there) {
+        services.run_on(worker, [taking, on_complete, scope](session_home& there) {
+            if (scope == census_scope::queries) {
+                if (taking->hand_in(there.loop.index(), {}, there.queries.report())) on_complete();
+                return;
+            }
             // Idle connections are counted in the shared pool.
             for (auto* const cluster : there.clusters) cluster->idle.release_all(there.loop.now());
             if (taking->hand_in(there.loop.index(), facts_of_sessions(there))) on_complete();
         });
     }
     return taking;
+}
+
+void reset_query_statistics(const gate_services& services)
+{
+    for (int worker = 0; worker < services.worker_count; ++worker)
+        services.run_on(worker, [](session_home& there) { there.queries.reset(); });
 }
 
 }  // namespace pgtorii::core

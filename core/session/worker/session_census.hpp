@@ -23,19 +23,26 @@ public:
     explicit census_taking(int worker_count);
 
     /// Once for each worker, on any thread. True: it was the last one.
-    bool hand_in(int worker, std::vector<session_facts> sessions);
+    bool hand_in(int worker, std::vector<session_facts> sessions, query_report queries = {});
     /// All have handed in, and collect() may be called. Any thread.
     bool is_complete() const { return missing_count_.load(std::memory_order_acquire) == 0; }
     /// The sessions of all workers, the oldest first. Once.
     std::vector<session_facts> collect();
+    /// The query statistics of each worker. Once.
+    std::vector<query_report> collect_queries() { return std::move(queries_); }
 
 private:
     std::vector<std::vector<session_facts>> parts_;  // by worker: each writes its own
+    std::vector<query_report> queries_;              // likewise
     std::atomic<int> missing_count_;
 };
 
 /// Asks all workers. The one that answers last runs `on_complete`. Any thread.
 std::shared_ptr<census_taking> start_census(const gate_services& services,
-                                            const std::function<void()>& on_complete);
+                                            const std::function<void()>& on_complete,
+                                            census_scope scope);
+
+/// Resets the query statistics of all workers, before any later census. Any thread.
+void reset_query_statistics(const gate_services& services);
 
 }  // namespace pgtorii::core

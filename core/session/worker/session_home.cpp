@@ -16,11 +16,19 @@ session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
       login(std::move(first_login)),
       facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)}, {},
             std::uint64_t{std::random_device{}()} << 32 | std::random_device{}()),
+      queries(static_cast<std::size_t>(settings->query_stats_size)),
       statement_ids(worker_loop.index(), static_cast<std::size_t>(settings->fact_cache_size) / 2),
       unreadable_facts(std::make_shared<const routing::query_facts>(routing::unreadable({}))),
       random(std::random_device{}())
 {
+    apply_settings();
+}
+
+void session_home::apply_settings()
+{
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
+    queries.resize(static_cast<std::size_t>(settings->query_stats_size));
+    times_statements = queries.is_enabled() || settings->log_min_duration_statement.count() >= 0;
 }
 
 std::unique_ptr<unit_at_work> session_home::take_work()
@@ -117,7 +125,7 @@ void session_home::publish(settings_ptr new_settings, login_rules_ptr new_login)
     login = std::move(new_login);
     const bool wakes_idle = has_other_idle_limits(*settings, *new_settings);
     settings = std::move(new_settings);
-    facts.set_query_patterns(settings->primary_routing_query_pattern_list);
+    apply_settings();
     if (!wakes_idle) return;
     for (auto& [id, session] : sessions_) session->wake(event_limits);
 }

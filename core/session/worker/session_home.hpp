@@ -12,6 +12,7 @@
 #include "core/session/worker/hosted_session.hpp"
 #include "core/state/census.hpp"
 #include "core/state/prepared_statements.hpp"
+#include "core/state/query_table.hpp"
 #include "core/state/session_figures.hpp"
 #include "core/state/shared_settings.hpp"
 #include "core/state/unit_at_work.hpp"
@@ -51,16 +52,17 @@ public:
         config::session_changes& changes;    ///< PGPOOL SET and RESET: the answer changes them.
         const ha::cluster_view_ptr& view;
         int balanced_node;
-        const census* everybody = nullptr;  ///< Given when needs_census says so.
+        const census* everybody = nullptr;  ///< Given if census_for() asks for one.
         query_cache* cache = nullptr;       ///< Null: it is off.
         std::string_view user{};
         std::string_view database{};
         std::string_view login_user{};  ///< As whom the client has authenticated.
         bool is_superuser = false;      ///< As the session's server has reported.
+        std::function<void()> reset_queries{};
     };
     virtual ~local_commands() = default;
-    /// Whether the answer to this statement tells of all sessions.
-    virtual bool needs_census(const routing::statement_facts& statement) const = 0;
+    /// Returns what the answer to this statement needs from all workers.
+    virtual census_scope census_for(const routing::statement_facts& statement) const = 0;
     /// Appends RowDescription, DataRows and CommandComplete (no ReadyForQuery), or returns why not.
     virtual std::optional<protocol::pg_error> answer(const question& asked,
                                                      protocol::message_buffer& out) const = 0;
@@ -115,6 +117,8 @@ public:
     worker_figures& figures;
     login_rules_ptr login;
     routing::fact_cache facts;
+    query_table queries;            ///< Must outlive the sessions and their requests.
+    bool times_statements = false;  ///< The configured statistics or log need that.
     core::statement_ids statement_ids;
     const routing::query_facts_ptr
         unreadable_facts;  ///< Of a text that is too long to be looked at.
@@ -179,6 +183,7 @@ private:
     /// More than that are under way only in a rush.
     static constexpr std::size_t spare_work_count_max = 128;
 
+    void apply_settings();
     void return_work(std::unique_ptr<unit_at_work> done);
 
     std::vector<std::unique_ptr<unit_at_work>> spare_work_;  // the one used last at the end

@@ -101,6 +101,13 @@ max_pool = 1
     const core::paused_databases& paused() const override { return paused_; }
     void reconnect(const std::string& /*database*/) override {}
     void end_sessions(const std::string& /*database*/) override {}
+    void signal_session(std::uint32_t /*pid*/, core::session_signal /*what*/) override {}
+    std::vector<core::pool_load> pool_loads() const override { return {}; }
+    runtime::awaitable<std::optional<core::query_report>> report_queries() override
+    {
+        co_return std::nullopt;
+    }
+    void reset_queries() override {}
     runtime::awaitable<std::optional<core::census>> take_census() override
     {
         if (is_stuck) co_return std::nullopt;

@@ -479,7 +479,7 @@ TEST_CASE("Only the tables of sessions need a census")
         routing::statement_facts statement;
         statement.kind = kind;
         statement.name = name;
-        return commands.needs_census(statement);
+        return commands.census_for(statement) == core::census_scope::sessions;
     };
     CHECK(needs(routing::statement_kind::pool_show, "pool_processes"));
     CHECK(needs(routing::statement_kind::pool_show, "pool_pools"));

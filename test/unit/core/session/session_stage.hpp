@@ -143,9 +143,9 @@ protected:
     }
 
     struct no_commands final : local_commands {
-        bool needs_census(const routing::statement_facts& /*statement*/) const override
+        census_scope census_for(const routing::statement_facts& /*statement*/) const override
         {
-            return false;
+            return census_scope::none;
         }
         std::optional<protocol::pg_error> answer(const question& /*asked*/,
                                                  protocol::message_buffer& /*out*/) const override

@@ -65,7 +65,7 @@ public:
         session.work = home_.take_work();
         session.lease.select_cluster(*cluster_);
         session.client.join(pool_, {});
-        session.client.figures = &figures_.of_database("d", 0);
+        session.client.begin_statistics();
         session.client.is_logged_in = session.client.is_served = true;
     }
 

@@ -14,8 +14,8 @@ TEST_CASE("The figures of all workers are summed up")
     board.of_worker(0).of(session_activity::idle).add();
     board.of_worker(1).of(session_activity::idle).add();
     board.of_worker(1).turn_waits.add(5ms);
-    board.of_database("app", 0).queries.add(3);
-    board.of_database("app", 1).queries.add(4);
+    board.of_pool("app", "ann", 0).queries.add(3);
+    board.of_pool("app", "bob", 1).queries.add(4);
     CHECK(board.session_count(session_activity::idle) == 2);
     CHECK(board.turn_waits().total() == 1);
     REQUIRE(board.databases().size() == 1);
@@ -44,9 +44,25 @@ TEST_CASE("However many databases there are, the figures are bounded")
 {
     figures_board board{1};
     for (std::size_t i = 0; i < figures_board::database_count_max + 10; ++i)
-        board.of_database(fmt::format("db{}", i), 0).queries.add();
+        board.of_pool(fmt::format("db{}", i), "ann", 0).queries.add();
     const auto all = board.databases();
     CHECK(all.size() == figures_board::database_count_max + 1);
     CHECK(all.front().name.empty());
     CHECK(all.front().queries == 10);
+}
+
+TEST_CASE("Users beyond the limit of pools are counted together, and for their database")
+{
+    figures_board board{1};
+    for (std::size_t i = 0; i < figures_board::pool_count_max + 10; ++i) {
+        auto& figures = board.of_pool("app", fmt::format("user{}", i), 0);
+        figures.queries.add();
+        figures.sessions[static_cast<std::size_t>(session_activity::idle)].add();
+    }
+    const auto all = board.pools();
+    CHECK(all.size() == figures_board::pool_count_max + 1);
+    CHECK(all.front().user.empty());
+    CHECK(all.front().totals.queries == 10);
+    CHECK(board.databases().front().queries == figures_board::pool_count_max + 10);
+    CHECK(board.session_count(session_activity::idle) == figures_board::pool_count_max + 10);
 }

@@ -1,0 +1,115 @@
+#include "core/cluster/full_pool_log.hpp"
+
+#include "core/base/counted.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <vector>
+
+namespace pgtorii::core {
+
+namespace {
+
+using limit_kind = turn_bound::kind;
+
+/// Names the limit that a full pool has reached.
+std::string limit_name(const pool_load& full)
+{
+    switch (full.limit->what) {
+    case limit_kind::pool:
+        return fmt::format("num_init_children for user \"{}\" in database \"{}\"", full.user,
+                           full.database);
+    case limit_kind::user:
+        return fmt::format("user_connection_limit_list for user \"{}\"", full.user);
+    case limit_kind::database:
+        return fmt::format("database_connection_limit_list for database \"{}\"", full.database);
+    case limit_kind::node: return "node_connection_limit_list for the primary";
+    case limit_kind::all: break;
+    }
+    return "num_init_children * max_pool";
+}
+
+bool counts_against(const session_facts& session, const pool_load& full)
+{
+    if (!session.has_pool_slot) return false;
+    switch (full.limit->what) {
+    case limit_kind::pool: return session.pool_id == full.id;
+    case limit_kind::user: return session.user == full.user;
+    case limit_kind::database: return session.database == full.database;
+    default: return true;
+    }
+}
+
+double seconds_in(clock::duration time)
+{
+    return std::chrono::duration<double>{time}.count();
+}
+
+std::string describe_holder(const session_facts& session)
+{
+    auto text = fmt::format(
+        "session {} (user={} database={} application_name={} host={} port={}) has held a "
+        "connection for {:.1f} s, {} for {:.1f} s",
+        session.pid, session.user, session.database, session.application_name, session.client_host,
+        session.client_port, seconds_in(session.hold_time), name_of(session.activity),
+        seconds_in(session.state_time));
+    if (!session.pin_reason.empty()) text += ", pinned by " + session.pin_reason;
+    return text;
+}
+
+}  // namespace
+
+std::optional<pool_load> full_pool_log::take_due(std::span<const pool_load> pools,
+                                                 clock::time_point now)
+{
+    std::erase_if(logged_at_, [now](const auto& each) { return now - each.second >= interval; });
+    std::optional<pool_load> due;
+    for (const auto& each : pools) {
+        if (!each.limit || each.longest_wait < (due ? due->longest_wait : wait_min)) continue;
+        if (!logged_at_.contains(limit_name(each))) due = each;
+    }
+    if (!due) return std::nullopt;
+    const auto name = limit_name(*due);
+    logged_at_.emplace(name, now);
+    if (due->limit->what == limit_kind::pool) return due;
+    for (const auto& each : pools) {
+        if (each.limit && each.id != due->id && limit_name(each) == name)
+            due->waiting_count += each.waiting_count;
+    }
+    return due;
+}
+
+full_pool_log::entry full_pool_log::describe(const pool_load& full,
+                                             std::span<const session_facts> sessions)
+{
+    std::vector<const session_facts*> holders;
+    std::map<session_activity, std::size_t> states;
+    for (const auto& each : sessions) {
+        if (!counts_against(each, full)) continue;
+        holders.push_back(&each);
+        ++states[each.activity];
+    }
+    std::ranges::sort(holders, [](const session_facts* left, const session_facts* right) {
+        return precedes_in_pool(*left, *right);
+    });
+    entry made{.message = fmt::format("connection pool is full: {} waiting for up to {:.1f} s",
+                                      counted(full.waiting_count, "client"),
+                                      seconds_in(full.longest_wait)),
+               .detail =
+                   fmt::format("The limit of {} ({}) is reached.",
+                               counted(full.limit->count, "server connection"), limit_name(full)),
+               .hint = "The status page lists all sessions, and can terminate one."};
+    if (holders.empty()) return made;
+    made.detail += " Holders:";
+    for (const auto& [state, count] : states)
+        made.detail += fmt::format(" {} {},", count, name_of(state));
+    made.detail.back() = ';';
+    holders.resize(std::min(holders.size(), listed_count_max));
+    for (const auto* const each : holders)
+        made.detail += fmt::format(" {};", describe_holder(*each));
+    made.detail.back() = '.';
+    return made;
+}
+
+}  // namespace pgtorii::core

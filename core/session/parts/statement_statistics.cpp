@@ -1,0 +1,258 @@
+#include "core/session/parts/statement_statistics.hpp"
+
+#include "core/runtime/log_text.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+#include "protocol/message.hpp"
+#include "routing/lexer.hpp"
+#include "routing/normalize.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+
+namespace pgtorii::core {
+
+using routing::statement_kind;
+
+namespace {
+
+bool logs_durations(const client& client)
+{
+    return client.settings->log_min_duration_statement.count() >= 0;
+}
+
+/// Finds the entry of a statement that this worker sees for the first time, or has evicted.
+[[gnu::noinline]] query_table::handle
+make_entry(const client& client, const routing::statement_facts& facts, std::string_view sql)
+{
+    auto& home = client.home;
+    if (!home.queries.is_enabled() || facts.kind == statement_kind::empty) return nullptr;
+    sql.remove_prefix(std::min<std::size_t>(facts.text_offset, sql.size()));
+    if (facts.text_length > 0) sql = sql.substr(0, facts.text_length);
+    sql = sql.substr(0, sql.find('\0'));
+    if (facts.fingerprint == 0) {
+        facts.fingerprint = facts.kind == statement_kind::unparsed ? routing::unparsed_fingerprint
+                                                                   : home.facts.fingerprint(sql);
+    }
+    const query_table::key key{facts.fingerprint, client.query_owner};
+    if (auto known = home.queries.find(key)) return known;
+    const bool is_parsed = facts.fingerprint != routing::unparsed_fingerprint;
+    return home.queries.insert(
+        key,
+        {.fingerprint = facts.fingerprint,
+         .login_user = std::string{client.login_user()},
+         .user = std::string{client.user()},
+         .database = std::string{client.database()},
+         .text = is_parsed ? routing::normalize(sql) : "<unparsed statement>"},
+        home.loop.now());
+}
+
+/// `sql` is the whole text that `facts` are a part of.
+[[gnu::always_inline]] inline query_table::handle
+entry_of(const client& client, const routing::statement_facts& facts, std::string_view sql)
+{
+    auto known = client.home.queries.find({facts.fingerprint, client.query_owner});
+    return known ? std::move(known) : make_entry(client, facts, sql);
+}
+
+/// Counts EXECUTE as a call of the prepared statement, like pg_stat_statements. The fingerprint of
+/// EXECUTE itself ignores the name.
+[[gnu::noinline]] query_table::handle entry_of_execute(const client& client,
+                                                       const session_record& record,
+                                                       const routing::statement_facts& facts,
+                                                       std::string_view sql)
+{
+    const auto named = record.prepared.find(facts.name);
+    return named && named->facts ? entry_of(client, named->facts->first(), named->text)
+                                 : entry_of(client, facts, sql);
+}
+
+[[gnu::always_inline]] inline statement_timer::statement
+timed(const client& client, const session_record& record, const routing::statement_facts& facts,
+      std::string_view sql, statement_target by)
+{
+    return {.entry = facts.kind == statement_kind::execute
+                         ? entry_of_execute(client, record, facts, sql)
+                         : entry_of(client, facts, sql),
+            .kind = facts.kind,
+            .counts_as =
+                facts.kind == statement_kind::prepare ? execution_kind::no_call : by.counts_as,
+            .node = static_cast<std::int16_t>(by.node)};
+}
+
+double milliseconds_of(clock::duration time)
+{
+    return std::chrono::duration<double, std::milli>{time}.count();
+}
+
+/// Returns PostgreSQL's words for what has run. A batch has the texts of its statements.
+std::string describe_batch(const statement_timer& timer)
+{
+    constexpr std::size_t batch_bytes_max = 8192;
+    const auto batch = timer.batch();
+    if (!batch.back().prepared) return "statement: " + timer.query_text;
+    const bool has_slow = std::ranges::any_of(batch, &statement_timer::statement::may_be_slow);
+    std::string text;
+    const prepared_statement* last = nullptr;
+    for (const auto& each : batch) {
+        const auto* const run = each.prepared.get();
+        if (!run || (has_slow && !each.may_be_slow()) || (last && last->text == run->text))
+            continue;
+        if (text.size() > batch_bytes_max) return text + "; ...";
+        text +=
+            last ? "; " : fmt::format("execute {}: ", run->name.empty() ? "<unnamed>" : run->name);
+        text += run->text;
+        last = run;
+    }
+    return text;
+}
+
+[[gnu::noinline]] void log_if_slow(client& client, const statement_timer& timer)
+{
+    const auto batch = timer.batch();
+    const auto time = timer.batch_time() + timer.wait_time;
+    if (batch.empty() || time < client.settings->log_min_duration_statement ||
+        batch.back().counts_as == execution_kind::error)
+        return;
+    const auto& last = batch.back();
+    auto detail = last.node >= 0                            ? fmt::format("node: {}", last.node)
+                  : last.counts_as == execution_kind::cache ? "node: none (query cache)"
+                                                            : "node: none";
+    detail += fmt::format(", waited for a connection: {:.3f} ms", milliseconds_of(timer.wait_time));
+    if (batch.size() > 1) detail += fmt::format(", statements: {}", batch.size());
+    client.log_asked(
+        fmt::format("duration: {:.3f} ms  {}", milliseconds_of(time), describe_batch(timer)),
+        detail);
+}
+
+bool is_begin(std::string_view sql)
+{
+    const auto first = routing::lexer{sql}.next().text;
+    return equals_ignoring_case(first, "begin") || equals_ignoring_case(first, "start");
+}
+
+}  // namespace
+
+void time_query(const client& client, const session_record& record, unit_at_work& work,
+                std::string_view sql, statement_target by)
+{
+    for (const auto& each : work.facts->statements)
+        work.timer.add(timed(client, record, each, sql, by), client.home.loop.now());
+    if (!logs_durations(client)) return;
+    sql = sql.substr(0, sql.find('\0'));
+    if (work.facts == client.home.unreadable_facts)
+        work.timer.query_text = runtime::log::beginning_of(sql);
+    else
+        work.timer.query_text = sql;
+}
+
+void time_execute(const client& client, const session_record& record, unit_at_work& work,
+                  const prepared_ptr& statement, statement_target by, std::uint32_t row_limit)
+{
+    const bool is_known = statement && statement->facts;
+    const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
+    auto sent = timed(client, record, facts->first(),
+                      is_known ? std::string_view{statement->text} : std::string_view{}, by);
+    if (is_known && statement->is_sql) sent.counts_as = by.counts_as;  // it runs what was prepared
+    sent.rows = row_limit;
+    if (logs_durations(client)) {
+        sent.prepared = statement;
+        if (!statement) work.timer.query_text = "(Execute of a cursor)";
+    }
+    work.timer.add(std::move(sent), client.home.loop.now());
+}
+
+void record_statements(client& client, statement_timer& timer)
+{
+    if (logs_durations(client)) log_if_slow(client, timer);
+    timer.record();
+}
+
+void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
+{
+    auto& timer = work.timer;
+    const auto now = client.home.loop.now();
+    // A Query is one batch, as in PostgreSQL's log.
+    if (timer.is_batch_over(now) && !work.now.is_query()) [[unlikely]]
+        record_statements(client, timer);
+    timer.complete(rows, now);
+    // The client may take long to send the rest of its request.
+    if (work.now.is_open_ended() && !timer.has_unanswered()) [[unlikely]]
+        record_statements(client, timer);
+}
+
+void note_failure(client& client, const session_record& record, unit_at_work& work,
+                  const prepared_ptr* subject)
+{
+    auto& timer = work.timer;
+    const auto now = client.home.loop.now();
+    if (subject && *subject && !timer.has_unanswered() && times_statements(client))
+        time_execute(client, record, work, *subject, {});
+    if (timer.has_unanswered() && timer.is_batch_over(now)) record_statements(client, timer);
+    timer.fail(now);
+    timer.record();
+}
+
+void record_without_server(client& client, const session_record& record, unit_at_work& work,
+                           std::string_view sql, execution_kind kind, std::uint64_t rows)
+{
+    if (!times_statements(client)) return;
+    const auto execute = std::ranges::find(work.items, 'E', &unit_item::type);
+    if (execute == work.items.end())
+        time_query(client, record, work, sql, {.counts_as = kind});
+    else
+        time_execute(client, record, work, execute->statement, {.counts_as = kind});
+    work.timer.complete(rows, client.home.loop.now());
+    record_statements(client, work.timer);
+}
+
+void record_refusal(const client& client, const session_record& record)
+{
+    const auto sql = client.home.queries.is_enabled() ? unsent_text(client, record) : "";
+    if (sql.empty()) return;
+    const auto facts = client.home.facts.find_or_analyze(sql, client.text_rules);
+    const bool skips_begin = facts->is_multi() && facts->first().kind == statement_kind::begin;
+    const auto& refused = facts->statements[skips_begin ? 1 : 0];
+    if (refused.destination == routing::destination::local) return;
+    if (const auto entry = timed(client, record, refused, sql, {}).entry) {
+        entry->row.counts.add_refusal();
+        entry->row.counts.wait_time += client.home.loop.now() - client.state_since;
+    }
+}
+
+void end_timing(client& client, statement_timer& timer, bool has_failed)
+{
+    if (has_failed && timer.has_unanswered()) timer.fail(client.home.loop.now());
+    record_statements(client, timer);
+    timer.discard();
+}
+
+std::string_view unsent_text(const client& client, const session_record& record)
+{
+    std::string_view sql;
+    auto rest = client.input.bytes();
+    char before = 0;
+    while (const auto message = protocol::whole_message(rest)) {
+        if (message->type == 'Q') {
+            sql = protocol::as_text(message->body);
+            return sql.substr(0, sql.find('\0'));
+        }
+        if (message->type == 'P') {
+            if (const auto parse = protocol::read_parse(message->body)) sql = parse->query;
+        } else if (message->type == 'B' && before != 'P') {
+            const auto bind = protocol::read_bind_names(message->body);
+            const auto known =
+                bind ? record.prepared.find(std::string{significant_part(bind->statement)})
+                     : nullptr;
+            if (known && !known->is_cut) sql = known->text;
+        }
+        if (message->type == 'S' || (!sql.empty() && !is_begin(sql))) break;
+        if (message->type != 'D') before = message->type;
+        rest = rest.subspan(message->whole.size());
+    }
+    return sql;
+}
+
+}  // namespace pgtorii::core

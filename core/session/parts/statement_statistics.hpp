@@ -1,0 +1,71 @@
+#pragma once
+
+#include "core/session/parts/client.hpp"
+#include "core/session/parts/session_record.hpp"
+#include "core/state/unit_at_work.hpp"
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+// Times a client's statements for SHOW POOL_QUERIES and log_min_duration_statement.
+
+namespace pgtorii::core {
+
+/// Tells who runs a statement.
+struct statement_target {
+    int node = -1;
+    execution_kind counts_as = execution_kind::local;
+};
+
+inline statement_target run_by(int node, int main_node, routing::reason why)
+{
+    return {node, node == main_node ? on_primary(why) : execution_kind::standby};
+}
+
+inline bool times_statements(const client& client)
+{
+    return client.home.times_statements || client.changed;
+}
+
+/// A Query is about to be sent. Its facts are `work.facts`.
+void time_query(const client& client, const session_record& record, unit_at_work& work,
+                std::string_view sql, statement_target by);
+/// An Execute is about to be sent. `statement` is null if the portal is unknown.
+void time_execute(const client& client, const session_record& record, unit_at_work& work,
+                  const prepared_ptr& statement, statement_target by, std::uint32_t row_limit = 0);
+
+/// Returns the row count at the end of a CommandComplete, or zero.
+inline std::uint64_t rows_in(std::string_view completion)
+{
+    std::uint64_t rows = 0;
+    std::uint64_t factor = 1;
+    // The last byte ends the tag.
+    for (auto at = completion.size(); at > 1; factor *= 10) {
+        const auto digit = static_cast<unsigned char>(completion[--at - 1] - '0');
+        if (digit > 9) break;
+        rows += digit * factor;
+    }
+    return rows;
+}
+
+/// Logs and counts the statements that have been answered.
+void record_statements(client& client, statement_timer& timer);
+/// A server has completed a statement of the client, or suspended its portal.
+void note_completion(client& client, unit_at_work& work, std::uint64_t rows);
+/// The client receives an error, or is gone. `subject` is the statement of a Parse or Bind that has
+/// failed, or null.
+void note_failure(client& client, const session_record& record, unit_at_work& work,
+                  const prepared_ptr* subject);
+/// Counts and logs a statement that has been answered without a server.
+void record_without_server(client& client, const session_record& record, unit_at_work& work,
+                           std::string_view sql, execution_kind kind, std::uint64_t rows);
+/// Counts an error for the request at the head of the client's input, which will not be sent.
+void record_refusal(const client& client, const session_record& record);
+/// Settles the statements that a request has left unanswered.
+void end_timing(client& client, statement_timer& timer, bool has_failed);
+
+/// Returns the text of the request at the head of the client's input, apart from a leading BEGIN.
+std::string_view unsent_text(const client& client, const session_record& record);
+
+}  // namespace pgtorii::core

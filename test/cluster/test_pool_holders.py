@@ -1,0 +1,119 @@
+"""Who holds a full pool: REST's sessions, cancel and terminate, the log and the metrics of pools."""
+
+import re
+
+import harness
+import web
+import wire
+from gate import Gate
+from web import READER, Web
+
+ONE_SLOT = {"pool_mode": "transaction", "num_init_children": 1, **web.ACCESS}
+
+
+def sessions(rest: Web) -> dict[str, dict]:
+    return {each["application_name"]: each for each in rest.get("/api/sessions?order=pool").json["sessions"]}
+
+
+def metric(text: str, name: str) -> float:
+    return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)[1])
+
+
+def test_the_holder_is_found_logged_and_terminated():
+    with harness.Cluster(0) as cluster, Gate(cluster, **ONE_SLOT) as gate, gate.wire(application_name="idler"), \
+            gate.wire(application_name="waiter") as waiter, gate.wire(application_name="holder") as holder:
+        cluster.run("CREATE TABLE note (n int)")
+        rest = Web(gate)
+        holder.query("BEGIN")
+        holder.query("INSERT INTO note VALUES (1)")
+        waiter.send(wire.ask("SELECT count(*) FROM note"))
+        found = gate.log.wait_for(r"WARNING:  connection pool is full: 1 client waiting .*\n.*DETAIL:  (.*)")
+        listed = sessions(rest)
+        assert list(listed) == ["holder", "waiter", "idler"]
+        held, waiting, idle = listed.values()
+        assert f"session {held['pid']} (user=postgres database=postgres application_name=holder" in found[1]
+        assert "num_init_children" in found[1] and "1 idle in transaction" in found[1]
+        assert (held["state"], held["waiting_for"], held["last_statement"]) == \
+            ("idle in transaction", None, "INSERT INTO note VALUES (1)")
+        assert min(held["holding_seconds"], held["transaction_seconds"]) >= held["state_seconds"] >= 1
+        assert (waiting["state"], waiting["waiting_for"], waiting["holding_seconds"], waiting["statement"]) == \
+            ("active", "pool", None, "SELECT count(*) FROM note")
+        assert (idle["waiting_for"], idle["holding_seconds"], idle["transaction_seconds"]) == (None, None, None)
+        assert [each["waiting_clients"] for each in rest.get("/api/pools").json["pools"]] == [1]
+
+        pool = 'database="postgres",user="postgres"'
+        text = Web(gate, READER).get("/metrics").text
+        assert metric(text, f"pgtorii_pool_waiting_clients{{{pool}}}") == 1
+        assert metric(text, f"pgtorii_pool_server_connections{{{pool}}}") >= 1
+        assert metric(text, f'pgtorii_pool_clients{{{pool},state="idle_in_transaction"}}') == 1
+        assert metric(text, f"pgtorii_pool_max_wait_seconds{{{pool}}}") == metric(text, "pgtorii_max_wait_seconds") >= 1
+        for login in (None, "Bearer guessed"):
+            answer = Web(gate, login).get("/metrics")
+            assert answer.status == 200 and "user=" not in answer.text and "pgtorii_max_wait_seconds" in answer.text
+        gate.log.wait_for("REST: authentication failed")
+
+        harness.wait_until(lambda: sessions(rest)["waiter"]["state_seconds"] > 4, "it has waited on")
+        assert gate.log.since().count("connection pool is full") == 1
+        path = f"/api/sessions/{held['pid']}/terminate"
+        assert Web(gate, READER).post(path).status == 403 and Web(gate, None).post(path).status == 401
+        assert rest.post("/api/sessions/0/terminate").status == 404
+        assert rest.post(path).status == 200
+        assert holder.answer().error["C"] == "57P01" and holder.is_closed()
+        assert waiter.answer().one == "0"
+        gate.log.wait_for(f"asks to terminate session {held['pid']}")
+        harness.wait_until(lambda: rest.post(path).status == 404, "the session is gone")
+        (counted,) = [each for each in rest.get("/api/queries").json["queries"] if "count" in each["query"]]
+        assert counted["wait_seconds"] >= 4
+        assert metric(rest.get("/metrics").text, f"pgtorii_pool_wait_seconds_total{{{pool}}}") >= 1
+
+
+def test_running_and_waiting_statements_are_canceled():
+    with harness.Cluster(0) as cluster, Gate(cluster, **ONE_SLOT) as gate, \
+            gate.wire(application_name="waiter") as waiter, gate.wire(application_name="sleeper") as sleeper:
+        rest = Web(gate)
+        sleeper.query("CREATE TEMP TABLE scratch (n int)")
+        sleeper.send(wire.query("SELECT pg_sleep(60)"))
+        harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it runs")
+        waiter.send(wire.query("SELECT 1 + 1"))
+        harness.wait_until(lambda: sessions(rest)["waiter"]["waiting_for"] == "pool", "the other one waits")
+        listed = sessions(rest)
+        assert listed["sleeper"]["pin_reason"] == rest.get("/api/pins").json["pins"][0]["reason"]
+        for name, client in (("waiter", waiter), ("sleeper", sleeper)):
+            assert rest.post(f"/api/sessions/{listed[name]['pid']}/cancel").status == 200
+            assert client.answer().error["C"] == "57014"
+        assert sleeper.query("SELECT count(*) FROM scratch").one == "0"
+        failed = {each["query"] for each in rest.get("/api/queries").json["queries"] if each["errors"] == 1}
+        assert failed == {"SELECT pg_sleep($1)", "SELECT $1 + $2"}
+
+
+def test_terminating_stops_a_write_on_the_server_even_if_its_client_is_gone():
+    with harness.Cluster(0) as cluster, Gate(cluster, **ONE_SLOT) as gate:
+        cluster.run("CREATE TABLE note (n int)")
+        rest = Web(gate)
+        for state in ("active", "leaving"):
+            with gate.wire(application_name=state) as writer:
+                writer.send(wire.query("INSERT INTO note SELECT 1 FROM pg_sleep(60)"))
+                harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it runs")
+                if state == "leaving":
+                    writer.abort()
+                harness.wait_until(lambda s=state: sessions(rest)[s]["state"] == s, f"it is {state}")
+                assert rest.post(f"/api/sessions/{sessions(rest)[state]['pid']}/terminate").status == 200
+                if state == "active":
+                    assert writer.answer().error["C"] == "08007"
+                harness.wait_until(lambda: not cluster.primary.count_backends("wait_event = 'PgSleep'"), "it stops")
+        with gate.session() as own:
+            assert own.one("SELECT count(*) FROM note") == 0
+
+
+def test_logins_that_wait_are_counted_and_add_no_labels():
+    with harness.Cluster(0) as cluster:
+        cluster.run("CREATE ROLE ann LOGIN PASSWORD 'secret'")
+        cluster.primary.write_hba("host all ann,made_up 127.0.0.1/32 scram-sha-256")
+        with Gate(cluster, num_init_children=1, max_pool=1, **web.ACCESS) as gate, \
+                gate.session(user="ann", password="secret"), wire.Wire(gate.port) as late:
+            late.send(wire.start_up(user="made_up", database="postgres"))
+            found = gate.log.wait_for(r"connection pool is full: 1 client waiting .*\n.*DETAIL:  (.*)")
+            assert "user=ann" in found[1] and "pinned by pgtorii does not know the password" in found[1]
+            text = Web(gate).get("/metrics").text
+            assert metric(text, "pgtorii_waiting_clients") == 1 and "made_up" not in text
+            assert metric(text, 'pgtorii_pool_waiting_clients{database="",user=""}') == 1

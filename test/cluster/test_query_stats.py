@@ -1,0 +1,282 @@
+"""SHOW POOL_QUERIES and log_min_duration_statement, with pg_stat_statements as the oracle."""
+
+import collections
+import contextlib
+import os
+import random
+import re
+import signal
+
+import harness
+import web
+import wire
+from gate import Gate
+from web import READER, Web
+
+DISTINCT_COUNT = int(os.environ.get("PGTORII_STATEMENTS", "20000"))
+TABLE = "CREATE TABLE item AS SELECT n AS id, 0 AS stock FROM generate_series(1, 50) n; ALTER TABLE item ADD UNIQUE (id)"
+
+
+def shown(session: harness.Session) -> list[dict]:
+    with session.connection.cursor() as cursor:
+        cursor.execute("SHOW POOL_QUERIES")
+        names = [column.name for column in cursor.description]
+        return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
+
+
+def row_of(session: harness.Session, query: str) -> dict:
+    rows = shown(session)
+    found = [row for row in rows if row["query"] == query]
+    assert len(found) == 1, (query, [row["query"] for row in rows])
+    return found[0]
+
+
+def run(sql: str, *values: str) -> bytes:
+    return wire.parse(sql) + wire.bind(*values) + wire.execute()
+
+
+@contextlib.contextmanager
+def cluster_with_oracle():
+    with harness.Cluster(2) as cluster:
+        for server in cluster.servers:
+            server.run("ALTER SYSTEM SET shared_preload_libraries = 'pg_stat_statements'")
+            server.stop()
+            server.start()
+        cluster.run(f"CREATE EXTENSION pg_stat_statements; {TABLE}")
+        yield cluster
+
+
+def play(client: wire.Wire, draw: random.Random) -> None:
+    """One request. The marker k_... tells which statements belong together, whatever their text has become."""
+    low, high = str(draw.randint(1, 5)), str(draw.randint(0, 9))
+    select = "SELECT id AS k_read FROM item WHERE id BETWEEN {} AND {}"
+    update = "UPDATE item k_write SET stock = k_write.stock + 1 WHERE id = {}"
+    requests = [
+        wire.query(select.format(low, high)),
+        wire.query(f"/* trace {low} */ " + select.format(low, high)),
+        wire.ask(select.format("$1", "$2"), low, high),
+        wire.bind(high, statement="named") + wire.execute() + wire.SYNC,
+        wire.query(f"EXECUTE by_sql({high})"),
+        wire.query(f"{select.format(low, high)}; {update.format(high)}"),
+        run(select.format("$1", "$2"), low, high) + run(update.format("$1"), high) + wire.SYNC,
+        run("BEGIN") + run("SELECT stock AS k_lock FROM item WHERE id = $1 FOR UPDATE", high) + run("COMMIT") + wire.SYNC,
+        wire.query(f"SELECT 10 / ({low} - 3) AS k_error"),
+        run("SELECT 10 / ($1 - 3) AS k_error", low) + run(select.format("$1", "$2"), low, high) + wire.SYNC,
+        wire.query(f"SELECT g AS k_constant FROM generate_series(1, {low}) g"),
+    ]
+    error = client.ask(draw.choice(requests)).error
+    assert not error or error["C"] == "22012", error
+
+
+def check_against_oracle(**settings) -> None:
+    with cluster_with_oracle() as cluster, Gate(cluster, weights=(1, 1, 1), statement_level_load_balance="on",
+                                                worker_threads=3, **web.ACCESS, **settings) as gate:
+        def client(seed: int) -> None:
+            draw = random.Random(seed)
+            with gate.wire() as own:
+                assert not own.ask(wire.parse("SELECT stock AS k_named FROM item WHERE id < $1", "named"), wire.SYNC).error
+                assert not own.query("PREPARE by_sql(int) AS SELECT id, stock AS k_sql FROM item WHERE id <= $1").error
+                for _ in range(250):
+                    play(own, draw)
+        harness.run_in_parallel(*(lambda seed=seed: client(seed) for seed in range(4)))
+
+        on_servers = collections.defaultdict(collections.Counter)
+        for server in cluster.servers:
+            with server.session() as own:
+                for query, calls, rows in own.rows("SELECT query, calls, rows FROM pg_stat_statements WHERE calls > 0"):
+                    if marker := re.search(r"\bk_\w+", query):
+                        place = "primary_calls" if server is cluster.primary else "standby_calls"
+                        on_servers[marker[0]].update({place: calls, "rows": rows})
+        rest = Web(gate, READER)
+        ours = {re.search(r"\bk_\w+", row["query"])[0]: row
+                for row in rest.get("/api/queries").json["queries"] if "k_" in row["query"]}
+        assert ours.keys() == on_servers.keys() and len(ours) == 7, ours.keys()
+        for marker, row in ours.items():
+            theirs = on_servers[marker]
+            assert (row["primary_calls"], row["standby_calls"]) == (theirs["primary_calls"], theirs["standby_calls"]), \
+                (row, theirs)
+            assert row["calls"] == theirs["primary_calls"] + theirs["standby_calls"] + row["cache_calls"]
+            assert row["rows"] >= theirs["rows"] if row["cache_calls"] else row["rows"] == theirs["rows"], (row, theirs)
+            assert (row["errors"] > 0) == (marker == "k_error"), row
+        hits = sum(row["cache_calls"] for row in ours.values())
+        assert hits == rest.get("/api/cache").json["hits"] and (hits > 0) == ("memory_cache_enabled" in settings)
+        assert ours["k_read"]["standby_calls"] > 0 and ours["k_lock"]["primary_reason"] == "row_lock"
+
+
+def test_calls_and_rows_agree_with_pg_stat_statements():
+    check_against_oracle()
+
+
+def test_they_agree_in_transaction_pooling_with_resolve_commits():
+    check_against_oracle(pool_mode="transaction", resolve_commits="on")
+
+
+def test_they_agree_with_the_query_cache():
+    check_against_oracle(pool_mode="transaction", memory_cache_enabled="on")
+
+
+def test_cache_hits_count_their_rows():
+    with harness.Cluster(0) as cluster, Gate(cluster, memory_cache_enabled="on") as gate, gate.session() as own:
+        cluster.run(TABLE)
+        mark = cluster.primary.log.mark()
+        for _ in range(20):
+            assert len(own.rows("SELECT id FROM item WHERE id <= 12")) == 12
+        sent = len(cluster.primary.statements(mark, "id <= 12"))
+        row = row_of(own, "SELECT id FROM item WHERE id <= $1")
+        assert sent < 20 and (row["calls"], row["rows"], row["cache_pct"]) == (20, 240, (20 - sent) * 5), row
+
+
+def test_fetches_errors_and_retries_count_once():
+    with harness.Cluster(1) as cluster, Gate(cluster, read_only_function_list="bump") as gate, gate.session() as admin, \
+            gate.wire() as own:
+        cluster.run(f"{TABLE}; CREATE FUNCTION bump() RETURNS int LANGUAGE sql AS "
+                    "'UPDATE item SET stock = 1 WHERE id = 1 RETURNING 1'")
+        own.query("BEGIN")
+        own.ask(wire.parse("SELECT * FROM item"), wire.bind(portal="p"), wire.execute("p", 20), wire.SYNC)
+        for _ in range(2):
+            assert own.ask(wire.execute("p", 20), wire.SYNC).rows
+        own.query("COMMIT")
+        row = row_of(admin, "SELECT * FROM item")
+        assert (row["calls"], row["rows"]) == (1, 50), row
+        assert row_of(admin, "BEGIN")["calls"] == row_of(admin, "COMMIT")["calls"] == 1
+
+        assert own.ask(wire.parse("SELECT missing FROM item", "s"), wire.SYNC).error
+        assert own.ask(wire.ask("SELECT missing FROM item")).error
+        assert own.query("SELECT missing FROM item; DELETE FROM item").error
+        row = row_of(admin, "SELECT missing FROM item")
+        assert (row["calls"], row["errors"]) == (0, 3), row
+        assert not any("DELETE" in each["query"] for each in shown(admin))
+
+        assert own.query("SELECT bump()").one == "1"
+        row = row_of(admin, "SELECT bump()")
+        assert (row["calls"], row["errors"], row["primary_pct"], row["primary_reason"]) == (1, 0, 100, "remembered_write")
+
+
+def test_a_slow_statement_is_not_charged_to_the_begin_before_it():
+    with harness.Cluster(0) as cluster, Gate(cluster) as gate, gate.session() as admin, gate.wire() as own:
+        own.ask(run("BEGIN"), run("SELECT pg_sleep(0.2), repeat('x', 100000)"), wire.SYNC)
+        first = shown(admin)[0]
+        assert "pg_sleep" in first["query"] and first["total_ms"] >= 200 and first["p99_ms"] == first["max_ms"], first
+        assert row_of(admin, "BEGIN")["total_ms"] == 0
+
+
+def test_each_statement_of_a_pipeline_has_its_own_reason():
+    with harness.Cluster(1) as cluster, Gate(cluster) as gate, gate.session() as admin, gate.wire() as own:
+        cluster.run(TABLE)
+        reasons = {"SELECT id FROM item FOR SHARE": "row_lock", "SELECT stock FROM item": "multi_statement",
+                   "UPDATE item SET stock = id": "statement_kind", "SELECT count(*) FROM pg_class": "system_catalog"}
+        assert not own.ask(*(run(sql) for sql in reasons), wire.SYNC).error
+        assert {row["query"]: row["primary_reason"] for row in shown(admin)} == reasons
+
+
+def test_a_statement_that_its_client_abandons_is_an_error():
+    with harness.Cluster(0) as cluster, Gate(cluster) as gate, gate.session() as admin, gate.wire() as own:
+        own.send(wire.query("SELECT pg_sleep(60)"))
+        harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it runs")
+        own.abort()
+        harness.wait_until(lambda: shown(admin), "it is counted")
+        row = row_of(admin, "SELECT pg_sleep($1)")
+        assert (row["calls"], row["errors"]) == (0, 1) and row["total_ms"] > 0, row
+
+
+def test_users_see_their_own_statements_and_no_literals():
+    with harness.Cluster(0) as cluster:
+        cluster.run("CREATE ROLE ann LOGIN; CREATE ROLE bob LOGIN; CREATE ROLE boss LOGIN")
+        with Gate(cluster, admin_users="boss", worker_threads=1, **web.ACCESS) as gate, gate.session() as admin, \
+                gate.session(user="ann") as ann, gate.session(user="bob") as bob, gate.session(user="boss") as boss:
+            ann.one("SELECT 'hush' AS of_ann /* hush */")
+            bob.one("SELECT 'hush' AS of_bob")
+            ann.run("ALTER ROLE ann PASSWORD 'hush'")
+            ann.run("DO $$ BEGIN PERFORM 'hush'; END $$")
+            ann.run("SET app.token = hush")
+            ann.fails("42601", "SELECT 'O'Brien hush'")
+            assert [(row["username"], row["query"]) for row in shown(bob)] == [("bob", "SELECT $1 AS of_bob")]
+            assert {row["query"] for row in shown(ann)} == {
+                "SELECT $1 AS of_ann", "ALTER ROLE ann PASSWORD $1", "DO $1", "SET app.token = $1", "<unparsed statement>"}
+            assert shown(admin) == shown(boss) and len(shown(admin)) == 6
+            assert Web(gate, None).get("/api/queries").status == 401
+            text = Web(gate, READER).get("/api/queries").text
+            assert "of_bob" in text and "hush" not in text
+
+            ann.fails("42501", "PGPOOL RESET POOL_QUERIES")
+            assert Web(gate, READER).post("/api/queries/reset").status == 403
+            assert len(shown(admin)) == 6
+            assert boss.run("PGPOOL RESET POOL_QUERIES") == "RESET" and not shown(admin)
+            ann.one("SELECT 1")
+            assert Web(gate).get("/api/queries?order=p99&limit=0").json["total"] == 1
+            assert Web(gate).get("/api/queries?order=name").status == 400
+            assert Web(gate).post("/api/queries/reset").status == 200 and not shown(admin)
+
+            gate.reload(query_stats_size=0)
+            ann.one("SELECT 1")
+            assert not shown(admin) and Web(gate).get("/api/queries").json["enabled"] is False
+            gate.reload(query_stats_size="1MB")
+            ann.one("SELECT 1")
+            assert row_of(admin, "SELECT $1")["calls"] == 1
+
+
+def test_memory_stays_within_its_bound_and_the_slow_query_stays():
+    bound = 1024 * 1024
+    with harness.Cluster(0) as cluster:
+        cluster.primary.set("log_statement", "none")
+        with Gate(cluster, query_stats_size=bound, fact_cache_size="1MB", worker_threads=1, measures_heap=True,
+                  **web.ACCESS) as gate, gate.session() as admin, gate.wire() as own:
+            own.query("SELECT pg_sleep(0.5)")
+            heaps = []
+            for first in range(0, DISTINCT_COUNT, 200):
+                own.send(*(wire.query(f"SELECT c{n} FROM (SELECT 1 AS c{n}) t") for n in range(first, first + 200)))
+                for _ in range(200):
+                    assert not own.answer().error
+                heaps.append(gate.heap())
+            report = Web(gate).get("/api/queries?limit=1").json
+            assert report["total"] + report["evictions"] == DISTINCT_COUNT + 1
+            assert bound / 2 < report["bytes"] <= report["bytes_max"] == bound
+            assert row_of(admin, "SELECT pg_sleep($1)")["calls"] == 1
+            admin.run("PGPOOL RESET POOL_QUERIES")
+            if shown(admin) == [] and gate.heap() is not None:
+                print(f"{DISTINCT_COUNT} statements: the heap peaked {max(heaps) - gate.heap()} bytes above a reset")
+                assert max(heaps) - gate.heap() <= bound
+
+
+def test_slow_statements_are_logged_with_node_and_wait():
+    entry = r"LOG:  duration: ([\d.]+) ms  {}\n.*DETAIL:  node: {}, waited for a connection: ([\d.]+) ms"
+    with harness.Cluster(1) as cluster, Gate(cluster, log_min_duration_statement="1h", pool_mode="transaction",
+                                             num_init_children=1, query_stats_size=0, **web.ACCESS) as gate, \
+            gate.wire() as own, gate.wire() as holder:
+        own.query("SELECT 'quick'")
+        gate.reload(log_min_duration_statement=100)
+        own.query("SELECT 'slow', pg_sleep(0.1)")
+        assert float(gate.log.wait_for(entry.format(r"statement: SELECT 'slow', pg_sleep\(0.1\)", r"\d"))[1]) >= 100
+        own.ask(run("BEGIN"), wire.parse("SELECT pg_sleep($1)", "nap"), wire.bind("0.1", statement="nap"),
+                wire.execute(), wire.SYNC)
+        gate.log.wait_for(entry.format(r"execute nap: SELECT pg_sleep\(\$1\)", r"\d"))
+        assert own.query("SELECT 1 / (0 * length(pg_sleep(0.1)::text)) AS failed").error
+        own.query("ROLLBACK")
+
+        holder.query("BEGIN; SELECT 1")
+        own.send(wire.query("SELECT 'queued'"))
+        harness.wait_until(lambda: any(each["waiting_for"] == "pool" and each["state_seconds"] > 0.2
+                                       for each in Web(gate).get("/api/sessions").json["sessions"]), "it has waited")
+        holder.query("COMMIT")
+        assert own.answer().one == "queued"
+        duration, wait = gate.log.wait_for(entry.format("statement: SELECT 'queued'", 1)).groups()
+        assert float(duration) >= float(wait) >= 200
+        assert "quick" not in gate.log.since() and "AS failed" not in gate.log.since()
+
+        own.query("PGPOOL SET log_min_duration_statement TO 0")
+        own.query("PGPOOL SET client_min_messages TO log")
+        (notice,) = own.query("SELECT 'traced'").notices
+        assert re.fullmatch(r"duration: [\d.]+ ms  statement: SELECT 'traced'", notice["M"]), notice
+
+
+def test_a_read_that_is_repeated_after_the_loss_of_its_standby_counts_once():
+    with harness.Cluster(1) as cluster, Gate(cluster, read_only_function_list="pg_sleep,pg_is_in_recovery") as gate, \
+            gate.session() as admin, gate.wire() as own:
+        cluster.run("CREATE VIEW slow_on_standby AS SELECT count(*) FROM generate_series(1, 3) "
+                    "WHERE pg_sleep(CASE WHEN pg_is_in_recovery() THEN 60 ELSE 0 END) IS NOT NULL")
+        own.send(wire.query("SELECT * FROM slow_on_standby"))
+        harness.wait_until(lambda: cluster.standbys[0].count_backends("wait_event = 'PgSleep'"), "it runs")
+        cluster.standbys[0].stop(signal.SIGQUIT)
+        assert own.answer().one == "3"
+        row = row_of(admin, "SELECT * FROM slow_on_standby")
+        assert (row["calls"], row["errors"], row["rows"], row["primary_pct"]) == (1, 0, 1, 100), row
