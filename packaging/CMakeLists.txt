@@ -3,7 +3,7 @@ include(GNUInstallDirs)
 install(TARGETS pgtorii RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(FILES ${PROJECT_SOURCE_DIR}/README.md ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(FILES grafana-dashboard.json logrotate pgpool.conf pgtorii-rejoin.conf
+install(FILES grafana-dashboard.json logrotate pgpool.conf pgtorii-rejoin.conf prometheus-alerts.yml
   DESTINATION ${CMAKE_INSTALL_DATADIR}/pgtorii)
 install(FILES pgtorii.service pgtorii.socket DESTINATION lib/systemd/system)
 

@@ -14,6 +14,7 @@ from gate import Gate
 from web import READER, Web
 
 DASHBOARD = Path(__file__).resolve().parents[2] / "packaging" / "grafana-dashboard.json"
+ALERTS = DASHBOARD.with_name("prometheus-alerts.yml")
 
 
 @contextlib.contextmanager
@@ -58,7 +59,7 @@ def test_each_query_of_the_dashboard_gets_data():
 
 
 def test_prometheus_finds_nothing_wrong_with_the_names():
-    with harness.Cluster(1) as cluster, Gate(cluster) as gate, gate.session() as own:
+    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, gate.session() as own:
         own.one("SELECT 1")
         text = Web(gate).get("/metrics").text
         told = subprocess.run(["promtool", "check", "metrics"], input=text, capture_output=True, text=True)
@@ -121,3 +122,20 @@ def test_series_exist_before_their_first_event():
         text = asked.get("/metrics?format=pgpool2").text
         assert int(re.search(r"^pgpool2_scrapes_total (.*)$", text, re.MULTILINE)[1]) > 1
         assert "\npgpool2_last_scrape_error 0\n" in text and "\npgpool2_last_scrape_duration_seconds " in text
+
+
+def test_the_alert_rules_fire_when_they_should():
+    cases = Path(harness.__file__).with_name("prometheus-alerts-test.yml")
+    done = subprocess.run(["promtool", "test", "rules", cases], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    rules = ALERTS.read_text()
+    assert set(re.findall(r"alert: (\w+)", rules)) == set(re.findall(r"alertname: (\w+)", cases.read_text()))
+
+
+def test_the_alert_rules_use_metrics_that_exist():
+    wanted = set(re.findall(r"\bpgtorii_\w+", ALERTS.read_text())) - {"pgtorii_watchdog_quorum"}  # see test_watchdog
+    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, gate.session():
+        text = Web(gate).get("/metrics").text
+        gate.reload(delay_threshold_by_time="1s")
+        text += Web(gate).get("/metrics").text
+    assert wanted <= set(re.findall(r"^pgtorii_\w+", text, re.MULTILINE))
