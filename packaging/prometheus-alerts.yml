@@ -54,3 +54,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Clients of {{ $labels.instance }} wait for server connections. The status page shows the holders."
+
+      - alert: PgtoriiPaused
+        expr: pgtorii_paused == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "PAUSE or KILL holds back the clients of {{ $labels.instance }} until RESUME."

@@ -42,7 +42,9 @@ public:
             (is_in_ordinals_ &&
              (is_ordinal || next.text == "," || is_word(next, "asc") || is_word(next, "desc")));
         follows_is_ = is_word(next, "is") || (follows_is_ && is_word(next, "not"));
-        if (last_.kind == token_kind::end) is_set_ = is_word(next, "set");
+        if (last_.kind == token_kind::end)
+            may_set_ = is_word(next, "set") || is_word(next, "alter");
+        is_set_ |= may_set_ && is_word(next, "set");
         is_in_set_value_ |= is_set_ && (is_word(next, "to") || next.text == "=");
         last_ = next;
         return found;
@@ -64,6 +66,7 @@ private:
     }
 
     token last_;
+    bool may_set_ = false;  // the SET of an UPDATE is another one
     bool is_set_ = false;
     bool is_in_set_value_ = false;  // SET takes names as values
     bool is_in_ordinals_ = false;   // ORDER BY 1, 2

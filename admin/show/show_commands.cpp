@@ -2,6 +2,7 @@
 
 #include "admin/show/pool_tables.hpp"
 #include "config/parameters/show.hpp"
+#include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
 
@@ -98,6 +99,12 @@ show_answer answer_to(const core::local_commands::question& asked, const admin_s
     const auto& statement = asked.statement;
     if (statement.kind == routing::statement_kind::pgpool_reset && statement.name == "pool_queries")
         return reset_queries(asked, source);
+    // As in PostgreSQL, a user cannot hide from this log.
+    if (statement.kind == routing::statement_kind::pgpool_set && source.viewer &&
+        equals_ignoring_case(statement.name, "log_min_duration_statement")) {
+        return refusal("42501", "permission denied to set parameter \"log_min_duration_statement\"",
+                       "Only superusers and the users in admin_users may set it.");
+    }
     switch (statement.kind) {
     case routing::statement_kind::pool_show: return show_pool(statement.name, source);
     case routing::statement_kind::pgpool_show:

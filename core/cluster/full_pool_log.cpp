@@ -18,13 +18,16 @@ std::string limit_name(const pool_load& full)
 {
     switch (full.limit->what) {
     case limit_kind::pool:
-        return fmt::format("num_init_children for user \"{}\" in database \"{}\"", full.user,
-                           full.database);
+        return fmt::format("num_init_children for a pool of user \"{}\" in database \"{}\"",
+                           full.user, full.database);
     case limit_kind::user:
         return fmt::format("user_connection_limit_list for user \"{}\"", full.user);
     case limit_kind::database:
         return fmt::format("database_connection_limit_list for database \"{}\"", full.database);
-    case limit_kind::node: return "node_connection_limit_list for the primary";
+    case limit_kind::node:
+        return fmt::format(
+            "node_connection_limit_list for the primary, less {} for catalog lookups",
+            link_pool::extra_turn_count_max);
     case limit_kind::all: break;
     }
     return "num_init_children * max_pool";
@@ -54,7 +57,7 @@ std::string describe_holder(const session_facts& session)
         session.pid, session.user, session.database, session.application_name, session.client_host,
         session.client_port, seconds_in(session.hold_time), name_of(session.activity),
         seconds_in(session.state_time));
-    if (!session.pin_reason.empty()) text += ", pinned by " + session.pin_reason;
+    if (!session.pin_reason.empty()) text += ", pinned: " + session.pin_reason;
     return text;
 }
 

@@ -68,8 +68,14 @@ void report_pool_use(report_parts session, session_facts& facts)
     if (client.is_served && session.transaction().status() != 'I' &&
         session.work().transaction_began != clock::time_point{})
         facts.transaction_time = now - session.work().transaction_began;
+    // A transaction keeps its slot when its server is lost.
+    if (facts.has_pool_slot && session.lease().links.empty())
+        facts.hold_time = std::max(facts.transaction_time, facts.state_time);
+    const bool has_left_statement =
+        facts.activity == session_activity::idle_in_transaction ||
+        (facts.activity == session_activity::leaving && !facts.links.empty());
     // No server has seen a deferred BEGIN.
-    if (facts.activity == session_activity::idle_in_transaction && session.work().now.node() >= 0)
+    if (has_left_statement && session.work().now.node() >= 0)
         facts.last_statement = session.work().running_statement();
 }
 

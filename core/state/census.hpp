@@ -78,7 +78,7 @@ struct session_facts {
     std::string bound_by{};        ///< Why.
     std::string statement;         ///< The beginning of the one that runs; empty: none does.
     int statement_node = -1;       ///< Where it runs; -1: it waits.
-    std::string last_statement{};  ///< Of an idle transaction.
+    std::string last_statement{};  ///< Of an idle transaction, or of a client that is gone.
     session_wait wait = session_wait::none;
     bool has_pool_slot = false;
     std::uintptr_t pool_id = 0;          ///< See pool_load.

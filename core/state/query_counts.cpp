@@ -43,6 +43,16 @@ void latency_histogram::halve()
     for (auto& each : counts_) each /= 2;
 }
 
+void query_counts::extend(execution_kind kind, clock::duration earlier, std::uint64_t row_count,
+                          clock::duration time, bool has_failed)
+{
+    // A reset or an eviction may have removed the execution.
+    if (auto& counted = executions[static_cast<std::size_t>(kind)]; counted > 0) --counted;
+    times.remove(earlier);
+    add(has_failed ? execution_kind::error : kind, row_count, earlier + time);
+    total_time -= earlier;
+}
+
 query_counts& query_counts::operator+=(const query_counts& other)
 {
     for (std::size_t i = 0; i < executions.size(); ++i) executions[i] += other.executions[i];

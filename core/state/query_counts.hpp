@@ -18,11 +18,12 @@ class latency_histogram {
 public:
     void add(std::chrono::nanoseconds time)
     {
-        const auto units = (static_cast<std::uint64_t>(time.count()) >> unit_bits) + 4;
-        const auto octave = static_cast<std::size_t>(std::bit_width(units)) - 3;
-        auto& count = counts_[std::min(octave * 4 + (units >> octave) - 4, bucket_count - 1)];
-        if (++count > count_max) [[unlikely]]
+        if (++counts_[bucket_of(time)] > count_max) [[unlikely]]
             halve();
+    }
+    void remove(std::chrono::nanoseconds time)
+    {
+        if (auto& count = counts_[bucket_of(time)]; count > 0) --count;
     }
     /// Returns the upper bound of the bucket that holds the quantile, or zero if there is none.
     std::chrono::nanoseconds quantile(double share) const;
@@ -34,6 +35,12 @@ private:
     /// The sum of two counts must fit.
     static constexpr std::uint32_t count_max = 0x7fff'ffff;
 
+    static std::size_t bucket_of(std::chrono::nanoseconds time)
+    {
+        const auto units = (static_cast<std::uint64_t>(time.count()) >> unit_bits) + 4;
+        const auto octave = static_cast<std::size_t>(std::bit_width(units)) - 3;
+        return std::min(octave * 4 + (units >> octave) - 4, bucket_count - 1);
+    }
     /// Keeps the proportions, and so the quantiles.
     void halve();
 
@@ -46,7 +53,6 @@ enum class execution_kind : std::uint8_t {
     cache,
     local,  ///< A deferred BEGIN, or the end of a transaction that the primary has not seen.
     error,
-    no_call,  ///< PREPARE, or a further fetch from a portal: it adds only time and rows.
 };
 
 constexpr execution_kind on_primary(routing::reason why)
@@ -56,7 +62,7 @@ constexpr execution_kind on_primary(routing::reason why)
 
 /// Holds the statistics of one statement shape, user and database.
 struct query_counts {
-    std::array<std::uint64_t, static_cast<std::size_t>(execution_kind::no_call) + 1> executions{};
+    std::array<std::uint64_t, static_cast<std::size_t>(execution_kind::error) + 1> executions{};
     std::uint64_t rows = 0;
     clock::duration total_time{};
     clock::duration max_time{};
@@ -71,6 +77,16 @@ struct query_counts {
         max_time = std::max(max_time, time);
         times.add(time);
     }
+    /// Adds a further fetch to an execution that has been counted as `kind` and has taken
+    /// `earlier`.
+    void extend(execution_kind kind, clock::duration earlier, std::uint64_t row_count,
+                clock::duration time, bool has_failed);
+    /// Adds the time of a Parse, Bind or PREPARE that was sent without an Execute.
+    void add_preparation(clock::duration time)
+    {
+        total_time += time;
+        max_time = std::max(max_time, time);
+    }
     /// Counts a statement that was never sent.
     void add_refusal() { ++executions[static_cast<std::size_t>(execution_kind::error)]; }
     query_counts& operator+=(const query_counts& other);
@@ -83,7 +99,7 @@ struct query_counts {
     /// Returns the number of successful executions.
     std::uint64_t calls() const;
     std::uint64_t errors() const { return count(execution_kind::error); }
-    bool is_empty() const { return calls() == 0 && errors() == 0 && rows == 0; }
+    bool is_empty() const { return calls() == 0 && errors() == 0 && total_time.count() == 0; }
     /// Returns the most frequent reason of the calls on the primary.
     std::optional<routing::reason> primary_reason() const;
     clock::duration mean_time() const;

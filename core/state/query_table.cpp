@@ -40,6 +40,14 @@ std::size_t query_table::bytes_of(const query_identity& identity)
            identity.user.size() + identity.database.size() + identity.text.size();
 }
 
+query_table::handle query_table::find(key wanted)
+{
+    const auto found = entries_.find(wanted);
+    if (found == entries_.end()) return nullptr;
+    recent_[key_hash{}(wanted) % recent_.size()] = &found->second;
+    return use(found->second);
+}
+
 query_table::handle query_table::insert(key wanted, query_identity identity, clock::time_point now)
 {
     const auto bytes = bytes_of(identity);
@@ -55,6 +63,7 @@ query_table::handle query_table::insert(key wanted, query_identity identity, clo
     }
     bytes_ += bytes;
     auto& made = entries_[wanted];
+    made.id = wanted;
     made.row.identity = std::make_shared<const query_identity>(std::move(identity));
     return use(made);
 }
@@ -73,6 +82,7 @@ void query_table::age(clock::time_point now)
 void query_table::evict_down_to(std::size_t bytes)
 {
     if (bytes_ <= bytes) return;
+    recent_.fill(nullptr);
     using candidate = std::pair<clock::duration, decltype(entries_)::iterator>;
     std::vector<candidate> candidates;
     for (auto at = entries_.begin(); at != entries_.end(); ++at) {

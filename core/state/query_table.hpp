@@ -3,6 +3,7 @@
 #include "core/base/clock.hpp"
 #include "core/state/query_report.hpp"
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -18,20 +19,20 @@ namespace pgtorii::core {
 /// distinct statements does not displace slow or frequent ones. An entry whose statement is running
 /// is never evicted.
 class query_table {
+public:
+    struct key {
+        std::uint64_t fingerprint = 0;
+        std::uint64_t owner = 0;  ///< See owner_of().
+        bool operator==(const key&) const = default;
+    };
     struct entry {
+        key id;
         std::uint32_t use_count = 0;
         query_row row;
         clock::duration forgotten_cost{};  // the part of its cost that no longer protects it
     };
     struct release {
         void operator()(entry* used) const { --used->use_count; }
-    };
-
-public:
-    struct key {
-        std::uint64_t fingerprint = 0;
-        std::uint64_t owner = 0;  ///< See owner_of().
-        bool operator==(const key&) const = default;
     };
     /// Keeps an entry in the table, which must outlive it. The statistics are in `->row.counts`.
     using handle = std::unique_ptr<entry, release>;
@@ -44,10 +45,12 @@ public:
 
     bool is_enabled() const { return bytes_max_ > 0; }
     /// Returns null if there is no such entry.
-    handle find(key wanted)
+    handle find(key wanted);
+    /// Works like find() with a third of the instructions, but may miss an entry.
+    handle find_recent(key wanted)
     {
-        const auto found = entries_.find(wanted);
-        return found == entries_.end() ? nullptr : use(found->second);
+        auto* const found = recent_[key_hash{}(wanted) % recent_.size()];
+        return found && found->id == wanted ? use(*found) : nullptr;
     }
     /// Adds an entry that find() has not found. Returns null if no room can be made.
     handle insert(key wanted, query_identity identity, clock::time_point now);
@@ -71,6 +74,7 @@ private:
     void evict_down_to(std::size_t bytes);
 
     std::unordered_map<key, entry, key_hash> entries_;
+    std::array<entry*, 2048> recent_{};  // by hash: the entry that find() returned last
     std::size_t bytes_max_;
     std::size_t bytes_ = 0;
     std::uint64_t evictions_ = 0;

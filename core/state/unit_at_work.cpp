@@ -100,7 +100,7 @@ std::string_view unit_at_work::running_statement() const
         text = std::string_view{query_text}.substr(0, query_text.find('\0'));
     } else if (judged) {
         text = judged->text;
-    } else if (way.is_single_statement && !items.empty()) {
+    } else if (!items.empty() && items.front().statement) {
         text = items.front().statement->text;
     }
     return text.substr(0, kept_statement_bytes);

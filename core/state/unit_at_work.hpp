@@ -35,8 +35,9 @@ struct unit_item {
     std::uint32_t name_bytes = 0;   ///< Length of the name of the statement (P, D, C) or portal
                                     ///< (B, E): zero is unnamed.
     std::uint32_t portal_hash = 0;  ///< Of the portal's name; zero for the unnamed one.
-    /// Of an Execute: why its statement needs the primary. read_balanced leaves that to the route.
-    routing::reason reason = routing::reason::read_balanced;
+    /// Why this message goes to the primary, where that may differ from the reason of its route.
+    std::optional<routing::reason> reason;
+    bool is_after_executes = false;  ///< Its segment has no later Execute.
     bool names_portal = false;
     bool is_lost_portal = false;  ///< The unnamed portal, which is not open.
     bool is_broken = false;       ///< The server refuses it before it looks at any name.

@@ -97,7 +97,9 @@ def test_terminating_stops_a_write_on_the_server_even_if_its_client_is_gone():
                 if state == "leaving":
                     writer.abort()
                 harness.wait_until(lambda s=state: sessions(rest)[s]["state"] == s, f"it is {state}")
-                assert rest.post(f"/api/sessions/{sessions(rest)[state]['pid']}/terminate").status == 200
+                listed = sessions(rest)[state]
+                assert "INSERT" in listed["statement" if state == "active" else "last_statement"]
+                assert rest.post(f"/api/sessions/{listed['pid']}/terminate").status == 200
                 if state == "active":
                     assert writer.answer().error["C"] == "08007"
                 harness.wait_until(lambda: not cluster.primary.count_backends("wait_event = 'PgSleep'"), "it stops")
@@ -113,7 +115,7 @@ def test_logins_that_wait_are_counted_and_add_no_labels():
                 gate.session(user="ann", password="secret"), wire.Wire(gate.port) as late:
             late.send(wire.start_up(user="made_up", database="postgres"))
             found = gate.log.wait_for(r"connection pool is full: 1 client waiting .*\n.*DETAIL:  (.*)")
-            assert "user=ann" in found[1] and "pinned by pgtorii does not know the password" in found[1]
+            assert "user=ann" in found[1] and "pinned: pgtorii does not know the password" in found[1]
             text = Web(gate).get("/metrics").text
             assert metric(text, "pgtorii_waiting_clients") == 1 and "made_up" not in text
             assert metric(text, 'pgtorii_pool_waiting_clients{database="",user=""}') == 1

@@ -137,7 +137,7 @@ def test_fetches_errors_and_retries_count_once():
             assert own.ask(wire.execute("p", 20), wire.SYNC).rows
         own.query("COMMIT")
         row = row_of(admin, "SELECT * FROM item")
-        assert (row["calls"], row["rows"]) == (1, 50), row
+        assert (row["calls"], row["rows"]) == (1, 50) and row["p99_ms"] == row["max_ms"] == row["total_ms"], row
         assert row_of(admin, "BEGIN")["calls"] == row_of(admin, "COMMIT")["calls"] == 1
 
         assert own.ask(wire.parse("SELECT missing FROM item", "s"), wire.SYNC).error
@@ -158,6 +158,24 @@ def test_a_slow_statement_is_not_charged_to_the_begin_before_it():
         first = shown(admin)[0]
         assert "pg_sleep" in first["query"] and first["total_ms"] >= 200 and first["p99_ms"] == first["max_ms"], first
         assert row_of(admin, "BEGIN")["total_ms"] == 0
+
+
+def test_a_parse_that_waits_for_a_lock_is_timed_and_logged():
+    with harness.Cluster(0) as cluster, Gate(cluster, log_min_duration_statement=200) as gate, \
+            gate.session() as admin, gate.wire() as own, cluster.primary.session() as locker:
+        cluster.run(TABLE)
+        update = "UPDATE item SET stock = $1"
+        for name, end, until in (("a", wire.SYNC, "Z"), ("b", wire.FLUSH, "n")):
+            admin.run("PGPOOL RESET POOL_QUERIES")
+            locker.run("BEGIN; LOCK item")
+            own.send(wire.parse(update, name), wire.describe_statement(name), end)
+            harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "it waits")
+            locker.run("SELECT pg_sleep(0.2); COMMIT")
+            own.answer(until)
+            assert not own.ask(wire.bind("1", statement=name), wire.execute(), wire.SYNC).error
+            row = row_of(admin, update)
+            assert (row["calls"], row["rows"]) == (1, 50) and row["total_ms"] >= row["max_ms"] >= 200, row
+            gate.log.wait_for(rf"duration: [\d.]+ ms  parse {name}: UPDATE item")
 
 
 def test_each_statement_of_a_pipeline_has_its_own_reason():
@@ -199,6 +217,7 @@ def test_users_see_their_own_statements_and_no_literals():
             assert "of_bob" in text and "hush" not in text
 
             ann.fails("42501", "PGPOOL RESET POOL_QUERIES")
+            ann.fails("42501", "PGPOOL SET log_min_duration_statement TO -1")
             assert Web(gate, READER).post("/api/queries/reset").status == 403
             assert len(shown(admin)) == 6
             assert boss.run("PGPOOL RESET POOL_QUERIES") == "RESET" and not shown(admin)

@@ -102,3 +102,15 @@ tests:
             exp_annotations: {summary: Clients of a wait for server connections. The status page shows the holders.}
           - exp_labels: {severity: warning, instance: b}
             exp_annotations: {summary: Clients of b wait for server connections. The status page shows the holders.}
+
+  - name: a brief pause at a, and a forgotten one at b
+    interval: 1m
+    input_series:
+      - {series: 'pgtorii_paused{instance="a"}', values: 0x4 1x2}
+      - {series: 'pgtorii_paused{instance="b"}', values: 1x7}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: PgtoriiPaused
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations: {summary: PAUSE or KILL holds back the clients of b until RESUME.}

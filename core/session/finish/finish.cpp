@@ -166,7 +166,7 @@ bool finish_request(client& client, const transaction& transaction, unit_at_work
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
         count_query(client, transaction, work, now, result.was_in_transaction);
     }
-    if (!work.timer.is_empty()) [[unlikely]]
+    if (work.timer.has_sole() || !work.timer.is_empty()) [[unlikely]]
         end_timing(client, work.timer,
                    result.outcome == session_ended || !client.last_sqlstate().empty());
     if (client.settings->log_min_messages <= result_level) [[unlikely]]

@@ -18,10 +18,7 @@ using routing::statement_kind;
 
 namespace {
 
-bool logs_durations(const client& client)
-{
-    return client.settings->log_min_duration_statement.count() >= 0;
-}
+using part = statement_timer::part;
 
 /// Finds the entry of a statement that this worker sees for the first time, or has evicted.
 [[gnu::noinline]] query_table::handle
@@ -50,8 +47,8 @@ make_entry(const client& client, const routing::statement_facts& facts, std::str
 }
 
 /// `sql` is the whole text that `facts` are a part of.
-[[gnu::always_inline]] inline query_table::handle
-entry_of(const client& client, const routing::statement_facts& facts, std::string_view sql)
+query_table::handle entry_of(const client& client, const routing::statement_facts& facts,
+                             std::string_view sql)
 {
     auto known = client.home.queries.find({facts.fingerprint, client.query_owner});
     return known ? std::move(known) : make_entry(client, facts, sql);
@@ -69,22 +66,32 @@ entry_of(const client& client, const routing::statement_facts& facts, std::strin
                                  : entry_of(client, facts, sql);
 }
 
-[[gnu::always_inline]] inline statement_timer::statement
-timed(const client& client, const session_record& record, const routing::statement_facts& facts,
-      std::string_view sql, statement_target by)
+statement_timer::statement timed(const client& client, const session_record& record,
+                                 const routing::statement_facts& facts, std::string_view sql,
+                                 statement_target by)
 {
     return {.entry = facts.kind == statement_kind::execute
                          ? entry_of_execute(client, record, facts, sql)
                          : entry_of(client, facts, sql),
             .kind = facts.kind,
-            .counts_as =
-                facts.kind == statement_kind::prepare ? execution_kind::no_call : by.counts_as,
+            .counts_as = by.counts_as,
+            .part = facts.kind == statement_kind::prepare ? part::prepare : part::whole,
             .node = static_cast<std::int16_t>(by.node)};
 }
 
 double milliseconds_of(clock::duration time)
 {
     return std::chrono::duration<double, std::milli>{time}.count();
+}
+
+std::string_view log_word_of(part which)
+{
+    switch (which) {
+    case part::parse: return "parse";
+    case part::bind: return "bind";
+    case part::later_fetch: return "execute fetch from";
+    default: return "execute";
+    }
 }
 
 /// Returns PostgreSQL's words for what has run. A batch has the texts of its statements.
@@ -101,8 +108,8 @@ std::string describe_batch(const statement_timer& timer)
         if (!run || (has_slow && !each.may_be_slow()) || (last && last->text == run->text))
             continue;
         if (text.size() > batch_bytes_max) return text + "; ...";
-        text +=
-            last ? "; " : fmt::format("execute {}: ", run->name.empty() ? "<unnamed>" : run->name);
+        const std::string_view name = run->name.empty() ? "<unnamed>" : std::string_view{run->name};
+        text += last ? "; " : fmt::format("{} {}: ", log_word_of(each.part), name);
         text += run->text;
         last = run;
     }
@@ -127,6 +134,22 @@ std::string describe_batch(const statement_timer& timer)
         detail);
 }
 
+statement_timer::statement timed_prepared(const client& client, const session_record& record,
+                                          unit_at_work& work, const prepared_ptr& statement,
+                                          statement_target by)
+{
+    const bool is_known = statement && statement->facts;
+    const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
+    auto sent = timed(client, record, facts->first(),
+                      is_known ? std::string_view{statement->text} : std::string_view{}, by);
+    if (is_known && statement->is_sql) sent.part = part::whole;  // it runs what was prepared
+    if (logs_durations(client)) {
+        sent.prepared = statement;
+        if (!statement) work.timer.query_text = "(Execute of a cursor)";
+    }
+    return sent;
+}
+
 bool is_begin(std::string_view sql)
 {
     const auto first = routing::lexer{sql}.next().text;
@@ -149,17 +172,25 @@ void time_query(const client& client, const session_record& record, unit_at_work
 }
 
 void time_execute(const client& client, const session_record& record, unit_at_work& work,
-                  const prepared_ptr& statement, statement_target by, std::uint32_t row_limit)
+                  const prepared_ptr& statement, statement_target by)
 {
-    const bool is_known = statement && statement->facts;
-    const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
-    auto sent = timed(client, record, facts->first(),
-                      is_known ? std::string_view{statement->text} : std::string_view{}, by);
-    if (is_known && statement->is_sql) sent.counts_as = by.counts_as;  // it runs what was prepared
-    sent.rows = row_limit;
-    if (logs_durations(client)) {
-        sent.prepared = statement;
-        if (!statement) work.timer.query_text = "(Execute of a cursor)";
+    work.timer.add(timed_prepared(client, record, work, statement, by), client.home.loop.now());
+}
+
+void time_item(const client& client, const session_record& record, unit_at_work& work,
+               const unit_item& item, int node, int main_node)
+{
+    if (item.type == 'B') work.timer.forget_portal(item.portal_hash);
+    // Parse and Bind may wait for locks. An Execute that is sent with them includes that time.
+    if (item.type != 'E' && (!item.statement || !item.is_after_executes)) return;
+    const auto by = run_by(node, main_node, item.reason.value_or(work.way.reason));
+    auto sent = timed_prepared(client, record, work, item.statement, by);
+    if (item.type != 'E') {
+        sent.part = item.type == 'P' ? part::parse : part::bind;
+    } else if (sent.part == part::whole) {
+        sent.part = work.timer.part_of_execute(item.portal_hash, item.max_rows > 0);
+        sent.portal = item.portal_hash;
+        sent.rows = item.max_rows;
     }
     work.timer.add(std::move(sent), client.home.loop.now());
 }
@@ -175,12 +206,10 @@ void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
     // A Query is one batch, as in PostgreSQL's log.
-    if (timer.is_batch_over(now) && !work.now.is_query()) [[unlikely]]
-        record_statements(client, timer);
+    if (timer.is_batch_over(now) && !work.now.is_query()) record_statements(client, timer);
     timer.complete(rows, now);
     // The client may take long to send the rest of its request.
-    if (work.now.is_open_ended() && !timer.has_unanswered()) [[unlikely]]
-        record_statements(client, timer);
+    if (work.now.is_open_ended() && !timer.next()) record_statements(client, timer);
 }
 
 void note_failure(client& client, const session_record& record, unit_at_work& work,
@@ -188,9 +217,10 @@ void note_failure(client& client, const session_record& record, unit_at_work& wo
 {
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
-    if (subject && *subject && !timer.has_unanswered() && times_statements(client))
+    timer.leave_shortcut(now);
+    if (subject && *subject && !timer.next() && times_statements(client))
         time_execute(client, record, work, *subject, {});
-    if (timer.has_unanswered() && timer.is_batch_over(now)) record_statements(client, timer);
+    if (timer.next() && timer.is_batch_over(now)) record_statements(client, timer);
     timer.fail(now);
     timer.record();
 }
@@ -199,6 +229,11 @@ void record_without_server(client& client, const session_record& record, unit_at
                            std::string_view sql, execution_kind kind, std::uint64_t rows)
 {
     if (!times_statements(client)) return;
+    if (const bool is_sole = work.items.empty() || work.way.is_single_statement;
+        is_sole && time_sole(client, work, *work.facts, {.counts_as = kind})) {
+        work.timer.complete_sole(rows);
+        return work.timer.record_sole(client.home.loop.now());
+    }
     const auto execute = std::ranges::find(work.items, 'E', &unit_item::type);
     if (execute == work.items.end())
         time_query(client, record, work, sql, {.counts_as = kind});
@@ -224,7 +259,9 @@ void record_refusal(const client& client, const session_record& record)
 
 void end_timing(client& client, statement_timer& timer, bool has_failed)
 {
-    if (has_failed && timer.has_unanswered()) timer.fail(client.home.loop.now());
+    const auto now = client.home.loop.now();
+    timer.leave_shortcut(now);
+    if (has_failed && timer.next()) timer.fail(now);
     record_statements(client, timer);
     timer.discard();
 }

@@ -23,29 +23,49 @@ inline statement_target run_by(int node, int main_node, routing::reason why)
     return {node, node == main_node ? on_primary(why) : execution_kind::standby};
 }
 
+inline bool logs_durations(const client& client)
+{
+    return client.settings->log_min_duration_statement.count() >= 0;
+}
+
 inline bool times_statements(const client& client)
 {
     return client.home.times_statements || client.changed;
 }
 
+/// Takes the timer's shortcut for a request that consists of this text. Returns false if the caller
+/// must use time_query() or time_execute().
+[[gnu::always_inline]] inline bool time_sole(const client& client, unit_at_work& work,
+                                             const routing::query_facts& facts, statement_target by)
+{
+    if (!facts.is_self_contained || logs_durations(client)) return false;
+    auto entry = client.home.queries.find_recent({facts.first().fingerprint, client.query_owner});
+    if (!entry) return false;
+    work.timer.add_sole(std::move(entry), by.counts_as, client.home.loop.now());
+    return true;
+}
 /// A Query is about to be sent. Its facts are `work.facts`.
 void time_query(const client& client, const session_record& record, unit_at_work& work,
                 std::string_view sql, statement_target by);
 /// An Execute is about to be sent. `statement` is null if the portal is unknown.
 void time_execute(const client& client, const session_record& record, unit_at_work& work,
-                  const prepared_ptr& statement, statement_target by, std::uint32_t row_limit = 0);
+                  const prepared_ptr& statement, statement_target by);
+/// A Parse, Bind or Execute of an extended request is about to be sent.
+void time_item(const client& client, const session_record& record, unit_at_work& work,
+               const unit_item& item, int node, int main_node);
 
 /// Returns the row count at the end of a CommandComplete, or zero.
 inline std::uint64_t rows_in(std::string_view completion)
 {
-    std::uint64_t rows = 0;
-    std::uint64_t factor = 1;
-    // The last byte ends the tag.
-    for (auto at = completion.size(); at > 1; factor *= 10) {
-        const auto digit = static_cast<unsigned char>(completion[--at - 1] - '0');
-        if (digit > 9) break;
-        rows += digit * factor;
-    }
+    if (completion.size() < 3) return 0;
+    const auto digit_at = [&](std::size_t at) {
+        return static_cast<unsigned char>(completion[at] - '0');
+    };
+    auto at = completion.size() - 2;  // the last byte ends the tag
+    std::uint64_t rows = digit_at(at);
+    if (rows > 9) return 0;
+    for (std::uint64_t factor = 10; digit_at(--at) <= 9 && at > 0; factor *= 10)
+        rows += digit_at(at) * factor;
     return rows;
 }
 
@@ -53,6 +73,12 @@ inline std::uint64_t rows_in(std::string_view completion)
 void record_statements(client& client, statement_timer& timer);
 /// A server has completed a statement of the client, or suspended its portal.
 void note_completion(client& client, unit_at_work& work, std::uint64_t rows);
+/// A server has completed a Parse or Bind of the client.
+inline void note_preparation(client& client, unit_at_work& work, statement_timer::part which)
+{
+    if (!work.timer.is_empty() && work.timer.next() && work.timer.next()->part == which)
+        note_completion(client, work, 0);
+}
 /// The client receives an error, or is gone. `subject` is the statement of a Parse or Bind that has
 /// failed, or null.
 void note_failure(client& client, const session_record& record, unit_at_work& work,

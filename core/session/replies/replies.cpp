@@ -194,7 +194,9 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
-    if (!work.timer.is_empty())
+    if (work.timer.has_sole())
+        work.timer.complete_sole(rows_in(protocol::as_text(body)));
+    else if (!work.timer.is_empty())
         note_completion(session.client(), work, rows_in(protocol::as_text(body)));
     const auto apply = [&](const routing::statement_facts& facts, std::string_view text,
                            std::span<const routing::assignment> assignments) {
@@ -338,7 +340,10 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
             link.custom_names.doubt(link.names_before, session.record().custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
         if (is_ours) return false;
-        if (!work.timer.is_empty()) record_statements(session.client(), work.timer);
+        if (work.timer.has_sole())
+            work.timer.record_sole(session.home().loop.now());
+        else if (!work.timer.is_empty())
+            record_statements(session.client(), work.timer);
         return on_ready(session, link, *status);
     }
     case 'C':
@@ -350,11 +355,13 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     case 'T':
     case 'n': note_described(work, link, type, body, reply); return !is_ours;
     case '1':
+        if (!is_ours) note_preparation(session.client(), work, statement_timer::part::parse);
         work.parses.answered(reply.tag, [&](const prepared_ptr& made) {
             if (!is_ours && made) session.record().prepared.add(made);
         });
         return !is_ours;
     case '2':
+        if (!is_ours) note_preparation(session.client(), work, statement_timer::part::bind);
         work.bound.answered(reply.tag, [&](const prepared_ptr& bound) {
             work.portals.note_answered('B', reply.tag);
             if (!is_ours && bound) session.record().prepared.note_reading(bound);
@@ -367,7 +374,8 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         });
         return !is_ours;
     case 's':
-        if (!is_ours) note_completion(session.client(), work, work.timer.row_limit());
+        if (const auto* const fetch = is_ours ? nullptr : work.timer.next())
+            note_completion(session.client(), work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.
         work.executes.answered(reply.tag, [&](const prepared_ptr& run) {
             if (!is_ours && run && run->facts)

@@ -128,7 +128,7 @@ place read_segment(route_parts session, unit& what, bool& has_work)
             if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
                 wish.what = place::kind::main;
             is_next = !where.narrow(wish);
-            if (wish.what == place::kind::main) item.reason = wish.why.reason;
+            if (item.type == 'B') item.reason = wish.why.reason;
             if (is_next) items.pop_back();
         }
         if (is_next) {
@@ -148,15 +148,17 @@ place read_segment(route_parts session, unit& what, bool& has_work)
 }
 
 /// Gives each Execute in a segment for the primary the reason of its Bind, for the statistics. A
-/// read without one follows the other statements of its request.
-void explain_executes(std::vector<unit_item>& items)
+/// read that could be balanced follows the other statements of its request.
+void explain_executes(unit_at_work& work, bool is_first)
 {
+    const bool has_others = (!is_first && work.now.has_executed) ||
+                            std::ranges::count(work.items, 'E', &unit_item::type) > 1;
     const unit_item* bind = nullptr;
-    for (auto& item : items) {
+    for (auto& item : work.items) {
         if (item.type == 'B') bind = &item;
         if (item.type != 'E' || !bind || bind->portal_hash != item.portal_hash) continue;
-        item.reason =
-            bind->reason == reason::read_balanced ? reason::multi_statement : bind->reason;
+        const bool follows = has_others && bind->reason == reason::read_balanced;
+        item.reason = follows ? reason::multi_statement : bind->reason;
     }
 }
 
@@ -186,7 +188,9 @@ unit_route route_extended(route_parts session, unit& what)
     unit_route route;
     if (!what.is_whole || has_begun_on_main(session.transaction(), session.lease()))
         where.what = std::max(where.what, place::kind::main);
-    if (where.what == place::kind::main) explain_executes(work.items);
+    for (auto at = work.items.rbegin(); at != work.items.rend() && at->type != 'E'; ++at)
+        at->is_after_executes = true;
+    if (where.what == place::kind::main) explain_executes(work, is_first);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {

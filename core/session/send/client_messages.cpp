@@ -201,13 +201,6 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
         work.now.may_end_refusal = work.now.has_executed = true;
     }
     if (changes_record(session.record(), item)) work.now.sent_record_change();
-    if (!times_statements(session.client()) || link.ledger.is_skipping()) return;
-    const bool has_reason = item.reason != routing::reason::read_balanced;
-    auto by = run_by(link.node(), session.lease().main_node(),
-                     has_reason ? item.reason : work.way.reason);
-    if (work.timer.continues_portal(item.portal_hash, item.max_rows > 0))
-        by.counts_as = execution_kind::no_call;
-    time_execute(session.client(), session.record(), work, item.statement, by, item.max_rows);
 }
 
 }  // namespace
@@ -331,8 +324,9 @@ void send_query(send_parts session, server_link& link, const unit& what,
         log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
     if (times_statements(client)) {
-        time_query(client, session.record(), work, begun,
-                   run_by(link.node(), session.lease().main_node(), work.way.reason));
+        const auto by = run_by(link.node(), session.lease().main_node(), work.way.reason);
+        if (!work.timer.is_empty() || !time_sole(client, work, *work.facts, by))
+            time_query(client, session.record(), work, begun, by);
     }
     if (!link.statements.empty()) {
         link.statements.erase(std::string{});
@@ -382,6 +376,9 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         takes_snapshot(item.statement->facts->first())) {
         session.transaction().reader_has_queried = true;
     }
+    const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
+    if (is_timed && times_statements(session.client()) && !link.ledger.is_skipping())
+        time_item(session.client(), session.record(), work, item, link.node(), lease.main_node());
     switch (item.type) {
     case 'P':
         // It can't be brought elsewhere.
@@ -398,7 +395,6 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         if (item.statement)
             log_node_statement(session.client(), work, link, prefix_of('B'), item.statement->text);
         note_bind(session, link, item);
-        work.timer.forget_portal(item.portal_hash);
         number = work.bound.add(item.statement);
         if (is_of_journal) work.portals.note_sent('B', link.node(), number);
         link.ledger.expect(expected_kind::bind, number);

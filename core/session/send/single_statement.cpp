@@ -60,8 +60,9 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     note_sent(session, link, run->facts);
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
     if (times_statements(session.client())) {
-        time_execute(session.client(), session.record(), work, run,
-                     run_by(link.node(), session.lease().main_node(), work.way.reason));
+        const auto by = run_by(link.node(), session.lease().main_node(), work.way.reason);
+        if (!time_sole(session.client(), work, *run->facts, by))
+            time_execute(session.client(), session.record(), work, run, by);
     }
     if (is_named_anew) {
         link.is_corked = true;  // one call for all of it

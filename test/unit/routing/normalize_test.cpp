@@ -36,6 +36,7 @@ TEST_CASE("No literal and no comment survives normalization")
         {"CREATE ROLE r PASSWORD'secret'", "CREATE ROLE r PASSWORD $1"},
         {"DO $a$ BEGIN PERFORM $$secret$$; END $a$", "DO $1"},
         {"SET app.token TO secret, \"secret\"", "SET app.token TO $1, $2"},
+        {"ALTER ROLE r SET app.token = secret", "ALTER ROLE r SET app.token = $1"},
         {"SET work_mem = DEFAULT", "SET work_mem = DEFAULT"},
         {"SELECT 0x5ec4e7, 1_234_567.8_9, 1e1_0 AS a", "SELECT $1, $2, $3 AS a"},
         {"SELECT 'sec'\n'ret', U&'secret' UESCAPE '!'", "SELECT $1, $2 UESCAPE $3"},

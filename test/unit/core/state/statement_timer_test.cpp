@@ -90,14 +90,43 @@ TEST_CASE_METHOD(timer_fixture, "A pipeline that is never fully answered loses n
     }
     timer.record();
     CHECK((counts(1).calls() == 10'000 && counts(1).total_time == 10s));
-    CHECK(timer.has_unanswered());
+    CHECK(timer.next());
 }
 
-TEST_CASE_METHOD(timer_fixture, "Only the first Execute after a Bind is a call")
+TEST_CASE_METHOD(timer_fixture, "The fetches from a portal are one execution")
 {
-    CHECK_FALSE(timer.continues_portal(7, true));
-    CHECK(timer.continues_portal(7, false));
-    CHECK_FALSE(timer.continues_portal(9, false));
+    const auto fetch = [&](clock::duration at) {
+        timer.add({.entry = entry(1),
+                   .kind = routing::statement_kind::select,
+                   .counts_as = execution_kind::standby,
+                   .part = timer.part_of_execute(7, true),
+                   .portal = 7},
+                  start + at);
+    };
+    for (const auto at : {0ms, 100ms, 200ms}) {
+        fetch(at);
+        complete(20, at + 10ms);
+        timer.record();
+    }
+    CHECK((counts(1).calls() == 1 && counts(1).rows == 60 && counts(1).total_time == 30ms));
+    CHECK((counts(1).max_time == 30ms && counts(1).p99_time() == 30ms));
+    fetch(300ms);
+    timer.fail(start + 310ms);
+    timer.record();
+    CHECK((counts(1).calls() == 0 && counts(1).errors() == 1 && counts(1).total_time == 40ms));
     timer.forget_portal(7);
-    CHECK_FALSE(timer.continues_portal(7, true));
+    CHECK(timer.part_of_execute(7, false) == statement_timer::part::whole);
+}
+
+TEST_CASE_METHOD(timer_fixture, "A sole statement is counted as any other, also when it fails")
+{
+    timer.add_sole(entry(1), execution_kind::standby, start);
+    timer.complete_sole(3);
+    timer.record_sole(start + 2ms);
+    timer.add_sole(entry(1), execution_kind::standby, start);
+    timer.leave_shortcut(start + 5ms);
+    timer.fail(start + 5ms);
+    timer.record();
+    CHECK((counts(1).calls() == 1 && counts(1).errors() == 1 && counts(1).rows == 3));
+    CHECK((counts(1).total_time == 7ms && !timer.has_sole() && timer.is_empty()));
 }
