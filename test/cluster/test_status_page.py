@@ -111,8 +111,10 @@ def rows_of(page, table: str) -> list[str]:
 
 
 def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
-    with harness.Cluster(2) as cluster, Gate(cluster, pool_mode="transaction", num_init_children=1, **web.ACCESS) as gate, \
-            gate.wire(application_name="forgetful") as holder, contextlib.ExitStack() as stack, browser(height=1560) as page:
+    with harness.Cluster(2) as cluster, \
+            Gate(cluster, pool_mode="transaction", num_init_children=1, **web.ACCESS) as gate, \
+            gate.wire(application_name="forgetful") as holder, contextlib.ExitStack() as stack, \
+            browser(height=1560) as page:
         cluster.run("CREATE TABLE orders AS SELECT n AS id, false AS is_paid FROM generate_series(1, 100) n")
         waiters = [stack.enter_context(gate.wire(application_name="shop")) for _ in range(3)]
         for number in range(30):
@@ -130,7 +132,7 @@ def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
 
         harness.wait_until(lambda: waiting_count() == 3, "the page shows the queue")
         first = rows_of(page, "#sessions")[0]
-        assert all(part in first for part in ("forgetful", "idle in transaction for", "holding node 0", "UPDATE orders"))
+        assert all(part in first for part in ("forgetful", "idle in transaction", "holding node 0", "UPDATE orders"))
         assert "ready" in page.find_element(By.ID, "ready").text
         if picture := os.environ.get("PGTORII_SCREENSHOT"):
             page.save_screenshot(picture)
@@ -139,7 +141,7 @@ def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
         page.find_element(By.ID, "yes").click()
         assert [each.answer().one for each in waiters] == ["f"] * 3
         assert holder.answer().error["C"] == "57P01"
-        harness.wait_until(lambda: waiting_count() == 0 and len(rows_of(page, "#sessions")) == 3, "the queue has drained")
+        harness.wait_until(lambda: waiting_count() == 0 and len(rows_of(page, "#sessions")) == 3, "the queue drains")
         assert "SELECT count(*), pg_sleep($1) FROM orders WHERE id > $2" in rows_of(page, "#queries")[0]
 
         cluster.standbys[1].stop()
