@@ -93,6 +93,17 @@ TEST_CASE_METHOD(timer_fixture, "A pipeline that is never fully answered loses n
     CHECK(timer.next());
 }
 
+TEST_CASE_METHOD(timer_fixture, "An endless pipeline of quick statements is recorded as it goes")
+{
+    send(1, {}, routing::statement_kind::show);
+    for (int i = 1; i <= 10'000; ++i) {
+        send(1, i * 1ms, routing::statement_kind::show);
+        complete(1, i * 1ms);
+    }
+    CHECK(timer.batch().size() < 100);
+    CHECK(counts(1).calls() + timer.batch().size() == 10'000);
+}
+
 TEST_CASE_METHOD(timer_fixture, "The fetches from a portal are one execution")
 {
     const auto fetch = [&](clock::duration at) {
