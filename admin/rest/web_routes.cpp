@@ -51,17 +51,17 @@ constexpr web_route routes[] = {
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 
-/// Whether the path fits; `node` is the number that stands for {id}.
-bool fits(std::string_view pattern, std::string_view path, int& node)
+/// Whether the path fits; `id` is the number that stands for {id}.
+bool fits(std::string_view pattern, std::string_view path, int& id)
 {
-    constexpr std::string_view id = "{id}";
-    const auto at = pattern.find(id);
+    constexpr std::string_view mark = "{id}";
+    const auto at = pattern.find(mark);
     if (at == std::string_view::npos) return pattern == path;
     if (!path.starts_with(pattern.substr(0, at))) return false;
     path.remove_prefix(at);
-    const auto [end, failure] = std::from_chars(path.data(), path.data() + path.size(), node);
-    return failure == std::errc{} && node >= 0 &&
-           std::string_view{end, path.data() + path.size()} == pattern.substr(at + id.size());
+    const auto [end, failure] = std::from_chars(path.data(), path.data() + path.size(), id);
+    return failure == std::errc{} && id >= 0 &&
+           std::string_view{end, path.data() + path.size()} == pattern.substr(at + mark.size());
 }
 
 /// The object that a POST carries: none at all is an empty one.
@@ -87,11 +87,11 @@ found_route find_route(const web_request& request)
     const auto method = request.method == "HEAD" ? std::string_view{"GET"} : request.method;
     std::string allowed;
     for (const auto& each : routes) {
-        int node = -1;
-        if (!fits(each.path, request.path, node)) continue;
+        int id = -1;
+        if (!fits(each.path, request.path, id)) continue;
         // Load balancers probe by OPTIONS, as HAProxy does by default.
         const bool is_probe = each.path == "/readyz" || each.path == "/livez";
-        if (each.method == method || (is_probe && method == "OPTIONS")) return {&each, node};
+        if (each.method == method || (is_probe && method == "OPTIONS")) return {&each, id};
         allowed = is_probe               ? "GET, HEAD, OPTIONS"
                   : each.method == "GET" ? "GET, HEAD"
                                          : each.method;
@@ -105,10 +105,10 @@ found_route find_route(const web_request& request)
     return {.refusal = std::move(refusal)};
 }
 
-runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int node,
+runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int id,
                                           const web_request& request, web_right right)
 {
-    web_call call{.house = house, .request = request, .node = node, .right = right, .body = {}};
+    web_call call{.house = house, .request = request, .id = id, .right = right, .body = {}};
     if (route.method == "POST") {
         // A form of another page can't send this type.
         const auto type = lower_case(request.content_type);

@@ -26,7 +26,7 @@ struct web_house {
 struct web_call {
     web_house& house;
     const web_request& request;
-    int node = -1;                      ///< The number in the path.
+    int id = -1;                        ///< The number in the path.
     web_right right = web_right::none;  ///< Of the client.
     boost::json::object body;           ///< Of a POST.
 };
@@ -46,13 +46,13 @@ std::span<const web_route> web_routes();
 /// The route of a request. Without one: why not.
 struct found_route {
     const web_route* route = nullptr;
-    int node = -1;
+    int id = -1;
     web_answer refusal{};
 };
 found_route find_route(const web_request& request);
 
 /// Reads the body and serves the request.
-runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int node,
+runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int id,
                                           const web_request& request, web_right right);
 
 }  // namespace pgtorii::admin

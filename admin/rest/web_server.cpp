@@ -142,12 +142,12 @@ awaitable<web_answer> web_server::answer(client_state& client, const web_request
         if (visitor.right != web_right::none) client.connection.is_authenticated = true;
     }
     if (!found.route->deed.empty()) {
-        const auto id = found.node < 0 ? std::string{} : fmt::format(" {}", found.node);
+        const auto id = found.id < 0 ? std::string{} : fmt::format(" {}", found.id);
         log_client(
             client.connection.address(), message_level::log,
             fmt::format("REST user \"{}\" asks to {}{}", visitor.name, found.route->deed, id));
     }
-    co_return co_await serve_call(house_, *found.route, found.node, request, visitor.right);
+    co_return co_await serve_call(house_, *found.route, found.id, request, visitor.right);
 }
 
 awaitable<web_answer> web_server::refuse(client_state& client, const web_request& request,

@@ -134,26 +134,26 @@ awaitable<web_answer> get_events(web_call& call)
 
 awaitable<web_answer> attach_server(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.cluster()->attach(call.node));
+    co_return answer_of(co_await call.house.gate.cluster()->attach(call.id));
 }
 
 awaitable<web_answer> detach_server(web_call& call)
 {
     const bool gracefully = wants(call, "gracefully");
-    co_return answer_of(co_await call.house.gate.cluster()->detach(call.node, gracefully));
+    co_return answer_of(co_await call.house.gate.cluster()->detach(call.id, gracefully));
 }
 
 awaitable<web_answer> promote_server(web_call& call)
 {
     const bool gracefully = wants(call, "gracefully");
-    const auto done = co_await promote_node(call.house.gate, call.node, gracefully);
+    const auto done = co_await promote_node(call.house.gate, call.id, gracefully);
     if (done.warning.empty()) co_return answer_of(done.refused);
     co_return json_answer(json::object{{"done", true}, {"warning", json_text(done.warning)}});
 }
 
 awaitable<web_answer> recover_server(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.cluster()->recover(call.node));
+    co_return answer_of(co_await call.house.gate.cluster()->recover(call.id));
 }
 
 awaitable<web_answer> pause_failover(web_call& call)

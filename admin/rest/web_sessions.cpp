@@ -90,7 +90,7 @@ json::object pool_of(const std::pair<std::string, std::string>& key, const pool_
 awaitable<web_answer> signal_session(web_call& call, core::session_signal what)
 {
     auto& cluster = *call.house.gate.cluster();
-    const auto pid = static_cast<std::uint32_t>(call.node);
+    const auto pid = static_cast<std::uint32_t>(call.id);
     const auto everybody = co_await cluster.take_census();
     if (!everybody) co_return not_counted();
     // Sessions that are logging in have no pid yet.

@@ -120,7 +120,7 @@ TEST_CASE("A request finds its route, or hears what there is")
         const auto found = find_route(request_with(std::move(method), std::move(path)));
         return found.route ? 200 : found.refusal.status;
     };
-    CHECK(find_route(request_with("POST", "/api/servers/12/attach")).node == 12);
+    CHECK(find_route(request_with("POST", "/api/servers/12/attach")).id == 12);
     CHECK(status_of("HEAD", "/metrics") == 200);
     CHECK(status_of("POST", "/metrics") == 405);
     CHECK(status_of("GET", "/api/servers/1/attach") == 405);
