@@ -46,7 +46,7 @@ public:
     bool is_enabled() const { return bytes_max_ > 0; }
     /// Returns null if there is no such entry.
     handle find(key wanted);
-    /// Works like find() with a third of the instructions, but may miss an entry.
+    /// Works like find() with fewer instructions, but may miss an entry.
     handle find_recent(key wanted)
     {
         auto* const found = recent_[key_hash{}(wanted) % recent_.size()];

@@ -74,7 +74,8 @@ def check_against_oracle(**settings) -> None:
         def client(seed: int) -> None:
             draw = random.Random(seed)
             with gate.wire() as own:
-                own.ask(wire.parse("SELECT stock AS k_named FROM item WHERE id < $1", "named"), wire.SYNC)
+                named = wire.parse("SELECT stock AS k_named FROM item WHERE id < $1", "named")
+                assert not own.ask(named, wire.SYNC).error
                 assert not own.query("PREPARE by_sql(int) AS SELECT id, stock AS k_sql FROM item WHERE id <= $1").error
                 for _ in range(250):
                     play(own, draw)
@@ -149,7 +150,8 @@ def test_fetches_errors_and_retries_count_once():
 
         assert own.query("SELECT bump()").one == "1"
         row = row_of(admin, "SELECT bump()")
-        assert (row["calls"], row["errors"], row["primary_reason"]) == (1, 0, "remembered_write"), row
+        assert (row["calls"], row["errors"], row["primary_pct"]) == (1, 0, 100), row
+        assert row["primary_reason"] == "remembered_write"
 
 
 def test_a_slow_statement_is_not_charged_to_the_begin_before_it():

@@ -79,7 +79,7 @@ inline void note_preparation(client& client, unit_at_work& work, statement_timer
     if (!work.timer.is_empty() && work.timer.next() && work.timer.next()->part == which)
         note_completion(client, work, 0);
 }
-/// The client receives an error, or is gone. `subject` is the statement of a Parse or Bind that has
+/// A server has sent the client an error. `subject` is the statement of a Parse or Bind that has
 /// failed, or null.
 void note_failure(client& client, const session_record& record, unit_at_work& work,
                   const prepared_ptr* subject);
