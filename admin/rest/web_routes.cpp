@@ -134,7 +134,7 @@ std::optional<std::size_t> limit_of(const web_request& request)
     if (asked == request.query.end()) return 1'000;
     const auto number = ha::number_from<std::size_t>(asked->second, 10);
     if (!number || *number > 100'000) return std::nullopt;
-    return *number;
+    return number;
 }
 
 web_answer invalid_limit()
