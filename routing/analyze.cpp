@@ -2,6 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "routing/custom_settings.hpp"
+#include "routing/fingerprint.hpp"
 #include "routing/lexer.hpp"
 #include "routing/pgpool_command.hpp"
 #include "routing/repetition.hpp"
@@ -332,15 +333,18 @@ query_facts analyzer::analyze_statements(std::string_view sql)
     return facts;
 }
 
-std::uint64_t analyzer::fingerprint(std::string_view sql)
+std::uint64_t analyzer::fingerprint(std::string_view sql, std::size_t query_bytes)
 {
     if (sql.size() > limits_.bytes_max) return unparsed_fingerprint;
     const auto shape = outline(sql, limits_);
     const auto readable = shape.is_closed ? readable_part(sql, shape) : std::nullopt;
     if (!readable) return unparsed_fingerprint;
-    const auto result = pg_query_fingerprint(utf8_text{*readable, buffers_->sql}.c_str());
-    const auto found = result.error ? 0 : result.fingerprint;
-    pg_query_free_fingerprint_result(result);
+    const auto share = query_bytes > sql.size()
+                           ? static_cast<double>(sql.size()) / static_cast<double>(query_bytes)
+                           : 1;
+    const bool is_unchanged = readable->data() == sql.data();
+    const auto found = fingerprint_of(utf8_text{*readable, buffers_->sql}.c_str(),
+                                      is_unchanged ? shape : outline(*readable, limits_), share);
     return found == 0 ? unparsed_fingerprint : found;
 }
 

@@ -28,8 +28,9 @@ public:
     /// characters have no ASCII bytes (every server encoding has not; SJIS, BIG5, GBK, GB18030,
     /// UHC, JOHAB as client encodings have).
     query_facts analyze(std::string_view sql);
-    /// Returns libpg_query's fingerprint of a statement, within the same limits. Never zero.
-    std::uint64_t fingerprint(std::string_view sql);
+    /// Returns fingerprint_of() a statement, within the same limits. Never zero. `query_bytes` is
+    /// the length of the whole query if that has more statements.
+    std::uint64_t fingerprint(std::string_view sql, std::size_t query_bytes = 0);
 
 private:
     query_facts analyze_text(std::string_view sql);

@@ -41,7 +41,10 @@ public:
     query_facts_ptr find_or_analyze(std::string_view sql, const text_rules& rules);
 
     /// See analyzer::fingerprint(). The caller caches the result in the statement's facts.
-    std::uint64_t fingerprint(std::string_view sql) { return analyzer_.fingerprint(sql); }
+    std::uint64_t fingerprint(std::string_view sql, std::size_t query_bytes)
+    {
+        return analyzer_.fingerprint(sql, query_bytes);
+    }
 
     /// primary_routing_query_pattern_list after a start or reload; null or empty: none. Patterns
     /// see the whole text, with its literals and comments. Forgets what was cached under other

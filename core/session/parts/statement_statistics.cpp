@@ -26,12 +26,14 @@ make_entry(const client& client, const routing::statement_facts& facts, std::str
 {
     auto& home = client.home;
     if (!home.queries.is_enabled() || facts.kind == statement_kind::empty) return nullptr;
+    const auto query_bytes = sql.size();
     sql.remove_prefix(std::min<std::size_t>(facts.text_offset, sql.size()));
     if (facts.text_length > 0) sql = sql.substr(0, facts.text_length);
     sql = sql.substr(0, sql.find('\0'));
     if (facts.fingerprint == 0) {
-        facts.fingerprint = facts.kind == statement_kind::unparsed ? routing::unparsed_fingerprint
-                                                                   : home.facts.fingerprint(sql);
+        facts.fingerprint = facts.kind == statement_kind::unparsed
+                                ? routing::unparsed_fingerprint
+                                : home.facts.fingerprint(sql, query_bytes);
     }
     const query_table::key key{facts.fingerprint, client.query_owner};
     if (auto known = home.queries.find(key)) return known;

@@ -89,3 +89,34 @@ TEST_CASE("Texts beyond the parser's limits have no fingerprint, and those near 
     CHECK(reader.fingerprint(nested(60, "f(b, ", ")")) != unparsed_fingerprint);
     CHECK(reader.fingerprint(nested(40, "(SELECT c, ", " FROM t, u)")) != unparsed_fingerprint);
 }
+
+TEST_CASE("A statement that would stall libpg_query's fingerprint gets a hash of its tokens")
+{
+    analyzer reader{{}};
+    const auto nested = [](int depth, int width, std::string_view end = "") {
+        std::string sql = "SELECT c";
+        for (int i = 0; i < width; ++i) sql += ", c" + std::to_string(i);
+        for (int i = 0; i < depth; ++i) sql.insert(0, "SELECT * FROM (").append(") t");
+        return sql.append(end);
+    };
+    const auto has_tree_hash = [&](const std::string& sql, std::size_t statement_count) {
+        const auto ours = reader.fingerprint(sql, sql.size() * statement_count);
+        REQUIRE(ours != unparsed_fingerprint);
+        const auto theirs = pg_query_fingerprint(sql.c_str());
+        pg_query_free_fingerprint_result(theirs);
+        return ours == theirs.fingerprint;
+    };
+    CHECK(has_tree_hash(nested(0, 7000), 1));
+    CHECK(has_tree_hash(nested(0, 3), 2000));
+    CHECK(has_tree_hash(nested(20, 100), 1));
+    CHECK_FALSE(has_tree_hash(nested(20, 100), 50));
+    CHECK_FALSE(has_tree_hash(nested(20, 1000), 1));
+
+    const auto costly = [&](std::string_view end) {
+        return reader.fingerprint(nested(20, 1000, end));
+    };
+    CHECK(costly(" WHERE c IN (1)") == costly(" WHERE /* x */ c IN ('a', -2, $1)"));
+    CHECK(costly(" WHERE c = 1") != costly(" WHERE c < 1"));
+    CHECK(costly(" WHERE c = 1") != costly(" WHERE d = 1"));
+    CHECK(costly(" WHERE c = 'O'Brien and O'Hara'") == unparsed_fingerprint);
+}
