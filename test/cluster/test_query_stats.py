@@ -255,7 +255,8 @@ def test_memory_stays_within_its_bound_and_the_slow_query_stays():
             assert bound / 2 < report["bytes"] <= report["bytes_max"] == bound
             assert row_of(admin, "SELECT pg_sleep($1)")["calls"] == 1
             admin.run("PGPOOL RESET POOL_QUERIES")
-            if shown(admin) == [] and gate.heap() is not None:
+            assert not shown(admin)
+            if gate.heap() is not None:  # sanitizer builds have no heap meter
                 print(f"{DISTINCT_COUNT} statements: the heap peaked {max(heaps) - gate.heap()} bytes above a reset")
                 assert max(heaps) - gate.heap() <= bound
 
