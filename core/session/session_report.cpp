@@ -103,9 +103,8 @@ session_facts facts_of(report_parts session)
     } else if (!session.client().has_key) {
         facts.activity = session_activity::leaving;
     } else if (session.idle_time().is_now()) {
-        facts.activity = session.transaction().status() == 'I'
-                             ? session_activity::idle
-                             : session_activity::idle_in_transaction;
+        facts.activity = session.transaction().is_open() ? session_activity::idle_in_transaction
+                                                         : session_activity::idle;
         facts.idle_duration = std::chrono::duration_cast<std::chrono::seconds>(
             session.home().loop.now() - session.idle_time().since());
     }
@@ -117,7 +116,7 @@ session_facts facts_of(report_parts session)
             session.home().loop.now() - since);
     }
     if (facts.activity == session_activity::serving && session.transaction().is_in_unit()) {
-        facts.statement = session.work().running_statement();
+        facts.statement = unanswered_text(session.work());
         facts.statement_node = session.work().now.node();
     }
     report_pinning(session, facts);

@@ -21,6 +21,15 @@ void statement_timer::leave_shortcut(clock::time_point now)
     if (sole_rows_ != unanswered) complete(sole_rows_, now);
 }
 
+void statement_timer::absorb_preparations()
+{
+    while (pending().size() > 1) {
+        const auto before = statements_.end() - 2;
+        if (before->part != part::parse && before->part != part::bind) return;
+        statements_.erase(before);
+    }
+}
+
 statement_timer::part statement_timer::part_of_execute(std::uint32_t portal, bool has_row_limit)
 {
     if (std::ranges::count(fetched_portals_, portal, &fetched_portal::name) > 0)
@@ -63,6 +72,17 @@ void statement_timer::fail(clock::time_point now)
     if (batch().empty()) return;
     statements_.back().counts_as = execution_kind::error;
     statements_.back().rows = 0;
+}
+
+void statement_timer::abandon(clock::time_point now)
+{
+    for (; pending().size() > 1; ++answered_count_) {
+        auto& each = statements_[answered_count_];
+        if (each.part != part::parse && each.part != part::bind)
+            each.counts_as = execution_kind::error;
+        each.rows = 0;
+    }
+    fail(now);
 }
 
 void statement_timer::retry(clock::time_point now)

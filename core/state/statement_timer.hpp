@@ -37,7 +37,7 @@ public:
         statement_timer::part part = part::whole;
         std::int16_t node = -1;
         std::uint32_t portal = 0;  ///< Of a fetch: the hash of the portal's name.
-        prepared_ptr prepared{};   ///< For the log. Null in a Query, or if nothing is logged.
+        prepared_ptr prepared{};   ///< Null in a Query, and for an unknown portal.
 
         bool may_be_slow() const;
     };
@@ -74,6 +74,9 @@ public:
         if (statements_.empty()) began_at_ = now;
         statements_.push_back(std::move(sent));
     }
+    /// Call it after adding an Execute, which takes over the time of the unanswered Parses and
+    /// Binds right before it.
+    void absorb_preparations();
     /// Returns the part that an Execute of this portal asks for, and remembers a first fetch.
     part part_of_execute(std::uint32_t portal, bool has_row_limit);
     /// A Bind replaces the portal.
@@ -85,6 +88,10 @@ public:
     {
         return answered_count_ < statements_.size() ? &statements_[answered_count_] : nullptr;
     }
+    std::span<const statement> pending() const
+    {
+        return std::span{statements_}.subspan(answered_count_);
+    }
     /// Returns true if a completion at `now` would not belong to the answered batch.
     bool is_batch_over(clock::time_point now) const;
     /// Takes a completion. An unparsed text may have more of them than it has statements here.
@@ -92,6 +99,11 @@ public:
     /// Takes an error. It belongs to the oldest unanswered statement, or else to the commit of the
     /// last one. The server skips the others.
     void fail(clock::time_point now);
+    /// Works like fail() for an error that is not the server's. Any of the unanswered statements
+    /// may have been running, so all of them fail.
+    void abandon(clock::time_point now);
+    /// Takes the end of the request. The implicit commit counts for the last batch.
+    void finish(clock::time_point now) { answered_at_ = now; }
     /// Forgets the unanswered statements, which will be sent again. Their time counts as waiting.
     void retry(clock::time_point now);
 

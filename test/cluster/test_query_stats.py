@@ -199,6 +199,55 @@ def test_a_statement_that_its_client_abandons_is_an_error():
         assert (row["calls"], row["errors"]) == (0, 1) and row["total_ms"] > 0, row
 
 
+def test_an_abandoned_request_charges_its_time_to_the_statements_that_can_be_slow():
+    sleep = "SELECT pg_sleep(60)"
+    with harness.Cluster(0) as cluster, Gate(cluster) as gate, gate.session() as admin:
+        for count, request in enumerate((run("BEGIN") + run(sleep) + wire.SYNC, wire.query(f"BEGIN; {sleep}")), 1):
+            with gate.wire(application_name=f"gone{count}") as own:
+                own.send(request)
+                sleeper = f"wait_event = 'PgSleep' AND application_name = 'gone{count}'"
+                harness.wait_until(lambda where=sleeper: cluster.primary.count_backends(where), "it runs")
+                own.abort()
+            harness.wait_until(lambda n=count: any(each["errors"] == n for each in shown(admin)), "it is counted")
+            row = row_of(admin, "SELECT pg_sleep($1)")
+            assert (row["calls"], row["errors"]) == (0, count) and row["total_ms"] > 0, row
+            assert row_of(admin, "BEGIN")["total_ms"] == 0
+
+
+def test_the_implicit_commit_counts_for_its_statement():
+    insert = "INSERT INTO late VALUES ($1)"
+    with harness.Cluster(0) as cluster:
+        cluster.run("CREATE TABLE late (seconds float8); CREATE FUNCTION nap() RETURNS trigger LANGUAGE plpgsql AS "
+                    "'BEGIN PERFORM pg_sleep(NEW.seconds); RETURN NULL; END'; CREATE CONSTRAINT TRIGGER nap "
+                    "AFTER INSERT ON late INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION nap()")
+        for setting in ("off", "on"):
+            with Gate(cluster, resolve_commits=setting, log_min_duration_statement=200, **web.ACCESS) as gate, \
+                    gate.session() as admin, gate.wire(application_name="writer") as own:
+                assert not own.query("INSERT INTO late VALUES (0.2)").error
+                assert not own.ask(wire.ask(insert, "0.2")).error
+                assert row_of(admin, insert)["total_ms"] >= 400
+                gate.log.wait_for(r"duration: [\d.]+ ms  statement: INSERT")
+                gate.log.wait_for(r"duration: [\d.]+ ms  execute <unnamed>: INSERT")
+
+                own.send(wire.ask(insert, "60"))
+                harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it commits")
+                pids = {each["application_name"]: each["pid"]
+                        for each in Web(gate).get("/api/sessions").json["sessions"]}
+                Web(gate).post(f"/api/sessions/{pids['writer']}/terminate")
+                harness.wait_until(lambda: not cluster.primary.count_backends("wait_event = 'PgSleep'"), "it stops")
+                harness.wait_until(lambda: row_of(admin, insert)["errors"] == 1, "it counts as an error")
+                assert row_of(admin, insert)["calls"] == 2
+
+
+def test_a_large_parameter_does_not_split_an_execution():
+    with harness.Cluster(0) as cluster, Gate(cluster, log_min_duration_statement=200) as gate, \
+            gate.session() as admin, gate.wire() as own:
+        assert not own.ask(wire.ask("SELECT length($1), pg_sleep(0.2)", "x" * 70_000)).error
+        row = row_of(admin, "SELECT length($1), pg_sleep($2)")
+        assert row["calls"] == 1 and row["p99_ms"] >= 200, row
+        gate.log.wait_for(r"duration: [\d.]+ ms  execute <unnamed>: SELECT length")
+
+
 def test_users_see_their_own_statements_and_no_literals():
     with harness.Cluster(0) as cluster:
         cluster.run("CREATE ROLE ann LOGIN; CREATE ROLE bob LOGIN; CREATE ROLE boss LOGIN")

@@ -96,26 +96,44 @@ std::string_view log_word_of(part which)
     }
 }
 
+/// Returns the first statement that can be slow and has a text, or else the last one.
+const statement_timer::statement& leading_statement(std::span<const statement_timer::statement> all)
+{
+    const auto found = std::ranges::find_if(
+        all, [](const auto& each) { return each.prepared && each.may_be_slow(); });
+    return found != all.end() ? *found : all.back();
+}
+
+/// Joins the texts of Executes, without repetitions. Leaves out BEGIN and its like if others can be
+/// slow.
+std::string join_texts(std::span<const statement_timer::statement> all, std::size_t bytes_max)
+{
+    const bool has_slow = leading_statement(all).may_be_slow();
+    std::string text;
+    const prepared_statement* last = nullptr;
+    for (const auto& each : all) {
+        const auto* const run = each.prepared.get();
+        if (!run || run == last || (has_slow && !each.may_be_slow()) ||
+            (last && last->text == run->text))
+            continue;
+        if (text.size() > bytes_max) return text + "; ...";
+        if (last) text += "; ";
+        text += run->text;
+        last = run;
+    }
+    return text;
+}
+
 /// Returns PostgreSQL's words for what has run. A batch has the texts of its statements.
 std::string describe_batch(const statement_timer& timer)
 {
     constexpr std::size_t batch_bytes_max = 8192;
     const auto batch = timer.batch();
     if (!batch.back().prepared) return "statement: " + timer.query_text;
-    const bool has_slow = std::ranges::any_of(batch, &statement_timer::statement::may_be_slow);
-    std::string text;
-    const prepared_statement* last = nullptr;
-    for (const auto& each : batch) {
-        const auto* const run = each.prepared.get();
-        if (!run || (has_slow && !each.may_be_slow()) || (last && last->text == run->text))
-            continue;
-        if (text.size() > batch_bytes_max) return text + "; ...";
-        const std::string_view name = run->name.empty() ? "<unnamed>" : std::string_view{run->name};
-        text += last ? "; " : fmt::format("{} {}: ", log_word_of(each.part), name);
-        text += run->text;
-        last = run;
-    }
-    return text;
+    const auto& first = leading_statement(batch);
+    const std::string_view name = first.prepared->name;
+    return fmt::format("{} {}: {}", log_word_of(first.part), name.empty() ? "<unnamed>" : name,
+                       join_texts(batch, batch_bytes_max));
 }
 
 [[gnu::noinline]] void log_if_slow(client& client, const statement_timer& timer)
@@ -136,6 +154,13 @@ std::string describe_batch(const statement_timer& timer)
         detail);
 }
 
+/// Logs and counts the statements that have been answered.
+void record_statements(client& client, statement_timer& timer)
+{
+    if (logs_durations(client)) log_if_slow(client, timer);
+    timer.record();
+}
+
 statement_timer::statement timed_prepared(const client& client, const session_record& record,
                                           unit_at_work& work, const prepared_ptr& statement,
                                           statement_target by)
@@ -145,10 +170,8 @@ statement_timer::statement timed_prepared(const client& client, const session_re
     auto sent = timed(client, record, facts->first(),
                       is_known ? std::string_view{statement->text} : std::string_view{}, by);
     if (is_known && statement->is_sql) sent.part = part::whole;  // it runs what was prepared
-    if (logs_durations(client)) {
-        sent.prepared = statement;
-        if (!statement) work.timer.query_text = "(Execute of a cursor)";
-    }
+    sent.prepared = statement;
+    if (!statement) work.timer.query_text = "(Execute of a cursor)";
     return sent;
 }
 
@@ -195,12 +218,13 @@ void time_item(const client& client, const session_record& record, unit_at_work&
         sent.rows = item.max_rows;
     }
     work.timer.add(std::move(sent), client.home.loop.now());
+    if (item.type == 'E') work.timer.absorb_preparations();
 }
 
-void record_statements(client& client, statement_timer& timer)
+void note_ready(client& client, statement_timer& timer)
 {
-    if (logs_durations(client)) log_if_slow(client, timer);
-    timer.record();
+    timer.finish(client.home.loop.now());
+    record_statements(client, timer);
 }
 
 void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
@@ -263,9 +287,17 @@ void end_timing(client& client, statement_timer& timer, bool has_failed)
 {
     const auto now = client.home.loop.now();
     timer.leave_shortcut(now);
-    if (has_failed && timer.next()) timer.fail(now);
-    record_statements(client, timer);
+    if (timer.next() && timer.is_batch_over(now)) record_statements(client, timer);
+    if (has_failed) timer.abandon(now);
+    note_ready(client, timer);
     timer.discard();
+}
+
+std::string unanswered_text(const unit_at_work& work)
+{
+    const auto pending = work.timer.pending();
+    if (pending.empty() || !pending.back().prepared) return std::string{work.running_statement()};
+    return join_texts(pending, kept_statement_bytes).substr(0, kept_statement_bytes);
 }
 
 std::string_view unsent_text(const client& client, const session_record& record)

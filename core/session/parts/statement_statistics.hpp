@@ -5,7 +5,7 @@
 #include "core/state/unit_at_work.hpp"
 
 #include <cstdint>
-#include <span>
+#include <string>
 #include <string_view>
 
 // Times a client's statements for SHOW POOL_QUERIES and log_min_duration_statement.
@@ -69,8 +69,8 @@ inline std::uint64_t rows_in(std::string_view completion)
     return rows;
 }
 
-/// Logs and counts the statements that have been answered.
-void record_statements(client& client, statement_timer& timer);
+/// A server has ended the request. Logs and counts the statements that it has answered.
+void note_ready(client& client, statement_timer& timer);
 /// A server has completed a statement of the client, or suspended its portal.
 void note_completion(client& client, unit_at_work& work, std::uint64_t rows);
 /// A server has completed a Parse or Bind of the client.
@@ -91,6 +91,9 @@ void record_refusal(const client& client, const session_record& record);
 /// Settles the statements that a request has left unanswered.
 void end_timing(client& client, statement_timer& timer, bool has_failed);
 
+/// Returns the beginning of the running statement. In a pipeline that can be any of the unanswered
+/// ones, so they are joined.
+std::string unanswered_text(const unit_at_work& work);
 /// Returns the text of the request at the head of the client's input, apart from a leading BEGIN.
 std::string_view unsent_text(const client& client, const session_record& record);
 

@@ -343,7 +343,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         if (work.timer.has_sole())
             work.timer.record_sole(session.home().loop.now());
         else if (!work.timer.is_empty())
-            record_statements(session.client(), work.timer);
+            note_ready(session.client(), work.timer);
         return on_ready(session, link, *status);
     }
     case 'C':
