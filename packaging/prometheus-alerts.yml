@@ -55,6 +55,13 @@ groups:
         annotations:
           summary: "Clients of {{ $labels.instance }} wait for server connections. The status page shows the holders."
 
+      # With short timeouts, no client waits long enough for PgtoriiPoolFull.
+      - alert: PgtoriiCheckoutsFail
+        expr: increase(pgtorii_failed_checkouts_total[5m]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} get no connection from a full pool. The log names the holders."
+
       - alert: PgtoriiPaused
         expr: pgtorii_paused == 1
         for: 5m

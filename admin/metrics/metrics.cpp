@@ -86,8 +86,12 @@ void add_clients(metrics_page& page, const core::operations& gate)
     page.add({{"state", "idle"}}, figures.session_count(idle));
     page.add({{"state", "idle_in_transaction"}}, figures.session_count(idle_in_transaction));
     page.add({{"state", "leaving"}}, figures.session_count(leaving));
+    const auto links = gate.cluster()->count_links();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
-    page.add({}, std::uint64_t{gate.cluster()->count_links().waiting_sessions});
+    page.add({}, std::uint64_t{links.waiting_sessions});
+    page.begin("pgtorii_failed_checkouts_total", "counter",
+               "Statements and logins that got no server connection from a full pool.");
+    page.add({}, links.failed_checkouts);
     page.begin("pgtorii_paused", "gauge", "Whether new transactions are held by PAUSE or KILL.");
     page.add({}, std::uint64_t{gate.cluster()->paused() != nullptr});
     page.begin("pgtorii_client_wait_seconds", "histogram",

@@ -282,7 +282,9 @@ void cluster::sweep(clock::time_point now)
     pool_.expire(now, idle_life_of(*settings_), static_cast<std::size_t>(settings_->min_pool_size),
                  settings_->server_lifetime);
     open_missing_links();
-    if (auto full = full_pools_.take_due(pool_.loads(now, false), now))
+    auto loads = pool_.loads(now, false);
+    for (auto& each : pool_.take_failed_checkouts()) loads.push_back(std::move(each));
+    if (auto full = full_pools_.take_due(loads, now))
         process_.tasks.spawn([this, load = std::move(*full)] { return log_full_pool(load); });
     for (auto* const each : contexts_) {
         if (each->idle.count() == 0 && each->unfinished().count() == 0) continue;

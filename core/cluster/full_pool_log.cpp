@@ -49,6 +49,14 @@ double seconds_in(clock::duration time)
     return std::chrono::duration<double>{time}.count();
 }
 
+std::string describe_clients(const pool_load& full)
+{
+    auto failed = counted(full.failed_count, "client") + " got no connection";
+    if (full.waiting_count == 0) return failed;
+    return fmt::format("{} waiting for up to {:.1f} s{}", counted(full.waiting_count, "client"),
+                       seconds_in(full.longest_wait), full.failed_count > 0 ? "; " + failed : "");
+}
+
 std::string describe_holder(const session_facts& session)
 {
     auto text = fmt::format(
@@ -67,20 +75,24 @@ std::optional<pool_load> full_pool_log::take_due(std::span<const pool_load> pool
                                                  clock::time_point now)
 {
     std::erase_if(logged_at_, [now](const auto& each) { return now - each.second >= interval; });
-    std::optional<pool_load> due;
+    const pool_load* due = nullptr;
     for (const auto& each : pools) {
-        if (!each.limit || each.longest_wait < (due ? due->longest_wait : wait_min)) continue;
-        if (!logged_at_.contains(limit_name(each))) due = each;
+        if (!each.limit || (each.longest_wait < wait_min && each.failed_count == 0)) continue;
+        if (due && each.longest_wait < due->longest_wait) continue;
+        if (!logged_at_.contains(limit_name(each))) due = &each;
     }
     if (!due) return std::nullopt;
     const auto name = limit_name(*due);
     logged_at_.emplace(name, now);
-    if (due->limit->what == limit_kind::pool) return due;
+    auto sum = *due;
     for (const auto& each : pools) {
-        if (each.limit && each.id != due->id && limit_name(each) == name)
-            due->waiting_count += each.waiting_count;
+        if (&each == due || !each.limit || limit_name(each) != name) continue;
+        if (due->limit->what == limit_kind::pool && each.id != due->id) continue;
+        sum.waiting_count += each.waiting_count;
+        sum.failed_count += each.failed_count;
+        sum.longest_wait = std::max(sum.longest_wait, each.longest_wait);
     }
-    return due;
+    return sum;
 }
 
 full_pool_log::entry full_pool_log::describe(const pool_load& full,
@@ -96,9 +108,7 @@ full_pool_log::entry full_pool_log::describe(const pool_load& full,
     std::ranges::sort(holders, [](const session_facts* left, const session_facts* right) {
         return precedes_in_pool(*left, *right);
     });
-    entry made{.message = fmt::format("connection pool is full: {} waiting for up to {:.1f} s",
-                                      counted(full.waiting_count, "client"),
-                                      seconds_in(full.longest_wait)),
+    entry made{.message = "connection pool is full: " + describe_clients(full),
                .detail =
                    fmt::format("The limit of {} ({}) is reached.",
                                counted(full.limit->count, "server connection"), limit_name(full)),

@@ -20,8 +20,9 @@ public:
     static constexpr std::chrono::minutes interval{1};
     static constexpr std::size_t listed_count_max = 5;
 
-    /// Returns the pool with the longest wait among those that are due, and marks it as logged. The
-    /// result includes the waiters of other pools that have reached the same limit.
+    /// Returns the pool with the longest wait among those that are due, and marks it as logged. A
+    /// long wait or a failed checkout makes a pool due. The result sums the elements of `pools`
+    /// that have reached the same limit.
     std::optional<pool_load> take_due(std::span<const pool_load> pools, clock::time_point now);
 
     struct entry {

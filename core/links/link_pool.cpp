@@ -503,7 +503,8 @@ link_counts link_pool::count_links() const
     const std::lock_guard guard{mutex_};
     return {.open = {link_counts_.begin(), link_counts_.end()},
             .open_max = limits_.count_max,
-            .waiting_sessions = waiter_count_.load(std::memory_order_relaxed) + strangers_.size()};
+            .waiting_sessions = waiter_count_.load(std::memory_order_relaxed) + strangers_.size(),
+            .failed_checkouts = failed_checkout_count_};
 }
 
 void link_pool::forget(server_link& gone)

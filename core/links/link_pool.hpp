@@ -149,6 +149,7 @@ struct pool_load {
     std::size_t waiting_count = 0;  ///< Includes unauthenticated clients.
     clock::duration longest_wait{};
     std::optional<turn_bound> limit{};  ///< Set if clients wait because a limit is reached.
+    std::size_t failed_count = 0;       ///< See link_pool::take_failed_checkouts().
 };
 
 /// All links that no session holds, and the budget of links: num_init_children * max_pool for each
@@ -303,6 +304,9 @@ public:
     link_counts count_links() const;
     /// Returns the pools that have waiting clients; with `includes_links`, also those with links.
     std::vector<pool_load> loads(clock::time_point now, bool includes_links) const;
+    /// Returns the pools in which checkouts have failed since the last call: the queue was full, or
+    /// a client left it without a slot. Such clients may never wait long enough for loads().
+    std::vector<pool_load> take_failed_checkouts();
     /// Connections of this database, to whatever server; an empty name stands for all.
     std::size_t link_count_of(std::string_view database) const;
 
@@ -334,6 +338,7 @@ private:
     void move_strangers_to_end();
     void publish_waiters();
     void leave(waiting_session& who);
+    void note_failed_checkout(const waiting_session& who);
     void grant_free_turns(int worker);
     void grant(waiting_session& who, int worker);
 
@@ -360,6 +365,8 @@ private:
     std::list<waiting_session*> strangers_;  // in order of arrival
     clock::time_point strangers_place_{};    // sessions that began to wait by then go first
     std::size_t strangers_turn_count_ = 0;
+    std::vector<pool_load> failed_checkouts_;
+    std::uint64_t failed_checkout_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};
     std::atomic<std::size_t> waiter_count_{0};
     std::atomic<bool> has_waiters_{false};

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <functional>
 #include <poll.h>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -93,7 +94,10 @@ link_pool::turn link_pool::take_turn_or_queue(waiting_session& who)
     }
     const auto waiting =
         who.is_stranger ? strangers_.size() : waiter_count_.load(std::memory_order_relaxed);
-    if (limits_.queue_count_max > 0 && waiting >= limits_.queue_count_max) return turn::refused;
+    if (limits_.queue_count_max > 0 && waiting >= limits_.queue_count_max) {
+        note_failed_checkout(who);
+        return turn::refused;
+    }
     if (who.is_stranger) {
         who.place = strangers_.insert(strangers_.end(), &who);
         who.is_queued.store(true, std::memory_order_relaxed);
@@ -234,6 +238,7 @@ bool link_pool::leave_queue(waiting_session& who)
     if (!who.is_queued.load(std::memory_order_acquire)) return false;
     const std::lock_guard guard{mutex_};
     if (!who.is_queued.load(std::memory_order_relaxed)) return false;
+    note_failed_checkout(who);
     leave(who);
     publish_waiters();
     who.is_queued.store(false, std::memory_order_relaxed);
@@ -293,6 +298,33 @@ turn_bound link_pool::bound_of(const pool& of) const
     if (of.of_database->is_full()) return {database, of.of_database->count_max};
     if (of.turn_count >= limits_.count_max_of_pool) return {pool, limits_.count_max_of_pool};
     return {turn_count_max_ < limits_.count_max ? node : all, turn_count_max_};
+}
+
+[[gnu::noinline]] void link_pool::note_failed_checkout(const waiting_session& who)
+{
+    // A client that leaves the queue sooner has another reason than the wait.
+    constexpr std::chrono::milliseconds wait_min{100};
+    constexpr std::size_t listed_pool_count_max = 100;
+    const auto& of = *who.of;
+    if (has_turn_for(of) || (who.is_queued && clock::now() - who.since < wait_min)) return;
+    ++failed_checkout_count_;
+    const auto id = reinterpret_cast<std::uintptr_t>(&of);
+    const auto known = std::ranges::find(failed_checkouts_, id, &pool_load::id);
+    if (known != failed_checkouts_.end()) {
+        ++known->failed_count;
+    } else if (failed_checkouts_.size() < listed_pool_count_max) {
+        failed_checkouts_.push_back({.id = id,
+                                     .user = of.user,
+                                     .database = of.database,
+                                     .limit = bound_of(of),
+                                     .failed_count = 1});
+    }
+}
+
+std::vector<pool_load> link_pool::take_failed_checkouts()
+{
+    const std::lock_guard guard{mutex_};
+    return std::exchange(failed_checkouts_, {});
 }
 
 std::vector<pool_load> link_pool::loads(clock::time_point now, bool includes_links) const

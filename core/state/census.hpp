@@ -117,6 +117,7 @@ struct link_counts {
     std::map<int, std::size_t> open;  ///< By node id.
     std::size_t open_max = 0;         ///< The budget of each node.
     std::size_t waiting_sessions = 0;
+    std::uint64_t failed_checkouts = 0;  ///< Since the start.
 };
 
 /// Selects what a census collects from the workers.

@@ -119,3 +119,39 @@ def test_logins_that_wait_are_counted_and_add_no_labels():
             text = Web(gate).get("/metrics").text
             assert metric(text, "pgtorii_waiting_clients") == 1 and "made_up" not in text
             assert metric(text, 'pgtorii_pool_waiting_clients{database="",user=""}') == 1
+
+
+def test_a_pipeline_shows_its_unanswered_statements_and_its_open_transaction():
+    statements = ["BEGIN", "UPDATE note SET n = 2", "INSERT INTO note VALUES (3)"]
+    begin, update, insert = (wire.parse(sql) + wire.bind() + wire.execute() for sql in statements)
+    with harness.Cluster(0) as cluster, Gate(cluster, **web.ACCESS) as gate, \
+            gate.wire(application_name="holder") as holder, gate.wire(application_name="blocked") as blocked:
+        cluster.run("CREATE TABLE note AS SELECT 1 AS n")
+        rest = Web(gate)
+        holder.send(update, wire.FLUSH)
+        holder.answer("C")
+        blocked.send(begin, update, insert, wire.SYNC)
+        harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "it waits for the row")
+        listed = [(name, each["state"], each["statement"], each["last_statement"])
+                  for name, each in sessions(rest).items()]
+        assert listed == [("holder", "idle in transaction", "", statements[1]),
+                          ("blocked", "active", "; ".join(statements[1:]), "")], listed
+        assert not holder.ask(wire.SYNC).error and not blocked.answer().error
+
+
+def test_a_full_pool_is_reported_although_no_client_waits_for_long():
+    with harness.Cluster(0) as cluster, Gate(cluster, query_wait_queue_max=1, **ONE_SLOT) as gate, \
+            gate.wire(application_name="waiter") as waiter, gate.wire(application_name="refused") as refused, \
+            gate.wire(application_name="holder") as holder:
+        rest = Web(gate)
+        holder.query("BEGIN; SELECT 1")
+        waiter.send(wire.query("SELECT 1"))
+        harness.wait_until(lambda: sessions(rest)["waiter"]["waiting_for"] == "pool", "the queue is full")
+        assert refused.query("SELECT 1").error["C"] == "53300"
+        holder.query("SELECT pg_sleep(0.15)")
+        rest.post(f"/api/sessions/{sessions(rest)['waiter']['pid']}/cancel")
+        assert waiter.answer().error["C"] == "57014"
+        assert "application_name=holder" in gate.log.wait_for(r"connection pool is full: .*\n.*DETAIL:  (.*)")[1]
+        gate.reload(query_wait_timeout=1)
+        assert waiter.query("SELECT 1").error["C"] == "53300"
+        assert metric(Web(gate, None).get("/metrics").text, "pgtorii_failed_checkouts_total") == 3

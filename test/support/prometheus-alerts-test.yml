@@ -103,6 +103,18 @@ tests:
           - exp_labels: {severity: warning, instance: b}
             exp_annotations: {summary: Clients of b wait for server connections. The status page shows the holders.}
 
+  - name: clients keep timing out at a, and two gave up at b
+    interval: 1m
+    input_series:
+      - {series: 'pgtorii_failed_checkouts_total{instance="a"}', values: 0+100x5}
+      - {series: 'pgtorii_failed_checkouts_total{instance="b"}', values: 500x2 502x2}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: PgtoriiCheckoutsFail
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: Clients of a get no connection from a full pool. The log names the holders.}
+
   - name: a brief pause at a, and a forgotten one at b
     interval: 1m
     input_series:

@@ -34,6 +34,25 @@ TEST_CASE("Each limit is logged once a minute, after a wait of a second")
     CHECK(log.take_due(pools, start + 60s).value().user == "bob");
 }
 
+TEST_CASE("A failed checkout is logged without a long wait, and at the same rate")
+{
+    full_pool_log log;
+    const auto start = clock::time_point{} + 1h;
+    auto failed = full_pool(1, "ann", turn_bound::kind::pool, 0s);
+    failed.waiting_count = 0;
+    failed.failed_count = 2;
+    std::vector pools{failed};
+    const auto message_at = [&](clock::duration time) {
+        return full_pool_log::describe(log.take_due(pools, start + time).value(), {}).message;
+    };
+    CHECK(message_at(0s) == "connection pool is full: 2 clients got no connection");
+    CHECK_FALSE(log.take_due(pools, start + 59s));
+    pools.push_back(full_pool(1, "ann", turn_bound::kind::pool, 900ms));
+    CHECK(
+        message_at(60s) ==
+        "connection pool is full: 3 clients waiting for up to 0.9 s; 2 clients got no connection");
+}
+
 TEST_CASE("The entry names the holders of the limit, idle transactions first")
 {
     std::vector<session_facts> sessions(9);
