@@ -81,7 +81,7 @@ TEST_CASE("A reload leaves the session what it has set, and brings the rest")
     CHECK_FALSE(changes.over(reloaded).log_statement);
 }
 
-TEST_CASE("Twelve parameters may be set in a session")
+TEST_CASE("Thirteen parameters may be set in a session")
 {
     std::set<std::string> names;
     for_each_parameter([&](const section&, const parameter& row) {
@@ -91,5 +91,6 @@ TEST_CASE("Twelve parameters may be set in a session")
                        "log_statement", "log_per_node_statement", "notice_per_node_statement",
                        "log_client_messages", "log_backend_messages", "check_unlogged_table",
                        "allow_sql_comments", "client_idle_limit", "client_idle_limit_in_recovery",
-                       "log_error_verbosity", "client_min_messages", "log_min_messages"});
+                       "log_error_verbosity", "client_min_messages", "log_min_messages",
+                       "log_min_duration_statement"});
 }
