@@ -14,6 +14,7 @@ from gate import Gate
 from web import READER, Web
 
 DISTINCT_COUNT = int(os.environ.get("PGTORII_STATEMENTS", "20000"))
+TEST_LIMIT = max(180, DISTINCT_COUNT // 1000)  # seconds
 TABLE = "CREATE TABLE item AS SELECT n AS id, 0 AS stock FROM generate_series(1, 50) n"
 
 
