@@ -11,10 +11,8 @@
 #include <ostream>
 #include <poll.h>
 #include <string_view>
-// The header of glibc 2.36 forgets to say that these are C functions.
-extern "C" {
-#include <sys/pidfd.h>
-}
+#include <sys/syscall.h>
+#include <unistd.h>
 
 namespace pgtorii::admin {
 
@@ -70,9 +68,13 @@ int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
     };
     // A descriptor of the process: signals sent later can't hit another one that got its number,
     // and its end is seen at once, even while nobody has collected it.
-    const runtime::descriptor process{::pidfd_open(*pid, 0)};
+    // glibc has no wrappers for these system calls before 2.36.
+    const runtime::descriptor process{static_cast<int>(::syscall(SYS_pidfd_open, *pid, 0))};
+    const auto send_signal = [&] {
+        return ::syscall(SYS_pidfd_send_signal, process.get(), signal_of(mode), nullptr, 0);
+    };
     if (!process.is_open()) return refused(errno);
-    if (::pidfd_send_signal(process.get(), signal_of(mode), nullptr, 0) != 0) return refused(errno);
+    if (send_signal() != 0) return refused(errno);
     terminal << fmt::format(
                     "LOG:  stop request sent to pgpool (pid: {}). waiting for termination...\n",
                     *pid)
@@ -80,12 +82,11 @@ int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
 
     // The first SIGINT waits for open transactions. Two at the same moment would count as one.
     constexpr std::chrono::milliseconds repeat_pause{100};
-    if (mode == core::stop_mode::fast && !ends_within(process.get(), repeat_pause))
-        ::pidfd_send_signal(process.get(), signal_of(mode), nullptr, 0);
+    if (mode == core::stop_mode::fast && !ends_within(process.get(), repeat_pause)) send_signal();
     for (int dots = 1; !ends_within(process.get(), dot_interval); ++dots) {
         terminal << '.' << std::flush;
         if (dots % dots_between_signals == 0) {
-            ::pidfd_send_signal(process.get(), signal_of(mode), nullptr, 0);
+            send_signal();
         }
     }
     terminal << "done.\n" << std::flush;

@@ -35,7 +35,7 @@ result_store::~result_store()
 std::uint64_t result_store::hash_of(std::string_view key) const
 {
     const auto mix = [](std::uint64_t one, std::uint64_t other) {
-        const auto product = static_cast<unsigned __int128>(one) * other;
+        const auto product = static_cast<__uint128_t>(one) * other;
         return static_cast<std::uint64_t>(product) ^ static_cast<std::uint64_t>(product >> 64);
     };
     constexpr std::uint64_t odd = 0xa076'1d64'78bd'642fU;

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -226,6 +227,13 @@ inline bool is_extension(const member_message& message)
 struct unreadable {
     std::string_view cause;
 };
+
+/// Boost calls this when a result that holds an error is asked for its value.
+[[noreturn]] inline void throw_exception_from_error(const unreadable& error,
+                                                    const boost::source_location&)
+{
+    throw std::logic_error{std::string{error.cause}};
+}
 
 /// At most bytes_max bytes.
 std::vector<std::byte> encode(const member_message& message);
