@@ -1,7 +1,8 @@
 #include "core/login/ldap_check.hpp"
 
+#include "core/login/ldap_library.hpp"
+
 #include <fmt/format.h>
-#include <ldap.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -78,7 +79,7 @@ private:
         constexpr int below_tls = LBER_SBIOD_LEVEL_PROVIDER + 1;
         auto& reading = *static_cast<bounded_reading*>(self->lc_arg);
         reading.deadline_ = std::chrono::steady_clock::now() + reading.time_limit_;
-        return ::ber_sockbuf_add_io(socket, &layer_, below_tls, &reading);
+        return libldap().ber_sockbuf_add_io(socket, &layer_, below_tls, &reading);
     }
     static void on_close(LDAP*, Sockbuf*, ldap_conncb*) {}
 
@@ -97,7 +98,7 @@ private:
         const auto left = std::chrono::ceil<std::chrono::milliseconds>(
             self.deadline_ - std::chrono::steady_clock::now());
         pollfd socket{.fd = -1, .events = POLLIN, .revents = 0};
-        ::ber_sockbuf_ctrl(at->sbiod_sb, LBER_SB_OPT_GET_FD, &socket.fd);
+        libldap().ber_sockbuf_ctrl(at->sbiod_sb, LBER_SB_OPT_GET_FD, &socket.fd);
         if (left.count() > 0 && ::poll(&socket, 1, static_cast<int>(left.count())) != 0)
             return LBER_SBIOD_READ_NEXT(at, buffer, size);
         errno = ETIMEDOUT;
@@ -124,7 +125,7 @@ public:
     {
         LDAP* opened = nullptr;
         const auto urls = urls_of(options);
-        check(::ldap_initialize(&opened, urls.c_str()),
+        check(libldap().ldap_initialize(&opened, urls.c_str()),
               fmt::format("could not initialize LDAP for \"{}\"", urls));
         connection_.reset(opened);
         const int version = LDAP_VERSION3;
@@ -134,15 +135,16 @@ public:
         set(LDAP_OPT_REFERRALS, LDAP_OPT_OFF);
         set(LDAP_OPT_CONNECT_CB, reading_.callbacks());
         if (options.starts_tls)
-            check(::ldap_start_tls_s(opened, nullptr, nullptr), "could not start LDAP TLS session");
+            check(libldap().ldap_start_tls_s(opened, nullptr, nullptr),
+                  "could not start LDAP TLS session");
     }
 
     void log_in(const std::string& name, std::string_view password)
     {
         std::string copy{password};  // the library wants to be able to write
         berval secret{.bv_len = copy.size(), .bv_val = copy.data()};
-        const int status = ::ldap_sasl_bind_s(connection_.get(), name.c_str(), LDAP_SASL_SIMPLE,
-                                              &secret, nullptr, nullptr, nullptr);
+        const int status = libldap().ldap_sasl_bind_s(
+            connection_.get(), name.c_str(), LDAP_SASL_SIMPLE, &secret, nullptr, nullptr, nullptr);
         config::wipe(copy);
         check(status, fmt::format("could not log in as \"{}\"", name));
     }
@@ -154,19 +156,21 @@ public:
         std::string none = LDAP_NO_ATTRS;
         char* attributes[] = {none.data(), nullptr};
         LDAPMessage* answer = nullptr;
-        const int status =
-            ::ldap_search_ext_s(connection_.get(), base.c_str(), scope_of(scope), filter.c_str(),
-                                attributes, 0, nullptr, nullptr, &limit_, entries_max, &answer);
-        const std::unique_ptr<LDAPMessage, int (*)(LDAPMessage*)> found{answer, &::ldap_msgfree};
+        const int status = libldap().ldap_search_ext_s(
+            connection_.get(), base.c_str(), scope_of(scope), filter.c_str(), attributes, 0,
+            nullptr, nullptr, &limit_, entries_max, &answer);
+        const std::unique_ptr<LDAPMessage, int (*)(LDAPMessage*)> found{answer,
+                                                                        libldap().ldap_msgfree};
         const auto what = fmt::format("LDAP search for \"{}\" in \"{}\"", filter, base);
         if (status != LDAP_SIZELIMIT_EXCEEDED) check(status, what + " failed");
-        const int count = ::ldap_count_entries(connection_.get(), found.get());
+        const int count = libldap().ldap_count_entries(connection_.get(), found.get());
         if (count != 1)
             throw refusal{
                 fmt::format("{} found {}", what, count < 1 ? "no entry" : "more than one entry")};
         const std::unique_ptr<char, void (*)(void*)> name{
-            ::ldap_get_dn(connection_.get(), ::ldap_first_entry(connection_.get(), found.get())),
-            &::ldap_memfree};
+            libldap().ldap_get_dn(connection_.get(),
+                                  libldap().ldap_first_entry(connection_.get(), found.get())),
+            libldap().ldap_memfree};
         if (!name) throw refusal{what + " found an entry without a DN"};
         return name.get();
     }
@@ -184,7 +188,8 @@ private:
 
     void set(int option, const void* value)
     {
-        check(::ldap_set_option(connection_.get(), option, value), "could not set LDAP option");
+        check(libldap().ldap_set_option(connection_.get(), option, value),
+              "could not set LDAP option");
     }
 
     void check(int status, const std::string& what)
@@ -192,15 +197,18 @@ private:
         if (status == LDAP_SUCCESS) return;
         char* told = nullptr;
         if (connection_) {
-            ::ldap_get_option(connection_.get(), LDAP_OPT_DIAGNOSTIC_MESSAGE,
-                              static_cast<void*>(&told));
+            libldap().ldap_get_option(connection_.get(), LDAP_OPT_DIAGNOSTIC_MESSAGE,
+                                      static_cast<void*>(&told));
         }
-        const std::unique_ptr<char, void (*)(void*)> detail{told, &::ldap_memfree};
-        throw refusal{fmt::format("{}: {}{}{}", what, ::ldap_err2string(status), told ? ": " : "",
-                                  told ? told : "")};
+        const std::unique_ptr<char, void (*)(void*)> detail{told, libldap().ldap_memfree};
+        throw refusal{fmt::format("{}: {}{}{}", what, libldap().ldap_err2string(status),
+                                  told ? ": " : "", told ? told : "")};
     }
 
-    static int close(LDAP* connection) { return ::ldap_unbind_ext_s(connection, nullptr, nullptr); }
+    static int close(LDAP* connection)
+    {
+        return libldap().ldap_unbind_ext_s(connection, nullptr, nullptr);
+    }
 
     bounded_reading reading_;
     std::unique_ptr<LDAP, int (*)(LDAP*)> connection_{nullptr, &close};
@@ -230,6 +238,18 @@ password_verdict check_by_ldap(const config::ldap_options& options, std::string_
         return {.is_right = true};
     } catch (const refusal& refused) {
         return {.reason = refused.reason};
+    } catch (const ldap_unavailable& failure) {
+        return {.reason = failure.what()};
+    }
+}
+
+std::optional<std::string> ldap_load_error()
+{
+    try {
+        libldap();
+        return std::nullopt;
+    } catch (const ldap_unavailable& failure) {
+        return failure.what();
     }
 }
 

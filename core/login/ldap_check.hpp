@@ -4,6 +4,8 @@
 #include "core/login/password_verdict.hpp"
 
 #include <chrono>
+#include <optional>
+#include <string>
 #include <string_view>
 
 namespace pgtorii::core {
@@ -19,5 +21,8 @@ namespace pgtorii::core {
 /// PostgreSQL, auth-ldap.
 password_verdict check_by_ldap(const config::ldap_options& options, std::string_view user,
                                std::string_view password, std::chrono::seconds time_limit);
+
+/// Why the system's LDAP library cannot be loaded, in which case every check fails.
+std::optional<std::string> ldap_load_error();
 
 }  // namespace pgtorii::core

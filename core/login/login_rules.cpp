@@ -4,6 +4,7 @@
 #include "config/auth/pool_passwd.hpp"
 #include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
+#include "core/login/ldap_check.hpp"
 
 #include <fmt/format.h>
 #include <openssl/evp.h>
@@ -167,6 +168,20 @@ bool names_roles(const login_rules& rules)
                                [](const auto& each) { return is_of_role(each.user); });
 }
 
+/// Only a warning, because the other authentication methods work without the library.
+void check_ldap_library(const login_rules& rules, const login_files& files,
+                        std::vector<config::diagnostic>& diagnostics)
+{
+    if (std::ranges::count(rules.hba.records(), config::hba_method::ldap,
+                           &config::hba_record::method) == 0)
+        return;
+    if (const auto failure = ldap_load_error()) {
+        diagnostics.push_back({severity::warning, files.hba, 0,
+                               "LDAP authentication will fail: " + *failure,
+                               "Install the package libldap2, libldap-2.5-0 or openldap."});
+    }
+}
+
 /// Those whose passwords are known in clear have a verifier of ours.
 std::uint32_t usual_iteration_count(const login_rules& rules)
 {
@@ -232,6 +247,7 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
         auto hba = config::load_pool_hba(files.hba, settings.ssl);
         is_sound = take(hba, outcome.diagnostics);
         made->hba = std::move(hba.rules);
+        check_ldap_library(*made, files, outcome.diagnostics);
         const auto ident_path = path_in(files, ident_file_name);
         if (!is_absent_file(ident_path)) {
             auto maps = config::load_ident_maps(ident_path);
