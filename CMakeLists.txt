@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 
-# clang 19 is the compiler that we test with (g++ 12 miscompiles coroutines); another one may be named, and is probed.
+# clang 19 is preferred, because the profile of the hot paths is for it, and Debian 12's g++ is too old.
 if(NOT DEFINED CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
   find_program(PGTORII_CLANG clang++-19)
   if(PGTORII_CLANG)
@@ -8,11 +8,13 @@ if(NOT DEFINED CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
   endif()
 endif()
 
-project(pgtorii VERSION 0.1.0 LANGUAGES C CXX)
+project(pgtorii VERSION 0.2.0 LANGUAGES C CXX)
+include(packaging/version.cmake)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 set_property(GLOBAL PROPERTY USE_FOLDERS ON)
@@ -28,12 +30,30 @@ set(PGTORII_SANITIZE "" CACHE STRING "Sanitizers, as in -fsanitize=: 'address,un
 set(PGTORII_PROFILE "" CACHE STRING "Profile of the hot paths: 'use' bench/hot_paths.profdata, or 'make' one (bench/train)")
 option(PGTORII_TESTS "Build the tests" ON)
 
-add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror -Werror=unused-result
-  -fno-omit-frame-pointer)
+include(core/base/coroutine_probe.cmake)
+# Before the options below, which are not for the sources of other projects.
+include(packaging/libraries.cmake)
+
+# The presets turn warnings into errors. char is unsigned by default on Arm, but hosts of both kinds must agree on hashes.
+add_compile_options(-Wall -Wextra -Wpedantic -fno-omit-frame-pointer -fsigned-char)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   # ccache and precompiled headers agree only when the header's time stamp is left out of it.
   add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Xclang$<SEMICOLON>-fno-pch-timestamp>)
-  add_link_options(-fuse-ld=lld)
+  # g++ would also warn of constructor parameters named after members, and of Boost's error categories.
+  add_compile_options(-Wshadow -Wnon-virtual-dtor)
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=lld PGTORII_HAS_LLD)
+  if(PGTORII_HAS_LLD)
+    add_link_options(-fuse-ld=lld)
+  endif()
+else()
+  add_compile_options(-fpch-preprocess)  # for ccache
+  add_compile_options(-Wno-mismatched-new-delete)  # Asio's allocator of coroutine frames causes it
+  # The optimizer gives these warnings, and often wrongly for inlined code of the libraries.
+  foreach(warning maybe-uninitialized array-bounds stringop-overflow stringop-overread restrict free-nonheap-object
+      dangling-pointer)
+    add_compile_options(-Wno-error=${warning})
+  endforeach()
 endif()
 # Ten files of a folder are compiled as one, in a third of the time: everywhere in the presets with sanitizers, and but for the
 # preset "debug" in folders whose speed nobody measures. The profile knows functions of the other ones by their files. So names
@@ -43,9 +63,13 @@ function(pgtorii_compile_together target)
     set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 10)
     # What a name shadows in another file is of no matter; within one file the preset "debug" tells.
     target_compile_options(${target} PRIVATE -Wno-shadow)
+    # g++ takes the included files for headers.
+    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
   endif()
 endfunction()
-if(PGTORII_LTO)
+if(PGTORII_LTO AND NOT PGTORII_HAS_LLD)
+  message(FATAL_ERROR "PGTORII_LTO needs clang and lld. With other tools, set CMAKE_INTERPROCEDURAL_OPTIMIZATION instead.")
+elseif(PGTORII_LTO)
   # lld needs no index in archives, and the archivers at hand (binutils, an older LLVM) can't read clang 19's objects.
   set(CMAKE_CXX_ARCHIVE_CREATE "<CMAKE_AR> qcS <TARGET> <OBJECTS>")
   set(CMAKE_CXX_ARCHIVE_APPEND "<CMAKE_AR> qS <TARGET> <OBJECTS>")
@@ -55,7 +79,7 @@ if(PGTORII_LTO)
   # The cache spares what has not changed since the last link.
   add_link_options(-flto=thin -Wl,--thinlto-cache-dir=${CMAKE_BINARY_DIR}/lto -Wl,--thinlto-cache-policy=cache_size_bytes=1g)
 endif()
-if(PGTORII_PROFILE AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 19)
+if(PGTORII_PROFILE AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   # Without the folder of the sources in the names of functions it fits every clone.
   add_compile_options("SHELL:-mllvm -static-func-full-module-prefix=false")
   if(PGTORII_PROFILE STREQUAL "make")
@@ -81,21 +105,6 @@ endif()
 add_compile_definitions(BOOST_ASIO_RECYCLING_ALLOCATOR_CACHE_SIZE=8 BOOST_ASIO_NO_DEPRECATED
   BOOST_ASIO_SEPARATE_COMPILATION)
 
-include(core/base/coroutine_probe.cmake)
-
-find_package(Threads REQUIRED)
-find_package(Boost 1.81 EXACT REQUIRED)
-find_package(OpenSSL 3 REQUIRED)
-find_package(fmt REQUIRED)
-find_package(spdlog REQUIRED)
-find_package(simdjson REQUIRED)
-find_package(PkgConfig REQUIRED)
-pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
-pkg_check_modules(IDN REQUIRED IMPORTED_TARGET libidn)
-pkg_check_modules(LDAP REQUIRED IMPORTED_TARGET ldap)
-pkg_check_modules(PAM REQUIRED IMPORTED_TARGET pam)
-include(routing/pg_query.cmake)
-
 # One library for each folder, with just the edges that core/README.md and its neighbours tell: an include across a missing edge
 # still finds the header, so test/layering.py checks the include lines themselves.
 function(pgtorii_library name folder)
@@ -109,15 +118,15 @@ function(pgtorii_library name folder)
   target_link_libraries(pgtorii_${name} PUBLIC Boost::headers fmt::fmt ${ARGN})
 endfunction()
 
-pgtorii_library(config config PRIVATE PkgConfig::RE2 OpenSSL::Crypto)
-pgtorii_library(protocol protocol PRIVATE OpenSSL::Crypto PkgConfig::IDN)
+pgtorii_library(config config PRIVATE re2 OpenSSL::Crypto)
+pgtorii_library(protocol protocol PRIVATE OpenSSL::Crypto idn)
 pgtorii_library(runtime core/runtime pgtorii_config Threads::Threads spdlog::spdlog PRIVATE OpenSSL::SSL)
 pgtorii_library(ha ha pgtorii_config pgtorii_protocol pgtorii_runtime)
-pgtorii_library(routing routing pgtorii_config pgtorii_protocol PRIVATE pg_query simdjson::simdjson PkgConfig::RE2)
+pgtorii_library(routing routing pgtorii_config pgtorii_protocol PRIVATE pg_query simdjson::simdjson re2)
 pgtorii_library(core core pgtorii_config pgtorii_protocol pgtorii_runtime pgtorii_ha pgtorii_routing
-  PRIVATE PkgConfig::LDAP PkgConfig::PAM)
+  PRIVATE pgtorii_version ldap_headers ${CMAKE_DL_LIBS} pam)
 pgtorii_library(admin admin pgtorii_core pgtorii_config pgtorii_protocol pgtorii_runtime pgtorii_ha pgtorii_routing
-  PRIVATE simdjson::simdjson)
+  PRIVATE simdjson::simdjson Boost::url)
 
 # The status page and the document of REST are part of the program.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
@@ -137,8 +146,6 @@ if(CMAKE_UNITY_BUILD)
 endif()
 # It opens the namespace "route", whose names others of the folder have too.
 set_source_files_properties(admin/route/route_verb.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-# It must come before any other header of Boost.URL.
-set_source_files_properties(admin/rest/url_library.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 foreach(name config protocol routing)
   target_precompile_headers(pgtorii_${name} PRIVATE core/base/precompiled.hpp)
@@ -148,7 +155,6 @@ foreach(name runtime ha core admin)
 endforeach()
 
 add_executable(pgtorii core/main.cpp)
-target_precompile_headers(pgtorii REUSE_FROM pgtorii_core)
 target_link_libraries(pgtorii PRIVATE pgtorii_admin)
 # Called by these names it is that program of Pgpool-II's: admin/program_by_name.cpp knows them.
 set(PGTORII_PROGRAMS pgpool pg_enc pg_md5 pcp_attach_node pcp_detach_node pcp_failover_history pcp_health_check_stats

@@ -89,7 +89,8 @@ std::string program_page()
     text += help_section("PASSWD", passwd::verb_dialect.help);
     text +=
         ".SH FILES\n.TP\n/etc/pgtorii/pgpool.conf\nthe configuration file; if it does not exist, "
-        "/etc/pgpool2/pgpool.conf\n.TP\n/usr/share/doc/pgtorii\nthe manual\n"
+        "/etc/pgpool2/pgpool.conf or /etc/pgpool-II/pgpool.conf\n.TP\n/usr/share/doc/pgtorii\nthe "
+        "manual\n"
         ".SH SIGNALS\nSIGHUP reloads the configuration. SIGTERM stops pgtorii after the last "
         "client has disconnected. SIGINT waits up to shutdown_timeout for open transactions. "
         "SIGQUIT stops it immediately.\n"

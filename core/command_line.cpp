@@ -142,6 +142,20 @@ void fill_in_files(command_line& asked, const surroundings& around)
     if (asked.key_file.empty()) asked.key_file = default_key_file(asked.config_file, around);
 }
 
+/// The first default directory with a pgpool.conf. If there is none, error messages should name a
+/// directory that exists.
+std::filesystem::path find_configuration()
+{
+    const std::array<std::filesystem::path, 3> directories{own_directory, configuration_directory,
+                                                           rpm_directory};
+    std::error_code ignored;
+    for (const auto& each : directories) {
+        if (std::filesystem::exists(each / "pgpool.conf", ignored)) return each;
+    }
+    return std::filesystem::exists(rpm_directory, ignored) ? rpm_directory
+                                                           : configuration_directory;
+}
+
 }  // namespace
 
 std::filesystem::path default_key_file(const std::filesystem::path& config_file,
@@ -156,13 +170,10 @@ surroundings read_surroundings()
 {
     std::error_code failure;
     auto directory = std::filesystem::current_path(failure);
-    const std::filesystem::path own = own_directory;
-    std::error_code unknown;
-    const bool is_own = std::filesystem::exists(own / "pgpool.conf", unknown);
     return {.current_directory = failure ? "/" : std::move(directory),
             .home = variable("HOME"),
             .key_file = variable("PGPOOLKEYFILE"),
-            .configuration = is_own ? own : configuration_directory};
+            .configuration = find_configuration()};
 }
 
 command_line parse_command_line(std::span<const char* const> arguments, const surroundings& around)

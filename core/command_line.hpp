@@ -61,6 +61,8 @@ public:
 
 /// Where Debian's package of Pgpool-II has its files.
 inline constexpr const char* configuration_directory = "/etc/pgpool2";
+/// Where its RPM packages have them.
+inline constexpr const char* rpm_directory = "/etc/pgpool-II";
 /// Where our own files are, if there is a pgpool.conf.
 inline constexpr const char* own_directory = "/etc/pgtorii";
 
@@ -96,6 +98,6 @@ std::string version_text();
 
 /// The Pgpool-II version that we pretend to be in version texts, and our own.
 inline constexpr const char* pgpool_version = "4.7.2";
-inline constexpr const char* pgtorii_version = "0.1.0";
+extern const char* const pgtorii_version;  ///< Defined by packaging/version.cmake.
 
 }  // namespace pgtorii::core

@@ -94,10 +94,10 @@ std::string usage_text(const std::string& program)
         text += fmt::format("  {}--{:<21} {}{}\n", letter, fmt::format("{}{}", each.name, value),
                             each.meaning, file);
     }
-    text +=
-        fmt::format("\nFiles without an option are read from the directory of pgpool.conf.\nThe "
-                    "default directory is {} if it has a pgpool.conf, otherwise {}.\n",
-                    own_directory, configuration_directory);
+    text += fmt::format(
+        "\nFiles without an option are read from the directory of pgpool.conf.\nThe "
+        "default directory is the first of these that has a pgpool.conf:\n{}, {}, {}.\n",
+        own_directory, configuration_directory, rpm_directory);
     return text;
 }
 

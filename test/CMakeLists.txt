@@ -1,7 +1,13 @@
 # Unit tests: one program for each folder under test/unit, from its *_test.cpp files.
-find_package(Catch2 2.13 REQUIRED)
-add_library(pgtorii_catch_main STATIC unit/catch_main.cpp)
-target_link_libraries(pgtorii_catch_main PUBLIC Catch2::Catch2)
+if(Catch2_VERSION VERSION_LESS 3)
+  add_library(pgtorii_catch_main STATIC unit/catch_main.cpp)
+  target_link_libraries(pgtorii_catch_main PUBLIC Catch2::Catch2)
+  set(fail_without_tests --warn NoTests)
+else()
+  add_library(pgtorii_catch_main INTERFACE)
+  target_include_directories(pgtorii_catch_main INTERFACE unit/catch2_v3)
+  target_link_libraries(pgtorii_catch_main INTERFACE Catch2::Catch2WithMain)
+endif()
 
 # Names tell the build, since test/run runs several build trees in one go.
 if(PGTORII_SANITIZE MATCHES address)
@@ -36,12 +42,17 @@ function(pgtorii_unit_test folder)
   if(folder MATCHES "^(ha|core|admin)$")
     target_precompile_headers(unit_${folder} PRIVATE ${PROJECT_SOURCE_DIR}/core/runtime/precompiled.hpp)
   endif()
+  if(NOT PGTORII_SANITIZE AND NOT folder STREQUAL ha)
+    # Optimizing the tests takes longer than running them, except for the simulations of failover.
+    target_compile_options(unit_${folder} PRIVATE -O0)
+  endif()
   if(PGTORII_LTO)
     # The objects are optimised already; to do it again across all of them takes most of a build's time.
     target_link_options(unit_${folder} PRIVATE -Wl,--lto-O0)
   endif()
   add_test(NAME ${PGTORII_VARIANT}_unit_${folder} COMMAND unit_${folder})
-  set_tests_properties(${PGTORII_VARIANT}_unit_${folder} PROPERTIES LABELS unit TIMEOUT 600
+  set_tests_properties(${PGTORII_VARIANT}_unit_${folder} PROPERTIES LABELS unit
+    TIMEOUT $<IF:$<BOOL:${CMAKE_CROSSCOMPILING}>,3600,600>
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endfunction()
 
@@ -56,7 +67,7 @@ pgtorii_unit_test(core pgtorii_core)
 pgtorii_unit_test(admin pgtorii_admin simdjson::simdjson)
 
 if(NOT PGTORII_SANITIZE)
-  add_test(NAME ${PGTORII_VARIANT}_long_failovers COMMAND unit_ha --warn NoTests "However servers*")
+  add_test(NAME ${PGTORII_VARIANT}_long_failovers COMMAND unit_ha ${fail_without_tests} "However servers*")
   set_tests_properties(${PGTORII_VARIANT}_long_failovers PROPERTIES LABELS long TIMEOUT 3600
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_SIMULATIONS=10000")
 endif()
@@ -120,3 +131,4 @@ add_subdirectory(fault_injection)
 add_subdirectory(drivers)
 add_subdirectory(suites)
 add_subdirectory(applications)
+add_subdirectory(portability)

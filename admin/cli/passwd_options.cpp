@@ -95,7 +95,7 @@ Formats:
 Options:
   -m, --update-pass         add or replace the user's entry in pool_passwd instead of printing it
   -u, --username=USER       user name (default: operating system user name)
-  -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
+  -f, --config-file=FILE    pgpool.conf, which names pool_passwd (default: see pgtorii --help)
   -i, --input-file=FILE     read user:password lines from FILE
   -p, --prompt              prompt for the password
   -k, --key-file=FILE       read the --aes key from the first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or
@@ -116,7 +116,7 @@ Without PASSWORD, the password is prompted for. Command-line arguments are visib
 Options:
   -m, --update-pass         add or replace the user's entry in pool_passwd instead of printing it
   -u, --username=USER       user name (default: operating system user name)
-  -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
+  -f, --config-file=FILE    pgpool.conf, which names pool_passwd (default: see pgtorii --help)
   -i, --input-file=FILE     read user:password lines from FILE
   -p, --prompt              prompt for the password
   -k, --key-file=FILE       read the key from the first line ($PGPOOLKEYFILE, pool_key beside pgpool.conf, or ~/.pgpoolkey)
@@ -138,7 +138,7 @@ With -p, the password is prompted for. Command-line arguments are visible to oth
 Options:
   -m, --md5auth             add or replace the user's entry in pool_passwd
   -u, --username=USER       user name (default: operating system user name)
-  -f, --config-file=FILE    pgpool.conf, which names pool_passwd (/etc/pgpool2/pgpool.conf)
+  -f, --config-file=FILE    pgpool.conf, which names pool_passwd (default: see pgtorii --help)
   -i, --input-file=FILE     read user:password lines from FILE
   -p, --prompt              prompt for the password
   -h, --help                show this help

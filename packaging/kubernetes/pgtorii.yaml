@@ -58,7 +58,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: pgtorii}
       containers:
         - name: pgtorii
-          image: registry.example.com/pgtorii:0.1.0
+          image: registry.example.com/pgtorii:0.2.0
           env:
             # An application user. Other users are listed in PGPOOL_POSTGRES_CUSTOM_USERS, or passed through to the primary.
             - name: PGPOOL_HEALTH_CHECK_USER

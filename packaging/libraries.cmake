@@ -1,0 +1,108 @@
+# Finds the libraries, and names all missing ones at once.
+include(GNUInstallDirs)
+
+cmake_host_system_information(RESULT system QUERY DISTRIB_INFO)
+string(COMPARE EQUAL "${system_ID}" debian is_debian)
+option(PGTORII_FETCH_PG_QUERY "Fetch libpg_query 17 by apt; OFF: use the one that CMAKE_PREFIX_PATH or the system has"
+  ${is_debian})
+set(PGTORII_PORTABLE OFF CACHE STRING "Link all but glibc, OpenSSL and PAM statically: ON, OFF, or AUTO for where possible")
+
+# The headers and archives of later systems refer to symbols that glibc 2.34 lacks.
+set(is_portable OFF)
+if(PGTORII_PORTABLE AND is_debian AND system_VERSION_ID EQUAL 12 AND PGTORII_FETCH_PG_QUERY)
+  set(is_portable ON)
+elseif(PGTORII_PORTABLE AND NOT PGTORII_PORTABLE STREQUAL AUTO)
+  message(FATAL_ERROR "PGTORII_PORTABLE needs Debian 12 and PGTORII_FETCH_PG_QUERY.")
+endif()
+
+if(NOT debian_architecture)  # a toolchain file may set it
+  execute_process(COMMAND dpkg --print-architecture OUTPUT_VARIABLE debian_architecture OUTPUT_STRIP_TRAILING_WHITESPACE)
+endif()
+
+# Unpacks Debian packages into ${fetched}/PACKAGE, unless that has been done.
+set(fetched ${CMAKE_BINARY_DIR}/fetched)
+function(pgtorii_fetch suite architecture)
+  list(GET ARGN -1 last)
+  if(EXISTS ${fetched}/${last})
+    return()
+  endif()
+  list(JOIN ARGN ", " names)
+  message(STATUS "Fetching ${names}")
+  execute_process(COMMAND ${PROJECT_SOURCE_DIR}/packaging/fetch_debian ${fetched} ${suite} ${architecture} ${ARGN}
+    RESULT_VARIABLE failure ERROR_VARIABLE cause OUTPUT_QUIET)
+  if(failure)
+    message(FATAL_ERROR "Could not fetch ${names}: ${cause}\n"
+      "To use only installed libraries, configure with -DPGTORII_FETCH_PG_QUERY=OFF.")
+  endif()
+endfunction()
+
+# Installs a Debian copyright file, and the license texts that it refers to, which other systems lack.
+function(pgtorii_install_license library copyright)
+  file(READ ${copyright} text)
+  string(REGEX MATCHALL "/usr/share/common-licenses/[A-Za-z0-9.-]*[A-Za-z0-9]" references "${text}")
+  list(REMOVE_DUPLICATES references)
+  foreach(reference IN LISTS references)
+    file(REAL_PATH ${reference} license)
+    cmake_path(GET reference FILENAME name)
+    install(FILES ${license} DESTINATION ${CMAKE_INSTALL_DOCDIR}/licenses/common-licenses RENAME ${name})
+  endforeach()
+  install(FILES ${copyright} DESTINATION ${CMAKE_INSTALL_DOCDIR}/licenses RENAME ${library})
+endfunction()
+
+set(missing "")
+macro(pgtorii_require description)
+  if(NOT (${ARGN}))
+    string(APPEND missing "  ${description}\n")
+  endif()
+endmacro()
+
+# A target for a library that not every system has CMake or pkg-config files for.
+macro(pgtorii_find_library target header file description)
+  find_path(${target}_headers ${header} NO_CACHE)
+  find_library(${target}_file ${file} NO_CACHE)
+  pgtorii_require("${description}" ${target}_headers AND ${target}_file)
+  add_library(${target} INTERFACE IMPORTED)
+  target_include_directories(${target} INTERFACE ${${target}_headers})
+  target_link_libraries(${target} INTERFACE ${${target}_file})
+endmacro()
+
+find_package(Threads REQUIRED)
+find_package(OpenSSL 3 QUIET)
+pgtorii_require("OpenSSL 3" OpenSSL_FOUND)
+pgtorii_find_library(pam security/pam_appl.h pam "Linux-PAM 1.4 or later")
+
+find_path(ldap_directory ldap.h NO_CACHE)  # the library is loaded at run time
+pgtorii_require("OpenLDAP" ldap_directory)
+add_library(ldap_headers INTERFACE IMPORTED)
+target_include_directories(ldap_headers INTERFACE ${ldap_directory})
+
+if(is_portable)
+  include(${CMAKE_CURRENT_LIST_DIR}/portable/libraries.cmake)
+else()
+  foreach(name fmt spdlog simdjson)
+    find_package(${name} QUIET)
+    pgtorii_require(${name} ${name}_FOUND)
+  endforeach()
+  pgtorii_find_library(idn stringprep.h idn "GNU Libidn")
+  find_package(PkgConfig QUIET)
+  if(PkgConfig_FOUND)
+    pkg_check_modules(RE2 QUIET IMPORTED_TARGET re2)
+  endif()
+  pgtorii_require("RE2, and pkg-config to find it" RE2_FOUND)
+  add_library(re2 INTERFACE IMPORTED)
+  target_link_libraries(re2 INTERFACE PkgConfig::RE2)
+endif()
+
+find_package(Boost 1.81 QUIET CONFIG COMPONENTS url)
+pgtorii_require("Boost 1.81 or later, with Boost.URL" Boost_FOUND)
+include(${PROJECT_SOURCE_DIR}/routing/pg_query.cmake)
+if(PGTORII_TESTS)
+  find_package(Catch2 QUIET)
+  pgtorii_require("Catch2 2.13 or later, unless you configure with -DPGTORII_TESTS=OFF"
+    Catch2_VERSION VERSION_GREATER_EQUAL 2.13)
+endif()
+
+if(missing)
+  message(FATAL_ERROR "The development files of these libraries are missing:\n${missing}"
+    "The file .packages has their names in Debian.")
+endif()
