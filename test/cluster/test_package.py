@@ -1,90 +1,110 @@
-"""The Debian package in a clean Debian, and an installation from a clone: both serve outside of the checkout."""
+"""The packages in clean roots, and an installation from a clone: all serve outside of the checkout."""
 
 import os
 import re
-import signal
 import subprocess
-from pathlib import Path
 
 import harness
-import psycopg2
+import portability
 from gate import Gate
+from installation import ROOT, BareRoot, CleanRoot, call, make_package, serves, settings, unpack
 from run import Skip
 
 STANDBYS = 1
 TEST_LIMIT = 600  # it downloads a system, and compiles
-ROOT = Path(__file__).resolve().parents[2]
 UNIT = "/usr/lib/systemd/system/pgtorii.service"
 
 
-def call(*command, **options) -> str:
-    """What a program writes. Fails with all of it when the program does."""
-    done = subprocess.run([str(part) for part in command], capture_output=True, text=True, **options)
-    assert done.returncode == 0, f"{command}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
-    return done.stdout
+def test_the_program_needs_only_glibc_openssl_and_pam():
+    portability.require_debian_12()
+    assert portability.violations(Gate.program) == []
 
 
-def make_package(version: str) -> Path:
-    build = Gate.program.parent
-    if not (build / "CPackConfig.cmake").exists():
-        raise Skip("the program does not stand in its build tree")
-    made = harness.make_directory()
-    call("cpack", "--config", build / "CPackConfig.cmake", "-B", made, "-D", f"CPACK_PACKAGE_VERSION={version}")
-    return next(made.glob("pgtorii_*.deb"))
+def test_the_check_finds_other_libraries_and_later_symbols():
+    program = harness.make_directory() / "program"
+    call("clang++-19", "-x", "c++", "-o", program, "-",
+         input="#include <stdlib.h>\nint main() { throw arc4random(); }")
+    assert {"libstdc++.so.6", "GLIBC_2.36"} <= set(portability.violations(program))
 
 
-class CleanRoot:
-    """A Debian with nothing but apt, from the mirrors of this machine."""
-
-    def __init__(self):
-        if os.geteuid() != 0:
-            raise Skip("only root can enter another root")
-        self.path = harness.make_directory() / "root"
-        options = harness.make_directory() / "apt.conf"
-        options.write_text("".join(f"{line}\n" for line in call("apt-config", "dump").splitlines()
-                                   if line.startswith("Acquire::") and line.count('"') == 2))
-        sources = [path for path in (Path("/etc/apt/sources.list"), Path("/etc/apt/sources.list.d/debian.sources"))
-                   if path.exists()]
-        call("mmdebstrap", "--variant=apt", f"--aptopt={options}", "bookworm", self.path, *sources)
-        self.run("apt-get", "update", "-q")
-
-    def run(self, *command, user: str = "root") -> str:
-        return call("chroot", f"--userspec={user}:{user}", self.path, *command,
-                    env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive", "HOME": "/"})
-
-    def install(self, package: Path) -> None:
-        copy = self.path / "tmp" / package.name
-        copy.write_bytes(package.read_bytes())
-        self.run("apt-get", "install", "-qy", "--no-install-recommends", f"/tmp/{package.name}")
-
-    def has(self, name: str) -> bool:
-        return os.path.lexists(self.path / name.lstrip("/"))
+def test_all_packages_have_the_same_program_and_the_licenses():
+    portability.require_debian_12()
+    version = re.search(r"\(pgtorii (.*)\)", call("sh", "-c", '"$0" --version 2>&1', Gate.program))[1]
+    programs = set()
+    for generator in ("DEB", "RPM", "TGZ"):
+        package = make_package(generator=generator)
+        assert version in package.name
+        prefix, = unpack(package).iterdir()
+        programs.add((prefix / "bin/pgtorii").read_bytes())
+        licenses = prefix / "share/doc/pgtorii/licenses"
+        for name in ("boost", "fmt", "gcc-runtime", "libidn", "libpg_query", "re2", "simdjson", "spdlog"):
+            text = (licenses / name).read_text()
+            assert "Copyright" in text
+            for cited in re.findall(r"/usr/share/(common-licenses/[\w.-]*\w)", text):
+                assert (licenses / cited).stat().st_size > 1000
+    assert len(programs) == 1
 
 
-def settings(cluster, port: int, run: str, state: str) -> str:
-    """What an administrator would write, and what keeps it apart from its neighbours on this machine."""
-    nodes = "".join(f"backend_hostname{node} = '127.0.0.1'\nbackend_port{node} = {server.port}\n"
-                    f"backend_weight{node} = {node}\n" for node, server in enumerate(cluster.servers))
-    return (f"port = {port}\nunix_socket_directories = '{run}'\npcp_socket_dir = '{run}'\n"
-            f"pcp_port = {harness.hold_port()}\nrest_port = {harness.hold_port()}\nwork_dir = '{state}'\n"
-            f"pid_file_name = '{run}/pgtorii.pid'\nsr_check_user = 'postgres'\nnum_init_children = 20\n{nodes}")
+def test_the_program_of_the_rpm_serves_with_the_files_of_pgpool(cluster):
+    portability.require_debian_12()
+    root = BareRoot(make_package(generator="RPM"))
+    port = harness.hold_port()
+    root.write("/etc/pgpool-II/pgpool.conf", settings(cluster, port, "/tmp", "/tmp") + "enable_pool_hba = on\n")
+    root.write("/etc/pgpool-II/pool_hba.conf", "host all all all trust\n")
+    root.write("/etc/pgpool-II/pcp.conf", "")
+    serves(cluster, port, *root.start())
 
-
-def serves(cluster, port: int, process: subprocess.Popen, log: Path) -> None:
-    """The main job: a write at the primary, a read at the standby. Then it ends as its unit ends it."""
-    def ask(sql: str) -> str:
-        with psycopg2.connect(host="127.0.0.1", port=port, user="postgres", dbname="postgres") as session:
-            session.autocommit = True
-            cursor = session.cursor()
-            cursor.execute(sql)
-            return str(cursor.fetchone()[0])
-
+    # This root has no LDAP library, which must lock out only the users of that method.
+    root.write("/etc/pgpool-II/pool_hba.conf",
+               'host all alice all ldap ldapserver=127.0.0.1 ldapprefix="uid="\nhost all all all trust\n')
+    assert "could not load the OpenLDAP client library" in root.run("pgtorii", "--check-config")
+    process, log = root.start()
     harness.LogFile(log).wait_for("successfully started", alive=process)
-    harness.wait_until(lambda: ask("SELECT inet_server_port()") == str(cluster.standbys[0].port), "reads are balanced")
-    assert ask("WITH made AS (SELECT txid_current()) SELECT inet_server_port() FROM made") == str(cluster.primary.port)
-    process.send_signal(signal.SIGINT)
+    psql = [cluster.programs / "psql", "-XAtc", "SELECT 1"]
+    address = f"host=127.0.0.1 port={port} dbname=postgres password=any"
+    refused = subprocess.run([*psql, f"{address} user=alice"], capture_output=True, text=True)
+    assert 'authentication failed for user "alice"' in refused.stderr
+    assert call(*psql, f"{address} user=postgres") == "1\n"
+    root.run("pgtorii", "-m", "fast", "stop")
     assert harness.wait_for_end(process) == 0
-    assert "WARNING" not in log.read_text()
+
+    for preferred in ("/etc/pgpool2", "/etc/pgtorii"):
+        root.write(f"{preferred}/pgpool.conf", settings(cluster, port, "/tmp", "/tmp"))
+        assert f"{preferred}/pgpool.conf" in root.run("pgtorii", "--check-config")
+
+
+def test_a_later_commit_has_a_later_version():
+    """Also in a shallow clone and in an archive, and when the committer's local time is earlier."""
+    origin = harness.make_directory() / "origin"
+    (origin / "packaging").mkdir(parents=True)
+    for name in (".gitattributes", "packaging/version.cmake"):
+        (origin / name).write_text((ROOT / name).read_text())
+    if "$Format" not in (origin / "packaging/version.cmake").read_text():
+        raise Skip("this is an archive, with a fixed version")
+    (origin / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.25)\n"
+                                           "project(p VERSION 0.2.0 LANGUAGES CXX)\ninclude(packaging/version.cmake)\n")
+
+    def commit(date: str) -> None:
+        call("git", "-C", origin, "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "-qm", "test",
+             "--allow-empty", "--no-gpg-sign", env={**os.environ, "GIT_COMMITTER_DATE": date})
+
+    def build(source) -> str:
+        if not (source / "build").exists():
+            call("cmake", "-G", "Ninja", "-S", source, "-B", source / "build", "-DCMAKE_CXX_COMPILER=clang++-19")
+        call("cmake", "--build", source / "build")
+        return (source / "build/version.cpp").read_text().split('"')[1]
+
+    call("sh", "-c", "git init -q && git add .", cwd=origin)
+    commit("2027-01-31T21:00:00+09:00")
+    first = build(origin)
+    assert re.fullmatch(r"0\.2\.0\+20270131120000\.g[0-9a-f]{7}", first)
+    commit("2027-01-31T04:00:01-08:00")
+    second = build(origin)
+    call("dpkg", "--compare-versions", "0.1.0", "lt", first)
+    call("dpkg", "--compare-versions", first, "lt", second)
+    call("sh", "-c", "git clone -q --depth=1 file://$PWD shallow && git archive --prefix=archive/ HEAD | tar -x",
+         cwd=origin)
+    assert build(origin / "shallow") == build(origin / "archive") == second
 
 
 def test_the_package_serves_in_a_clean_root(cluster):

@@ -103,3 +103,28 @@ def test_a_signal_ends_its_build():
         harness.wait_until(lambda: any(harness.program_of(pid) == "sleep"
                                        for pid in harness.descendants_of(process.pid)), "the build runs", alive=process)
         check_that_it_ends(process, harness.descendants_of(process.pid))
+
+
+def test_it_names_what_is_missing_on_another_system():
+    if os.geteuid() != 0:
+        raise harness.Skip("only root can mount over /etc/os-release")
+    release = harness.make_directory() / "os-release"
+    release.write_text('ID="rocky"\nVERSION_ID="9.4"\n')
+    tools = harness.make_directory()
+    for name in ("bash", "dirname", "id", "awk", "sed", "sort", "tail", "grep", "paste", "fold", "setpriv", "cmake"):
+        (tools / name).symlink_to(shutil.which(name))
+    for script in ("quickstart", "test/run"):
+        done = subprocess.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/os-release && PATH=$1 "$2"',
+                               release, tools, CHECKOUT / script], capture_output=True, text=True)
+        missing = done.stderr.partition("These programs are missing:")[2].partition("\n")[0].split()
+        assert done.returncode == 1 and "ninja" in missing and "cmake" not in missing, done.stderr
+
+
+def test_cmake_names_all_missing_libraries():
+    done = subprocess.run(["cmake", "-G", "Ninja", "-S", CHECKOUT, "-B", harness.make_directory(),
+                           "-DCMAKE_C_COMPILER=clang-19", "-DPGTORII_FETCH_PG_QUERY=OFF",
+                           "-DCMAKE_DISABLE_FIND_PACKAGE_Boost=ON", "-DCMAKE_DISABLE_FIND_PACKAGE_simdjson=ON"],
+                          capture_output=True, text=True)
+    missing = done.stderr.partition("libraries are missing:")[2]
+    assert done.returncode == 1, done.stderr
+    assert "Boost 1.81 or later" in missing and "simdjson" in missing and "OpenSSL" not in missing, done.stderr

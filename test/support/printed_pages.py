@@ -164,7 +164,7 @@ def test_installing(cluster):
     machine = Machine(cluster)
     for other in ("pool_hba.conf", ".pgpoolkey"):
         (machine.home / other).unlink()
-    _, configure, _ = blocks_of(ROOT / "docs/installing.md")
+    _, _, configure, _ = blocks_of(ROOT / "docs/installing.md")
     # The package and systemd make the service's directories.
     machine.run("mount -t tmpfs none /var/lib && mount -t tmpfs none /run && "
                 "install -d -o postgres /var/lib/pgtorii /run/pgtorii /run/postgresql")

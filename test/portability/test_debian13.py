@@ -1,0 +1,54 @@
+"""A clone of the last commit in a clean Debian 13: ./quickstart, and a build by g++."""
+
+import functools
+import os
+import signal
+
+import harness
+from installation import CleanRoot, call, clone
+
+TEST_LIMIT = 5400
+MAIN_MODULES = ("routing", "protocol", "settings", "cancel", "failover", "promotion", "causal", "foreign_rows",
+                "auth_matrix", "watchdog_members")
+
+
+@functools.cache
+def debian_13() -> CleanRoot:
+    root = CleanRoot("trixie")
+    clone(root.path / "src")
+    (root.path / "ccache").mkdir()
+    root.ccache = call("ccache", "--get-config", "cache_dir").strip()
+    return root
+
+
+def test_quickstart_serves_psql():
+    root = debian_13()
+    port, *servers = (str(harness.hold_port()) for _ in range(4))
+    log = harness.LogFile(harness.make_directory() / "log")
+    command = root.command("env", f"GATE_PORT={port}", f"SERVER_PORTS={' '.join(servers)}", "/src/quickstart")
+    process = harness.start_process(command, log.path, as_owner=False)
+    harness.wait_until(lambda: "Ctrl-C stops" in log.since() or process.poll() is not None, "it serves", TEST_LIMIT)
+    assert process.poll() is None, log.since()
+
+    def psql(sql: str) -> str:
+        return root.run("psql", "-h", "localhost", "-p", port, "-U", "postgres", "-XAtc", sql).strip()
+
+    assert psql("SHOW server_version").startswith("17.")
+    assert psql("CREATE TABLE t AS SELECT 1") == "SELECT 1"
+    harness.wait_until(lambda: psql("SELECT inet_server_port()") in servers[1:], "a standby gets a read")
+    process.send_signal(signal.SIGTERM)
+    assert harness.wait_for_end(process) == 128 + signal.SIGTERM
+
+
+def test_a_build_by_gcc_passes_the_unit_tests_and_the_main_cluster_tests():
+    output = debian_13().run("bash", "-ec", f"""
+        cd /src
+        source test/packages.sh
+        install_packages build demo test gcc
+        cmake --preset gcc
+        cmake --build --preset gcc -j {os.cpu_count()}
+        ctest --test-dir build/gcc --output-on-failure -j {os.cpu_count()} \
+            -R '_unit_|_cluster_({"|".join(MAIN_MODULES)})$'
+    """)
+    assert "CXX compiler identification is GNU" in output
+    assert output.count(" Passed ") == 6 + len(MAIN_MODULES), output[-5000:]
