@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import signal
+import subprocess
 import threading
 import urllib.request
 
@@ -75,6 +76,9 @@ def test_the_tables_have_the_columns_of_pgbouncer():
                         columns.append([column.name for column in cursor.description])
                 if name == "STATS":
                     assert columns[0].pop() == "total_requests"  # for older monitors
+                if "PgBouncer 1.18." not in (directory / "log").read_text():  # 1.24 adds columns, and renames one
+                    renamed = [each.replace("reserve_pool_size", "reserve_pool") for each in columns[1]]
+                    columns[1] = [each for each in renamed if each in columns[0]]
                 assert columns[0] == columns[1], name
         finally:
             harness.kill_tree(bouncer)
@@ -159,9 +163,18 @@ def test_the_exporter_of_debian():
     with served() as (_, gate), gate.session() as own:
         own.one("SELECT 1")
         directory, port = harness.make_directory(), harness.hold_port()
+        # Debian 12 and 13 have different programs of this name.
+        if "--pgbouncer-user" in subprocess.getoutput("prometheus-pgbouncer-exporter --help"):
+            options = ["--pgbouncer-user", "watcher", "--pgbouncer-port", gate.port, "--pgbouncer-host", "127.0.0.1",
+                       "--port", port, "--host", "127.0.0.1"]
+            expected = [r'requests_total\{database="postgres"\} [1-9]']
+        else:
+            options = [f"--web.listen-address=127.0.0.1:{port}", "--pgBouncer.pid-file=",
+                       "--pgBouncer.connectionString",
+                       f"postgres://watcher@127.0.0.1:{gate.port}/pgbouncer?sslmode=disable"]
+            expected = [r'queries_pooled_total\{database="postgres"\} [1-9]', "pgbouncer_up 1"]
         process = harness.start_process(
-            ["prometheus-pgbouncer-exporter", "--pgbouncer-user", "watcher", "--pgbouncer-port", gate.port,
-             "--pgbouncer-host", "127.0.0.1", "--port", port, "--host", "127.0.0.1"], directory / "log",
+            ["prometheus-pgbouncer-exporter", *options], directory / "log",
             as_owner=False, environment={**os.environ, "PGPASSWORD": "secret"})
         try:
             harness.wait_for_port(port)
@@ -170,7 +183,7 @@ def test_the_exporter_of_debian():
         finally:
             harness.kill_tree(process)
             print((directory / "log").read_text())
-        assert re.search(r'requests_total\{database="postgres"\} [1-9]', text), text
+        assert all(re.search(each, text) for each in expected), text
 
 
 def paused_by(console: Console, command: str = "PAUSE", is_cancelled: bool = False) -> threading.Thread:

@@ -140,9 +140,9 @@ def test_d_failed_transaction(cluster):
     """Pgpool-II answers in a failed transaction without asking the server, and not as it would."""
     steps = ("BEGIN", "SELECT 1 / 0")
     with side_by_side(cluster) as (pgpool, pgtorii):
-        assert pgpool().run(*steps, "SELEC 1").result == "25P02"
+        assert pgpool().run(*steps, "SELEC 1").result == ("25P02" if Pgpool.version() < (4, 6) else "42601")
         assert pgtorii().run(*steps, "SELEC 1").result == "42601"
-        assert pgpool().run(*steps, "").result == "25P02"
+        assert pgpool().run(*steps, "").result == ("25P02" if Pgpool.version() < (4, 6) else "OK")
         assert pgtorii().run(*steps, "").result == "OK"
 
 
@@ -150,7 +150,7 @@ def test_d_failed_commit(cluster):
     """A COMMIT that fails ends the transaction; Pgpool-II refuses what follows as if it did not."""
     steps = ("BEGIN", "INSERT INTO unique_later VALUES (1), (1)", "COMMIT", "SELECT 1")
     with side_by_side(cluster) as (pgpool, pgtorii):
-        assert pgpool().run(*steps).result == "25P02"
+        assert pgpool().run(*steps).result == ("25P02" if Pgpool.version() < (4, 6) else "OK")
         assert pgtorii().run(*steps).result == "OK"
 
 
@@ -389,7 +389,10 @@ def test_d_function_path(cluster):
 
 
 def test_d_prepare_read(cluster):
-    assert_relieves(cluster, "EXECUTE p", "PREPARE p AS SELECT count(*) FROM item")
+    prepare = "PREPARE p AS SELECT count(*) FROM item"
+    with side_by_side(cluster) as (pgpool, pgtorii):
+        assert pgpool().run(prepare).nodes("EXECUTE p") == [PRIMARY if Pgpool.version() < (4, 5) else STANDBY]
+        assert pgtorii().run(prepare).nodes("EXECUTE p") == [STANDBY]
 
 
 def test_d_comment_alone(cluster):

@@ -1,6 +1,6 @@
 """Each program of PCP beside Debian's, asking the same of the same server; pg_md5 and pg_enc besides.
 
-The programs of Debian's package are 4.3.5. What may differ is in a table of docs/differences.md, and shown here.
+Debian's programs are 4.3.5 or 4.6.1. What may differ is in a table of docs/differences.md, and shown here.
 """
 
 import contextlib
@@ -60,7 +60,8 @@ def debians_pgpool(cluster, **settings):
 @contextlib.contextmanager
 def our_gate(cluster, **settings):
     """It speaks to programs of Debian's version."""
-    with Gate(cluster, files={"pcp.conf": PCP_CONF}, pcp_client_version="4.3", num_init_children=4, max_pool=1,
+    version = "{}.{}".format(*Pgpool.version())
+    with Gate(cluster, files={"pcp.conf": PCP_CONF}, pcp_client_version=version, num_init_children=4, max_pool=1,
               **settings) as gate:
         yield Place(gate.pcp_port, gate.port, gate.directory, harness.hold_port(), gate.process)
 

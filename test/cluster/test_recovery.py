@@ -11,6 +11,7 @@ from pathlib import Path
 import harness
 import pcp
 from gate import Gate
+from pgpool import Pgpool
 from run import Skip
 
 SAMPLES = Path("/usr/share/doc/pgpool2/examples")
@@ -72,10 +73,11 @@ class Site:
         archive = harness.make_directory()
         changes = [(r"^PGHOME=.*$", f"PGHOME={self.cluster.programs.parent}"),
                    (r"^SSH_KEY_FILE=.*$", SSH),
-                   (r"^ARCHIVEDIR=.*$", f"ARCHIVEDIR={archive}"),
-                   (r"^REPLUSER=.*$", "REPLUSER=postgres"),
-                   (r"scp \$\{SSH_OPTIONS\} \$\{PRIMARY_NODE_HOST\}:", "cp ")]
-        for sample, name, change_count in (("recovery_1st_stage", "copy.sh", 5),
+                   (r"^REPLUSER=.*$", "REPLUSER=postgres")]
+        if Pgpool.version() < (4, 6):  # later samples use no WAL archive
+            changes += [(r"^ARCHIVEDIR=.*$", f"ARCHIVEDIR={archive}"),
+                        (r"scp \$\{SSH_OPTIONS\} \$\{PRIMARY_NODE_HOST\}:", "cp ")]
+        for sample, name, change_count in (("recovery_1st_stage", "copy.sh", len(changes)),
                                            ("pgpool_remote_start", "pgpool_remote_start", 2)):
             text = (SAMPLES / f"{sample}.sample").read_text()
             for pattern, instead in changes[:change_count]:

@@ -1,5 +1,7 @@
 """When, how often and with which arguments scripts run: Pgpool-II and pgtorii get the same events."""
 
+import re
+
 import harness
 import pcp
 import sample_scripts
@@ -70,7 +72,10 @@ def compare(events, promotes: str = PROMOTES, **settings) -> None:
                         ours.proxy.until_probed(server, 2)
             finally:
                 print("pgtorii:", *ours.calls(), "Pgpool-II:", *theirs.calls(), sep="\n")
-            assert ours.calls() == theirs.calls()
+            expected = ours.calls()
+            if Pgpool.version() >= (4, 6):  # it always passes 0 for %M to failover_command and failback_command
+                expected = [re.sub(r"^(\[fail.*)\[\d+\]((\[[^]]*\]){3})$", r"\1[0]\2", each) for each in expected]
+            assert expected == theirs.calls()
 
 
 def test_standbys_and_then_the_primary_are_lost():

@@ -1,7 +1,9 @@
 """The real Pgpool-II (Debian's package pgpool2) in front of a cluster, for comparisons."""
 
+import re
 import shutil
 import signal
+import subprocess
 
 import harness
 import wire
@@ -28,6 +30,12 @@ class Pgpool:
     @staticmethod
     def program() -> str | None:
         return shutil.which("pgpool", path="/usr/sbin:/usr/bin")
+
+    @staticmethod
+    def version() -> tuple[int, int]:
+        """(4, 3) on Debian 12, and (4, 6) on Debian 13."""
+        output = subprocess.check_output([Pgpool.program(), "--version"], stderr=subprocess.STDOUT, text=True)
+        return tuple(map(int, re.search(r"version (\d+)\.(\d+)", output).groups()))
 
     def __enter__(self):
         return self

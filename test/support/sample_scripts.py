@@ -18,6 +18,7 @@ from pathlib import Path
 
 import harness
 import pcp
+from pgpool import Pgpool
 
 SAMPLES = Path("/usr/share/doc/pgpool2/examples")
 PCP_PROGRAMS = Path("/usr/sbin")
@@ -137,11 +138,12 @@ class SampleScripts:
         common = {"PGHOME": self.directory, "SSH_OPTIONS": "", "REPL_SLOT_NAME": "$SERVER_NAME"}
         self._install("failover", self._read_sample("failover", common))
         text = self._read_sample("follow_primary", common | {
-            "ARCHIVEDIR": self.directory / "archive", "REPLUSER": "postgres", "PCP_USER": pcp.USER,
-            "PGPOOL_PATH": PCP_PROGRAMS, "PCP_PORT": "${13}"})
+            "REPLUSER": "postgres", "PCP_USER": pcp.USER, "PGPOOL_PATH": PCP_PROGRAMS, "PCP_PORT": "${13}"})
         text = _replace(text, r"application_name=\S+", "application_name=$SERVER_NAME")
         text = _replace(text, r"/\S+/\.pgpass", f"{self.directory}/pgpass")
-        text = _replace(text, r"\bscp\b", f"{self._bin}/scp")
+        if Pgpool.version() < (4, 6):  # later samples use no WAL archive
+            text = _replace(text, r"^ARCHIVEDIR=.*", f"ARCHIVEDIR={self.directory}/archive")
+            text = _replace(text, r"\bscp\b", f"{self._bin}/scp")
         self._install("follow_primary", _replace(text, r"\blocalhost\b", "127.0.0.1"))
 
     @staticmethod
