@@ -22,7 +22,8 @@ target_compile_definitions(spdlog::spdlog INTERFACE SPDLOG_FMT_EXTERNAL)
 # The tests are linked in the same way. No symbol is exported, so a PAM or NSS module gets the system's libraries.
 add_library(glibc_compat STATIC ${CMAKE_CURRENT_LIST_DIR}/glibc_compat.c)
 set_target_properties(glibc_compat PROPERTIES POSITION_INDEPENDENT_CODE ON)
-link_libraries("$<LINK_LIBRARY:WHOLE_ARCHIVE,glibc_compat>")
+link_libraries(glibc_compat)
+add_link_options(LINKER:--undefined=_dl_find_object)  # the libraries that need it come later on the command line
 add_link_options(-static-libstdc++ -static-libgcc LINKER:--exclude-libs,ALL)
 
 set(libraries boost fmt spdlog simdjson re2 libidn gcc-runtime)
