@@ -75,7 +75,7 @@ def run(*command: str) -> bool:
 
 
 def check_format(_) -> bool:
-    sources = some(files(*CPP))
+    sources = some(files(*CPP, "*.c"))
     if run("clang-format-19", "--dry-run", "-Werror", *sources):
         return True
     print("\nclang-format-19 -i FILE... lays them out.")

@@ -6,6 +6,7 @@ The image is built and run only with PGTORII_IMAGE=1, as root: that takes minute
 import contextlib
 import hashlib
 import os
+import platform
 import re
 import shutil
 import signal
@@ -481,7 +482,8 @@ class Builder:
     def make_base(self) -> None:
         """The image `base`, a Debian as small as the one of the registries."""
         made = self.directory / "base.tar"
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "bookworm", made], check=True)
+        suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", suite, made], check=True)
         container = self.call("from", "scratch")
         self.call("add", "--quiet", container, made, "/")
         self.call("commit", "--quiet", "--rm", container, "base")

@@ -102,7 +102,7 @@ def test_a_later_commit_has_a_later_version():
     second = build(origin)
     call("dpkg", "--compare-versions", "0.1.0", "lt", first)
     call("dpkg", "--compare-versions", first, "lt", second)
-    call("sh", "-c", "git clone -q --depth=1 file://$PWD shallow && git archive --prefix=archive/ HEAD | tar -x",
+    call("sh", "-c", "git clone -q --depth=1 file://$PWD shallow && git archive --prefix=archive/ HEAD | tar -xm",
          cwd=origin)
     assert build(origin / "shallow") == build(origin / "archive") == second
 
