@@ -42,8 +42,8 @@ function(pgtorii_unit_test folder)
   if(folder MATCHES "^(ha|core|admin)$")
     target_precompile_headers(unit_${folder} PRIVATE ${PROJECT_SOURCE_DIR}/core/runtime/precompiled.hpp)
   endif()
-  if(NOT PGTORII_SANITIZE AND NOT folder STREQUAL ha)
-    # Optimizing the tests takes longer than running them, except for the simulations of failover.
+  if(NOT PGTORII_SANITIZE AND NOT folder MATCHES "^(ha|routing)$")
+    # Optimizing the tests takes longer than running them, except for the simulations in those two.
     target_compile_options(unit_${folder} PRIVATE -O0)
   endif()
   if(PGTORII_LTO)

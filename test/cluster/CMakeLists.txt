@@ -20,6 +20,7 @@ endif()
 
 add_executable(address_holder ../support/address_holder.cpp)  # for test_virtual_address
 target_link_libraries(address_holder PRIVATE pgtorii_ha)
+set_target_properties(address_holder PROPERTIES UNITY_BUILD OFF)
 
 # run.py ends with 77 when a test was skipped and none has failed.
 foreach(file IN LISTS modules)

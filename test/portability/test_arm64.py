@@ -41,4 +41,4 @@ def test_the_unit_tests_pass():
     call("cmake", "--preset", "arm64", cwd=ROOT)
     call("cmake", "--build", BUILD, "-j", os.cpu_count())
     output = call("ctest", "--test-dir", BUILD, "--output-on-failure", "-L", "^unit$", "-j", os.cpu_count())
-    assert len(re.findall(r"_unit_\w+ \.* +Passed", output)) == 6, output
+    assert len(re.findall(r"_unit_\w+ \.* +Passed", output)) == 7, output

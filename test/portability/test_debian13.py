@@ -51,4 +51,4 @@ def test_a_build_by_gcc_passes_the_unit_tests_and_the_main_cluster_tests():
             -R '_unit_|_cluster_({"|".join(MAIN_MODULES)})$'
     """)
     assert "CXX compiler identification is GNU" in output
-    assert output.count(" Passed ") == 6 + len(MAIN_MODULES), output[-5000:]
+    assert output.count(" Passed ") == 7 + len(MAIN_MODULES), output[-5000:]

@@ -155,4 +155,4 @@ def serves(cluster, port: int, process: subprocess.Popen, log: Path) -> None:
     assert ask("WITH made AS (SELECT txid_current()) SELECT inet_server_port() FROM made") == str(cluster.primary.port)
     process.send_signal(signal.SIGINT)
     assert harness.wait_for_end(process) == 0
-    assert "WARNING" not in log.read_text()
+    assert "WARNING" not in log.read_text(), log.read_text()
