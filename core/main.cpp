@@ -20,6 +20,7 @@
 #include "config/load/reload.hpp"
 #include "config/parameters/names.hpp"
 #include "config/parameters/sample.hpp"
+#include "core/base/absent_file.hpp"
 #include "core/command_line.hpp"
 #include "core/daemon.hpp"
 #include "core/gate.hpp"
@@ -73,10 +74,18 @@ void say(const config::diagnostic& what, message_level level_of_errors,
     say(level, to_text(what));
 }
 
-config::load_outcome read_config(const core::command_line& call)
+config::load_outcome read_config(const core::command_line& call, const config::settings* running)
 {
     auto outcome = config::load_file(call.config_file);
     auto warnings = config::warn_if_no_backend(outcome.values, call.config_file);
+    // Reloading a missing or empty file would apply the defaults, which turn off pool_hba.conf.
+    if (running && !warnings.empty() &&
+        (pgtorii::is_absent_file(call.config_file) ||
+         config::warn_if_no_backend(*running, call.config_file).empty())) {
+        warnings = {{config::severity::error, call.config_file, 0,
+                     "the file is missing or configures no backend",
+                     "If the configuration has moved, restart pgtorii."}};
+    }
     if (!outcome.has_errors()) std::ranges::move(warnings, std::back_inserter(outcome.diagnostics));
     return outcome;
 }
@@ -98,7 +107,7 @@ bool is_worth_telling(const config::diagnostic& remark, const core::command_line
 std::shared_ptr<config::settings> load(const core::command_line& call,
                                        const config::settings* running = nullptr)
 {
-    auto outcome = read_config(call);
+    auto outcome = read_config(call, running);
     const bool is_start = !running && call.what == core::verb::start;
     for (const auto& each : outcome.diagnostics) {
         if (!is_worth_telling(each, call, outcome.values, running)) continue;

@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 import harness
+import wire
 from gate import Gate
 
 STANDBYS = 0
@@ -162,3 +163,17 @@ def test_blocked_signals_of_a_parent_stop_nothing_here(cluster):
             blocked.send_signal(signal.SIGINT)
             assert harness.wait_for_end(blocked) == 0
         gate.start()
+
+
+def test_a_reload_of_a_missing_or_empty_file_keeps_the_access_rules(cluster):
+    rules = "host template1 all all reject\nhost all all all trust\n"
+    with Gate(cluster, enable_pool_hba="on", files={"pool_hba.conf": rules}) as gate:
+        for damage in (gate.conf.unlink, gate.conf.touch):
+            mark = gate.log.mark()
+            damage()
+            gate.process.send_signal(signal.SIGHUP)
+            gate.log.wait_for("was not reloaded|reload is complete", mark, alive=gate.process)
+            with wire.Wire(gate.port) as client:
+                assert client.prove("", user="postgres", database="template1").kinds == "E"
+            with gate.session() as session:
+                assert session.one("PGPOOL SHOW enable_pool_hba") == "on"
