@@ -1,5 +1,6 @@
 #include "core/command_line.hpp"
 
+#include "core/base/absent_file.hpp"
 #include "core/usage.hpp"
 
 #include <fmt/format.h>
@@ -148,12 +149,10 @@ std::filesystem::path find_configuration()
 {
     const std::array<std::filesystem::path, 3> directories{own_directory, configuration_directory,
                                                            rpm_directory};
-    std::error_code ignored;
     for (const auto& each : directories) {
-        if (std::filesystem::exists(each / "pgpool.conf", ignored)) return each;
+        if (!is_absent_file(each / "pgpool.conf")) return each;
     }
-    return std::filesystem::exists(rpm_directory, ignored) ? rpm_directory
-                                                           : configuration_directory;
+    return is_absent_file(rpm_directory) ? configuration_directory : rpm_directory;
 }
 
 }  // namespace

@@ -41,16 +41,19 @@ public:
         const auto& values = of_.values;
         const auto pid_file = runtime::pid_file_path(values.pid_file_name, of_.file);
         if (!is_made_by_service(pid_file.parent_path()))
-            need(config::severity::error, "pid_file_name", pid_file, "'pgtorii.pid'");
+            need(config::severity::error, "pid_file_name", pid_file,
+                 is_under_etc() ? "'/var/run/postgresql/pgpool.pid'" : "'pgtorii.pid'");
         const auto state = std::filesystem::absolute(values.work_dir) / "pgpool_status";
-        need(config::severity::warning, "work_dir", state, own_directory());
+        need(config::severity::warning, "work_dir", state,
+             is_under_etc() ? "'/var/lib/pgtorii'" : own_directory());
         if (!values.logging_collector) return;
         // A start creates the directory, but not its parent.
         auto log = std::filesystem::absolute(values.log_directory);
         if (!log.has_filename()) log = log.parent_path();
         std::error_code ignored;
         if (std::filesystem::exists(log, ignored)) log /= values.log_filename;
-        need(config::severity::error, "log_directory", log, own_directory());
+        need(config::severity::error, "log_directory", log,
+             is_under_etc() ? "'/var/log/pgtorii'" : own_directory());
     }
 
     void check_client_sockets()
@@ -115,6 +118,9 @@ private:
     {
         return directory == "/run/pgtorii" && has_service();
     }
+
+    /// The service cannot write there (ProtectSystem).
+    bool is_under_etc() const { return of_.file.starts_with("/etc/"); }
 
     std::string own_directory() const
     {

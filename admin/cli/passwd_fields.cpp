@@ -19,7 +19,9 @@
 #include <cstring>
 #include <filesystem>
 #include <ostream>
+#include <sys/stat.h>
 #include <system_error>
+#include <unistd.h>
 
 namespace pgtorii::admin::passwd {
 
@@ -210,7 +212,13 @@ void check_user(std::string_view user)
 
 void write_fields(const std::string& config_file, std::span<const config::password_change> made)
 {
-    refuse_if_failed(config::update_pool_passwd(pool_passwd_path(config_file), made));
+    const auto path = pool_passwd_path(config_file);
+    // The service must be able to read a file that root creates.
+    struct stat model{};
+    if (::geteuid() == 0 && ::stat(config_file.c_str(), &model) == 0 &&
+        (model.st_uid != 0 || model.st_gid != 0))
+        config::create_file_like(path, config_file);
+    refuse_if_failed(config::update_pool_passwd(path, made));
 }
 
 void provide_key(options& asked, std::ostream& terminal)

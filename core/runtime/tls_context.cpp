@@ -99,8 +99,7 @@ void warn_of_open_key(const std::string& path)
     struct stat about{};
     if (::stat(path.c_str(), &about) != 0) return;
     // PostgreSQL's rule: ours alone, or root's and readable by a group of ours.
-    const auto forbidden =
-        about.st_uid == 0 && ::geteuid() != 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO;
+    const auto forbidden = about.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO;
     if ((about.st_mode & forbidden) == 0) return;
     log::write(config::message_level::warning, {},
                {.message = fmt::format("private key file \"{}\" has group or world access", path),

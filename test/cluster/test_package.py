@@ -73,6 +73,30 @@ def test_the_program_of_the_rpm_serves_with_the_files_of_pgpool(cluster):
         assert f"{preferred}/pgpool.conf" in root.run("pgtorii", "--check-config")
 
 
+def test_files_under_etc_suit_the_user_of_the_service(cluster):
+    portability.require_debian_12()
+    root = BareRoot(make_package())
+
+    def check(user: str = "postgres") -> str:
+        return subprocess.run(root.command("pgtorii", "check", user=user), stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True).stdout
+
+    directory = root.path / "etc/pgpool-II"
+    conf = settings(cluster, harness.hold_port(), "/tmp", "/missing")
+    root.write("/etc/pgpool-II/pgpool.conf", conf + "ssl = on\nssl_key = 'key'\nssl_cert = 'certificate'\n")
+    call("sh", "-ec", "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=localhost -keyout key -out certificate;"
+         "chown 0:26 key; chmod 640 key; chown 26:26 pgpool.conf", cwd=directory)
+    (root.path / "usr/bin/pg_md5").symlink_to("pgtorii")
+    root.run("pg_md5", "-m", "-u", "alice", "secret")
+    assert call("stat", "--format=%u %a", directory / "pool_passwd") == "26 600\n"
+    assert "Set work_dir = '/var/lib/pgtorii'" in check()
+    assert "group or world access" not in check("root")
+
+    root.write("/etc/pgtorii/pgpool.conf", conf)
+    (root.path / "etc/pgtorii").chmod(0o700)
+    assert '"/etc/pgtorii/pgpool.conf": Permission denied' in check()
+
+
 def test_a_later_commit_has_a_later_version():
     """Also in a shallow clone and in an archive, and when the committer's local time is earlier."""
     origin = harness.make_directory() / "origin"

@@ -163,7 +163,7 @@ def test_the_rpm_and_the_tarball_prepare_a_host_without_postgresql(cluster):
     root.write("/etc/pgtorii/pool_passwd", "alice:TEXTright\n")
     call("tar", "-xf", package("TGZ"), "-C", root.path / "usr/local", "--strip-components=1", "--no-same-owner")
     root.run("/usr/local/share/pgtorii/setup")
-    assert root.has("/usr/local/bin/pcp_node_count") and root.has(CONF)
+    assert root.has("/usr/local/bin/pcp_node_count") and root.has(CONF) and root.has("/run/pgtorii")
     assert root.run("cat", "/etc/pgtorii/pool_passwd") == "alice:TEXTright\n"
     root.run("sh", "-c", "chown postgres /etc/pgtorii/pool_passwd && chmod 600 /etc/pgtorii/pool_passwd")
     root.write(CONF, conf)
