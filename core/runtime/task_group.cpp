@@ -7,6 +7,7 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/error.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/this_coro.hpp>
 #include <boost/system/system_error.hpp>
 
 #include <memory>
@@ -32,6 +33,26 @@ std::string text_of(const std::exception_ptr& failure, bool is_stopped)
     }
 }
 
+/// If a coroutine is canceled and ends without having waited, co_spawn of Boost 1.81 and 1.83
+/// throws out of io_context::run() instead of calling the handler. So `request` is forwarded to
+/// `cancel` only once the task has started, and cancellation stops throwing when the body has
+/// ended.
+awaitable<void> run_task(const task_group* group, boost::asio::cancellation_slot request,
+                         std::shared_ptr<boost::asio::cancellation_signal> cancel,
+                         awaitable<void> body)
+{
+    if (group->is_stopped()) co_return;
+    request.assign([cancel](boost::asio::cancellation_type type) { cancel->emit(type); });
+    std::exception_ptr failure;
+    try {
+        co_await std::move(body);
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    co_await boost::asio::this_coro::throw_if_cancelled(false);
+    if (failure) std::rethrow_exception(failure);
+}
+
 }  // namespace
 
 task_group::~task_group()
@@ -42,9 +63,12 @@ task_group::~task_group()
 void task_group::adopt(awaitable<void> body)
 {
     const auto task = tasks_.emplace(tasks_.end());
-    auto handler = [this, task](const std::exception_ptr& failure) { on_end(task, failure); };
-    boost::asio::co_spawn(home_, std::move(body),
-                          boost::asio::bind_cancellation_slot(task->slot(), std::move(handler)));
+    const auto cancel = std::make_shared<boost::asio::cancellation_signal>();
+    auto handler = [this, task, cancel](const std::exception_ptr& failure) {
+        on_end(task, failure);
+    };
+    boost::asio::co_spawn(home_, run_task(this, task->slot(), cancel, std::move(body)),
+                          boost::asio::bind_cancellation_slot(cancel->slot(), std::move(handler)));
 }
 
 void task_group::on_end(task_list::iterator task, const std::exception_ptr& failure)

@@ -118,6 +118,14 @@ TEST_CASE("A task that is stopped before it ran gets no further than its first w
         spawn();
         tasks.stop();
     }
+    SECTION("stopped by an earlier task, which ends without a wait")
+    {
+        tasks.spawn([&]() -> awaitable<void> {
+            tasks.stop();
+            co_return;
+        });
+        spawn();
+    }
     SECTION("spawned after the stop")
     {
         tasks.stop();
