@@ -20,15 +20,18 @@ namespace {
 /// Each gives a row if the database has a login event trigger. The second is for users that may not
 /// read pg_database. A standby would refuse them in a serializable transaction.
 constexpr std::array<std::string_view, 2> trigger_questions{
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT FROM pg_catalog.pg_database WHERE "
+    "SET LOCAL TRANSACTION ISOLATION LEVEL READ COMMITTED; "
+    "SELECT FROM pg_catalog.pg_database WHERE "
     "dathasloginevt AND datname OPERATOR(pg_catalog.=) pg_catalog.current_database()",
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT FROM pg_catalog.pg_event_trigger WHERE "
+    "SET LOCAL TRANSACTION ISOLATION LEVEL READ COMMITTED; "
+    "SELECT FROM pg_catalog.pg_event_trigger WHERE "
     "evtevent OPERATOR(pg_catalog.=) 'login' AND evtenabled OPERATOR(pg_catalog.<>) 'D'"};
 
 /// Gives a row on a standby. PostgreSQL reports in_hot_standby only since version 14. A query would
 /// be refused there if transactions are serializable by default.
 constexpr std::string_view recovery_question =
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT WHERE pg_catalog.pg_is_in_recovery()";
+    "SET LOCAL TRANSACTION ISOLATION LEVEL READ COMMITTED; "
+    "SELECT WHERE pg_catalog.pg_is_in_recovery()";
 
 /// Zero: not told, or a replication connection, which is asked nothing.
 int major_of(const server_link& link)
