@@ -86,6 +86,8 @@ def check(cluster, name: str, command: list, **environment) -> None:
     assert found.keys() == wanted.keys()
     wrong = {each for each, outcome in found.items() if outcome == "failed"}
     known = {each: reason for (program, each), reason in KNOWN_FAULTS.items() if program == name}
+    if name == "python_asyncpg" and "set_config('jit', 'off', false)" in cluster.primary.log.since():  # as 0.30 does
+        known["types"] = "set_config() beside current_setting() pins the session, and the pool has one connection"
     for each, reason in known.items():
         print(f"expected to fail, {each}: {reason}")
     assert wrong == known.keys(), f"failed: {sorted(wrong)}; expected to fail: {sorted(known)}"
@@ -107,7 +109,8 @@ def compile_java(program: str) -> str:
     must_have(works("java", "-version") and all(jar.exists() for jar in jars), "openjdk-17-jre-headless",
               "libpostgresql-jdbc-java", "ecj")
     classes = harness.make_directory()
-    build("java", "-cp", jars[1], "org.eclipse.jdt.internal.compiler.batch.Main", "-17", "-nowarn", "-proc:none",
+    compiler = f"{jars[1]}:/usr/share/java/eclipse-jdt-core-compiler-batch.jar"  # Debian 13 has split it
+    build("java", "-cp", compiler, "org.eclipse.jdt.internal.compiler.batch.Main", "-17", "-nowarn", "-proc:none",
           "-cp", jars[0], "-d", classes, PROGRAMS / program)
     return f"{classes}:{jars[0]}"
 

@@ -150,7 +150,7 @@ def check_copy():
             notes = f"SELECT n FROM notes WHERE body = '{body}' ORDER BY n"
             with connection.cursor().copy(f"COPY ({notes}) TO STDOUT") as out:
                 equal([int(n) for (n,) in out.rows()], list(range(500)))
-            with contextlib.suppress(psycopg.errors.QueryCanceled):
+            with contextlib.suppress(psycopg.errors.QueryCanceled, ZeroDivisionError):  # psycopg 3.1, 3.2
                 with connection.cursor().copy("COPY notes FROM STDIN") as copy:
                     copy.write_row((1, "given up"))
                     raise ZeroDivisionError  # ends it by CopyFail
