@@ -21,4 +21,6 @@ def test_jdbc(cluster):
     key = cluster.client_certificate.key
     subprocess.run(["openssl", "pkcs8", "-topk8", "-nocrypt", "-in", key, "-outform", "DER", "-out", f"{key}.pk8"],
                    check=True)
-    check(cluster, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", compile_java("Login.java"), "Login")
+    version = subprocess.check_output(["dpkg-query", "-Wf", "${Version}", "libpostgresql-jdbc-java"], text=True)
+    check(cluster, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", compile_java("Login.java"), "Login",
+          binds=not version.startswith("42.5."))  # Debian 13's 42.7.7 supports channel binding
