@@ -34,6 +34,9 @@ awaitable<void> wait_for_ever(executor home, int& end_count)
 
 }  // namespace
 
+// The group keeps each closure until its coroutine has ended, which these tests verify.
+// NOLINTBEGIN(cppcoreguidelines-avoid-capturing-lambda-coroutines)
+
 TEST_CASE("A task group runs tasks to their end and keeps their functions that long")
 {
     boost::asio::io_context context{1};
@@ -158,3 +161,5 @@ TEST_CASE("An exception ends its task only, and is counted")
     CHECK(end_count == 1);
     CHECK(tasks.failure_count() == 1);
 }
+
+// NOLINTEND(cppcoreguidelines-avoid-capturing-lambda-coroutines)
