@@ -25,11 +25,11 @@ def test_the_packaged_program_serves_pgbench(cluster):
 
     with Emulated(cluster) as gate:
         pgbench = [cluster.programs / "pgbench", "-h", "127.0.0.1", "-p", gate.port, "-U", "postgres"]
-        call(*pgbench, "-i")
+        call(*pgbench, "-i", "postgres")
         cluster.wait_for_replay()
         for mode in ("simple", "extended", "prepared"):
             for script in ("tpcb-like", "select-only"):
-                output = call(*pgbench, "-n", "-M", mode, "-b", script, "-c", 8, "-t", 100)
+                output = call(*pgbench, "-n", "-M", mode, "-b", script, "-c", 8, "-t", 100, "postgres")
                 assert "actually processed: 800/800" in output
     assert cluster.primary.one("SELECT count(*) FROM pgbench_history") == 3 * 800
     assert cluster.primary.one("SELECT sum(delta) = (SELECT sum(abalance) FROM pgbench_accounts) FROM pgbench_history")
