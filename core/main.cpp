@@ -20,7 +20,6 @@
 #include "config/load/reload.hpp"
 #include "config/parameters/names.hpp"
 #include "config/parameters/sample.hpp"
-#include "core/base/absent_file.hpp"
 #include "core/command_line.hpp"
 #include "core/daemon.hpp"
 #include "core/gate.hpp"
@@ -76,16 +75,9 @@ void say(const config::diagnostic& what, message_level level_of_errors,
 
 config::load_outcome read_config(const core::command_line& call, const config::settings* running)
 {
-    auto outcome = config::load_file(call.config_file);
+    auto outcome = running ? config::load_for_reload(call.config_file, *running)
+                           : config::load_file(call.config_file);
     auto warnings = config::warn_if_no_backend(outcome.values, call.config_file);
-    // Reloading a missing or empty file would apply the defaults, which turn off pool_hba.conf.
-    if (running && !warnings.empty() &&
-        (pgtorii::is_absent_file(call.config_file) ||
-         config::warn_if_no_backend(*running, call.config_file).empty())) {
-        warnings = {{config::severity::error, call.config_file, 0,
-                     "the file is missing or configures no backend",
-                     "If the configuration has moved, restart pgtorii."}};
-    }
     if (!outcome.has_errors()) std::ranges::move(warnings, std::back_inserter(outcome.diagnostics));
     return outcome;
 }

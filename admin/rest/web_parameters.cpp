@@ -55,7 +55,7 @@ json::object parameter_of(const parameter_states& states, const config::paramete
 awaitable<web_answer> get_parameters(web_call& call)
 {
     const auto running = call.house.gate.settings();
-    const auto file = config::load_file(call.house.config_file);
+    const auto file = config::load_for_reload(call.house.config_file, *running);
     // With an error in the file, a reload changes nothing.
     const auto reloaded =
         file.has_errors() ? *running : config::reload(*running, file.values).values;

@@ -1,6 +1,7 @@
 #include "config/load/reload.hpp"
 
 #include "config/parameters/parameter.hpp"
+#include "core/base/absent_file.hpp"
 #include "core/base/always_assert.hpp"
 
 #include <fmt/format.h>
@@ -32,6 +33,21 @@ void keep_backend(const backend& running, std::size_t id, bool is_detached, relo
 }
 
 }  // namespace
+
+load_outcome load_for_reload(const std::string& path, const settings& running)
+{
+    const auto has_backend = [](const settings& values) {
+        return std::ranges::any_of(values.backends, &backend::configured);
+    };
+    auto outcome = load_file(path);
+    if (!outcome.has_errors() && !has_backend(outcome.values) &&
+        (has_backend(running) || is_absent_file(path))) {
+        outcome.diagnostics.push_back({severity::error, path, 0,
+                                       "the file is missing or configures no backend",
+                                       "If the configuration has moved, restart pgtorii."});
+    }
+    return outcome;
+}
 
 reload_outcome reload(const settings& running, settings fresh, const std::vector<bool>& is_detached)
 {

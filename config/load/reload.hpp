@@ -1,11 +1,16 @@
 #pragma once
 
+#include "config/load/load.hpp"
 #include "config/parameters/settings.hpp"
 
 #include <string>
 #include <vector>
 
 namespace pgtorii::config {
+
+/// Like load_file(), but a file that is missing or has lost all backends is an error: applying the
+/// defaults would turn off pool_hba.conf.
+load_outcome load_for_reload(const std::string& path, const settings& running);
 
 struct reload_outcome {
     settings values;  ///< What holds from now on.

@@ -51,6 +51,15 @@ def test_a_parameter_with_its_place_and_what_a_reload_would_make_of_it():
         assert told["rest_act_token"]["value"] == "*****"
 
 
+def test_a_reload_that_would_be_refused_announces_no_change():
+    with served(client_idle_limit=77) as (_, gate):
+        for damage in (gate.conf.unlink, gate.conf.touch):
+            damage()
+            answer = Web(gate).get("/api/parameters").json
+            assert [each["name"] for each in answer["parameters"] if each["changes_at_reload"]] == []
+            assert "configures no backend" in answer["remarks"][-1]
+
+
 def test_reading_and_acting_are_different_rights():
     with served() as (_, gate):
         stranger, reader, user = Web(gate, None), Web(gate, READER), Web(gate, USER)
