@@ -127,11 +127,29 @@ private:
         return fmt::format("'{}'", std::filesystem::path{of_.file}.parent_path().string());
     }
 
+    /// Only a warning, because a drop-in file may change ProtectSystem.
+    void warn_if_protected(std::string_view parameter, const std::filesystem::path& path,
+                           std::string_view proposal)
+    {
+        std::error_code ignored;
+        const auto real = std::filesystem::weakly_canonical(path, ignored).string();
+        const bool is_protected = real.starts_with("/etc/") || real.starts_with("/usr/");
+        if (!is_protected || !is_under_etc() || !has_service()) return;
+        found_.push_back(finding(
+            config::severity::warning, of_.file,
+            fmt::format("the systemd service cannot write {} for {}", real, parameter),
+            fmt::format("Set {} = {}, or add ReadWritePaths with \"systemctl edit pgtorii\".",
+                        parameter, proposal)));
+    }
+
     bool need(config::severity level, std::string_view parameter, const std::filesystem::path& path,
               std::string_view proposal)
     {
         const auto why = write_failure(path);
-        if (why.empty()) return true;
+        if (why.empty()) {
+            warn_if_protected(parameter, path, proposal);
+            return true;
+        }
         found_.push_back(
             finding(level, of_.file,
                     fmt::format("user {} cannot write {} for {}: {}", who_.name, path.string(),

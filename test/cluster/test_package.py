@@ -92,6 +92,12 @@ def test_files_under_etc_suit_the_user_of_the_service(cluster):
     assert "Set work_dir = '/var/lib/pgtorii'" in check()
     assert "group or world access" not in check("root")
 
+    root.write("/etc/pgpool-II/pgpool.conf", conf + "pid_file_name = 'pid'\n")
+    os.chown(directory, 26, 26)
+    assert "service cannot write" not in check()
+    (root.path / "run/systemd/system").mkdir(parents=True)
+    assert "service cannot write /etc/pgpool-II/pid for pid_file_name" in check()
+
     root.write("/etc/pgtorii/pgpool.conf", conf)
     (root.path / "etc/pgtorii").chmod(0o700)
     assert '"/etc/pgtorii/pgpool.conf": Permission denied' in check()
