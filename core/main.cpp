@@ -108,7 +108,7 @@ std::shared_ptr<config::settings> load(const core::command_line& call,
     }
     if (outcome.has_errors()) return nullptr;
     auto values = std::make_shared<config::settings>(std::move(outcome.values));
-    core::fill_in_check_passwords(*values, core::login_files_of(call));
+    core::fill_in_check_passwords(*values, core::login_files_of(call), running);
     if (call.is_debug && values->log_min_messages > message_level::debug1) {
         values->log_min_messages = message_level::debug1;
     }
@@ -159,6 +159,11 @@ core::configuration load_all_again(const core::command_line& call,
         say(message_level::warning,
             "pool_hba.conf and pool_passwd were not reloaded: the old rules stay in effect");
         // Whether there are rules at all, too.
+        if (fresh.settings->enable_pool_hba != running.settings->enable_pool_hba) {
+            say(message_level::warning,
+                fmt::format("the change of \"enable_pool_hba\" was not applied: it stays {}",
+                            running.settings->enable_pool_hba ? "on" : "off"));
+        }
         auto kept = std::make_shared<config::settings>(*fresh.settings);
         kept->enable_pool_hba = running.settings->enable_pool_hba;
         fresh.settings = std::move(kept);

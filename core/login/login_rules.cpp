@@ -257,6 +257,13 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
         made->names_roles = names_roles(*made);
     }
     const auto passwords = read_passwords(settings, files, outcome.diagnostics);
+    if (running && !running->credentials.empty() && !settings.pool_passwd.empty() &&
+        passwords.is_sound && passwords.entries.all().empty()) {
+        outcome.diagnostics.push_back(
+            {severity::warning, path_in(files, settings.pool_passwd), 0,
+             "the password file is missing or empty",
+             "Clients and health checks that rely on its passwords cannot log in."});
+    }
     for (const auto& [user, entry] : passwords.entries.all()) {
         if (auto known = credential_of(entry, passwords.key)) {
             if (user.starts_with(config::server_user_prefix)) {
@@ -303,28 +310,42 @@ void derive_ahead(const login_rules_ptr& rules, runtime::side_threads& where)
     (void)where.run([next] { (*next)(); });
 }
 
-void fill_in_check_passwords(config::settings& settings, const login_files& files)
+void fill_in_check_passwords(config::settings& settings, const login_files& files,
+                             const config::settings* running)
 {
     std::vector<config::diagnostic> told_elsewhere;
     const auto passwords = read_passwords(settings, files, told_elsewhere);
-    const auto fill = [&](const std::string& user, std::string& password) {
+    const auto fill = [&](auto& fresh, const auto* old, auto user_member, auto password_member) {
+        const std::string& user = fresh.*user_member;
+        std::string& password = fresh.*password_member;
         const auto own = config::password_entry_of(password);
+        if (!password.empty() && own.kind != password_kind::aes) return;
         const auto* entry = &own;
         if (password.empty()) {
             entry = passwords.entries.find(std::string{config::server_user_prefix} + user);
             if (!entry) entry = passwords.entries.find(user);
         }
-        if (!entry || (!password.empty() && entry->kind != password_kind::aes)) return;
-        if (const auto clear = clear_text_of(*entry, passwords.key))
+        const auto clear = entry ? clear_text_of(*entry, passwords.key) : std::nullopt;
+        const bool is_unreadable =
+            !passwords.is_sound || (entry && entry != &own && entry->kind == password_kind::aes);
+        if (clear) {
             password = "TEXT" + std::string{clear->view()};
-        if (entry->kind == password_kind::md5) password = entry->value.view();
+        } else if (entry && entry->kind == password_kind::md5) {
+            password = entry->value.view();
+        } else if (is_unreadable && old && old->*user_member == user) {
+            password = old->*password_member;
+        }
     };
-    fill(settings.sr_check_user, settings.sr_check_password);
-    fill(settings.auth_user, settings.auth_password);
-    fill(settings.recovery_user, settings.recovery_password);
-    fill(settings.wd_lifecheck_user, settings.wd_lifecheck_password);
-    for (auto& backend : settings.backends)
-        fill(backend.health_check_user, backend.health_check_password);
+    using all = config::settings;
+    fill(settings, running, &all::sr_check_user, &all::sr_check_password);
+    fill(settings, running, &all::auth_user, &all::auth_password);
+    fill(settings, running, &all::recovery_user, &all::recovery_password);
+    fill(settings, running, &all::wd_lifecheck_user, &all::wd_lifecheck_password);
+    for (std::size_t id = 0; id < settings.backends.size(); ++id) {
+        const bool is_running = running && id < running->backends.size();
+        fill(settings.backends[id], is_running ? &running->backends[id] : nullptr,
+             &config::backend::health_check_user, &config::backend::health_check_password);
+    }
 }
 
 }  // namespace pgtorii::core

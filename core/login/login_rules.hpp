@@ -71,6 +71,9 @@ bool needs_key(const config::settings& settings, const config::pool_passwd& entr
 void derive_ahead(const login_rules_ptr& rules, runtime::side_threads& where);
 
 /// Passwords of checks that pgpool.conf leaves to pool_passwd (sr_check_password and its like).
-void fill_in_check_passwords(config::settings& settings, const login_files& files);
+/// One that cannot be read or decrypted at a reload keeps its `running` value, because a failover
+/// needs the checks.
+void fill_in_check_passwords(config::settings& settings, const login_files& files,
+                             const config::settings* running = nullptr);
 
 }  // namespace pgtorii::core

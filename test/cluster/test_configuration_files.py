@@ -177,3 +177,30 @@ def test_a_reload_of_a_missing_or_empty_file_keeps_the_access_rules(cluster):
                 assert client.prove("", user="postgres", database="template1").kinds == "E"
             with gate.session() as session:
                 assert session.one("PGPOOL SHOW enable_pool_hba") == "on"
+
+
+def test_a_reload_that_cannot_read_the_passwords_does_not_prevent_a_failover():
+    with harness.Cluster(1) as cluster:
+        cluster.run("CREATE ROLE checker LOGIN SUPERUSER PASSWORD 'right'")
+        for server in cluster.servers:
+            server.write_hba("host all checker 127.0.0.1/32 md5")
+        files = {"pool_passwd": "checker:TEXTright\n", "key": "key\n", "users": "checker:right\n"}
+        with Gate(cluster, sr_check_user="checker", health_check_user="checker", auto_promote="on", files=files) as gate:
+            passwords, key = gate.directory / "pool_passwd", gate.directory / "key"
+            subprocess.run([Gate.program, "passwd", "-m", "-f", gate.conf, "-k", key, "-i", gate.directory / "users"],
+                           check=True, capture_output=True)
+            # A directory in place of a file is unreadable even for root.
+            for damage in (key.unlink, key.mkdir, lambda: (passwords.unlink(), passwords.mkdir())):
+                damage()
+                gate.reload()
+            cluster.primary.stop()
+            gate.wait_for_primary(1)
+
+
+def test_a_reload_warns_of_a_password_file_that_has_gone(cluster):
+    with Gate(cluster, files={"pool_passwd": "alice:TEXTright\n"}) as gate:
+        gate.reload()
+        assert "missing or empty" not in gate.log.since()
+        (gate.directory / "pool_passwd").unlink()
+        gate.reload()
+        assert "the password file is missing or empty" in gate.log.since()

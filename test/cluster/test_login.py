@@ -297,6 +297,7 @@ def test_rules_that_can_not_be_read_are_not_turned_on(cluster):
         gate.reload()
         gate.log.wait_for("the old rules stay in effect")
         assert gate.one("SELECT 1") == 1
+        assert '"enable_pool_hba" was not applied: it stays off' in gate.log.since()
 
 
 def test_it_ends_while_keys_are_derived(cluster):
