@@ -46,7 +46,8 @@ json::object parameter_of(const parameter_states& states, const config::paramete
             {"line", json_optional(is_set, line)},
             {"after_reload", json_text(config::shown_value(states.reloaded, row, index))},
             {"changes_at_reload", changes},
-            {"needs_restart", text(states.file.values) != text(states.reloaded)},
+            {"needs_restart",
+             !states.file.has_errors() && text(states.file.values) != text(states.reloaded)},
             {"meaning", json_text(row.meaning)}};
 }
 

@@ -57,6 +57,7 @@ def test_a_reload_that_would_be_refused_announces_no_change():
             damage()
             answer = Web(gate).get("/api/parameters").json
             assert [each["name"] for each in answer["parameters"] if each["changes_at_reload"]] == []
+            assert [each["name"] for each in answer["parameters"] if each["needs_restart"]] == []
             assert "configures no backend" in answer["remarks"][-1]
 
 
