@@ -76,16 +76,18 @@ std::optional<shell_text> first_word(std::string_view text)
     return read;
 }
 
-/// Whether the user has this right: x of a file, or of a directory to enter.
-bool may_execute(const fs::path& path, const runner& who)
+/// Whether the user has this right, R_OK or X_OK. These equal the mode bits for other users.
+bool may(const fs::path& path, const runner& who, int right)
 {
-    if (who.is_self) return ::faccessat(AT_FDCWD, path.c_str(), X_OK, AT_EACCESS) == 0;
+    if (who.is_self) return ::faccessat(AT_FDCWD, path.c_str(), right, AT_EACCESS) == 0;
     struct stat found{};
     if (::stat(path.c_str(), &found) != 0) return true;  // whoever asks may not know
-    if (who.user == 0) return S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
-    if (found.st_uid == who.user) return (found.st_mode & S_IXUSR) != 0;
+    if (who.user == 0)
+        return right == R_OK || S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
+    const auto bit = static_cast<mode_t>(right);
+    if (found.st_uid == who.user) return (found.st_mode & (bit << 6U)) != 0;
     const bool is_of_group = std::ranges::find(who.groups, found.st_gid) != who.groups.end();
-    return (found.st_mode & (is_of_group ? S_IXGRP : S_IXOTH)) != 0;
+    return (found.st_mode & (is_of_group ? bit << 3U : bit)) != 0;
 }
 
 program_facts look_at_first_line(const fs::path& path)
@@ -111,14 +113,18 @@ program_facts look_at_path(const fs::path& path, const runner& who)
     for (const auto& part : path.parent_path()) {
         way /= part;
         std::error_code failure;
-        if (fs::is_directory(way, failure) && !may_execute(way, who))
+        if (fs::is_directory(way, failure) && !may(way, who, X_OK))
             return {program_fault::unreachable, way};
     }
     std::error_code failure;
     const auto what = fs::status(path, failure).type();
     if (what == fs::file_type::not_found) return {program_fault::absent, path};
     if (what == fs::file_type::directory) return {program_fault::directory, path};
-    if (!may_execute(path, who)) return {program_fault::not_executable, path};
+    if (!may(path, who, X_OK)) return {program_fault::not_executable, path};
+    // A setuid program is no script, and RHEL's sudo is not readable.
+    const bool is_setuid =
+        (fs::status(path, failure).permissions() & fs::perms::set_uid) != fs::perms::none;
+    if (!is_setuid && !may(path, who, R_OK)) return {program_fault::not_readable, path};
     return look_at_first_line(path);
 }
 
@@ -241,7 +247,7 @@ program_facts look_at_program(const std::string& program, const runner& who)
     for (const auto each : config::split_list(path ? path : "/usr/bin:/bin", ':')) {
         const auto candidate = fs::path{each} / program;
         std::error_code failure;
-        if (fs::is_regular_file(candidate, failure) && may_execute(candidate, who)) return {};
+        if (fs::is_regular_file(candidate, failure) && may(candidate, who, X_OK)) return {};
     }
     return {program_fault::unknown, program};
 }
@@ -273,6 +279,12 @@ std::optional<config::diagnostic> check_program(const std::string& file, std::st
     case program_fault::not_executable:
         return say(fmt::format("{} is not executable by user {}", where, who.name),
                    fmt::format("Run chmod +x {}", word));
+    case program_fault::not_readable:
+        return finding(
+            severity::warning, file,
+            fmt::format("{} cannot be run if it is a script: {} is not readable by user {}",
+                        parameter, where, who.name),
+            "Give that user read permission.");
     case program_fault::unreachable:
         return say(fmt::format("user {} lacks search permission on directory {}", who.name, where),
                    fmt::format("Move the program, or run chmod o+x {}", word));

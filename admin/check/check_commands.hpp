@@ -34,6 +34,7 @@ enum class program_fault : std::uint8_t {
     relative,        ///< It depends on the directory in which pgtorii was started.
     directory,       ///< It is one.
     not_executable,  ///< For this user.
+    not_readable,    ///< For this user. An interpreter must read its script.
     unreachable,     ///< He may not enter a directory on the way: `where`.
     no_interpreter,  ///< Its first line names `where`, which is not there.
     windows_lines,   ///< Its first line ends with a carriage return.

@@ -17,8 +17,10 @@
 #include <fmt/format.h>
 
 #include <cstring>
+#include <fcntl.h>
 #include <filesystem>
 #include <ostream>
+#include <pwd.h>
 #include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>
@@ -67,6 +69,28 @@ config::settings settings_in(const std::string& config_file)
 std::string pool_passwd_path(const std::string& config_file)
 {
     return std::filesystem::path{config_file}.parent_path() / settings_in(config_file).pool_passwd;
+}
+
+/// The service must be able to read a file that root creates. An existing file is not changed.
+void create_for_service(const std::string& path, const std::string& config_file)
+{
+    struct stat model{};
+    if (::geteuid() != 0 || ::stat(config_file.c_str(), &model) != 0) return;
+    if (model.st_uid != 0 || model.st_gid != 0) {
+        config::create_file_like(path, config_file);
+        return;
+    }
+    std::error_code ignored;
+    const auto directory = std::filesystem::canonical(config_file, ignored).parent_path();
+    const auto* const service = ::getpwnam("postgres");
+    if (!service ||
+        (directory != core::own_directory && directory != core::configuration_directory &&
+         directory != core::rpm_directory))
+        return;
+    const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (file < 0) return;
+    if (::fchown(file, 0, service->pw_gid) == 0) ::fchmod(file, 0640);
+    ::close(file);
 }
 
 void refuse_if_failed(const std::optional<config::problem>& failure)
@@ -213,11 +237,7 @@ void check_user(std::string_view user)
 void write_fields(const std::string& config_file, std::span<const config::password_change> made)
 {
     const auto path = pool_passwd_path(config_file);
-    // The service must be able to read a file that root creates.
-    struct stat model{};
-    if (::geteuid() == 0 && ::stat(config_file.c_str(), &model) == 0 &&
-        (model.st_uid != 0 || model.st_gid != 0))
-        config::create_file_like(path, config_file);
+    create_for_service(path, config_file);
     refuse_if_failed(config::update_pool_passwd(path, made));
 }
 
@@ -231,10 +251,14 @@ void provide_key(options& asked, std::ostream& terminal)
     // A new key would take the place of the one that these were encrypted with.
     if (core::needs_key(settings_in(asked.config_file),
                         config::load_pool_passwd(passwords).entries))
-        return;
+        throw refused{
+            fmt::format("encryption key not provided: no key found in {}; specify the key of the "
+                        "existing passwords with -k, for example ~postgres/.pgpoolkey",
+                        config::in_quotes(asked.key_file))};
     const auto key = config::random_secret();
     if (!key) throw refused{"could not perform cryptographic operation: OpenSSL reported an error"};
     const auto path = std::filesystem::path{asked.config_file}.parent_path() / core::key_file_name;
+    create_for_service(passwords, asked.config_file);
     const bool has_passwords = std::filesystem::exists(passwords, ignored);
     config::create_file_like(path, has_passwords ? passwords : asked.config_file);
     refuse_if_failed(config::replace_file(path, std::string{key->view()} + '\n'));

@@ -87,7 +87,7 @@ pcp_users_outcome load_pcp_conf(const std::string& path)
         made.diagnostics.push_back(
             {severity::warning, path, 0,
              "the file has world access, and its hashes are equivalent to passwords",
-             "Restrict access to the owner and group with chmod 0640."});
+             "Give the file the group of pgtorii's user with chgrp, then run chmod 0640."});
     return made;
 }
 

@@ -221,9 +221,9 @@ pool_passwd_outcome load_pool_passwd(const std::string& path)
     if (file.is_cut) return failed(severity::error, "the file is too large");
     auto made = load_pool_passwd_text(path, file.bytes.view());
     if (file.is_open_to_others)
-        made.diagnostics.push_back({severity::warning, path, 0,
-                                    "the password file has world access",
-                                    "Restrict access to the owner and group with chmod 0640."});
+        made.diagnostics.push_back(
+            {severity::warning, path, 0, "the password file has world access",
+             "Give the file the group of pgtorii's user with chgrp, then run chmod 0640."});
     return made;
 }
 

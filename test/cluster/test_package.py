@@ -98,7 +98,21 @@ def test_files_under_etc_suit_the_user_of_the_service(cluster):
     (root.path / "run/systemd/system").mkdir(parents=True)
     assert "service cannot write /etc/pgpool-II/pid for pid_file_name" in check()
 
+    root.write("/etc/pgpool-II/pgpool.conf", conf + "failover_command = '/script'\n")
+    root.write("/script", "exit 0\n")
+    (root.path / "script").chmod(0o711)
+    assert "/script is not readable by user postgres" in check()
+    (root.path / "script").chmod(0o755)
+    assert "/script" not in check()
+
     root.write("/etc/pgtorii/pgpool.conf", conf)
+    root.write("/users", "alice:secret\n")
+    passwd = ["pgtorii", "passwd", "-m", "-i", "/users"]
+    root.run(*passwd)
+    assert call("stat", "--format=%u:%g %a", "pool_passwd", "pool_key", cwd=root.path / "etc/pgtorii") == "0:26 640\n" * 2
+    (root.path / "etc/pgtorii/pool_key").unlink()
+    assert "the key of the existing passwords" in subprocess.run(root.command(*passwd), capture_output=True, text=True).stderr
+
     (root.path / "etc/pgtorii").chmod(0o700)
     assert '"/etc/pgtorii/pgpool.conf": Permission denied' in check()
 
