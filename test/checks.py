@@ -126,7 +126,9 @@ class Tidy:
 
     def check(self, names: list[str]) -> list[str]:
         """What is found in these files of one folder, and in the headers that they include."""
-        flags = self._flags.get(str(Path(names[0]).parent), self._flags["core"])
+        # Folders of a unity build have no commands of their own. Catch2 3 needs our replacement for catch.hpp.
+        default = [*self._flags["core"], f"-idirafter{ROOT}/test/unit/catch2_v3"]
+        flags = self._flags.get(str(Path(names[0]).parent), default)
         with tempfile.NamedTemporaryFile("w", suffix=".cpp") as text:
             text.writelines(f'#include "{ROOT / name}"\n' for name in names)
             text.flush()
