@@ -185,7 +185,8 @@ def test_a_reload_that_cannot_read_the_passwords_does_not_prevent_a_failover():
         for server in cluster.servers:
             server.write_hba("host all checker 127.0.0.1/32 md5")
         files = {"pool_passwd": "checker:TEXTright\n", "key": "key\n", "users": "checker:right\n"}
-        with Gate(cluster, sr_check_user="checker", health_check_user="checker", auto_promote="on", files=files) as gate:
+        with Gate(cluster, sr_check_user="checker", health_check_user="checker", auto_promote="on",
+                  files=files) as gate:
             passwords, key = gate.directory / "pool_passwd", gate.directory / "key"
             subprocess.run([Gate.program, "passwd", "-m", "-f", gate.conf, "-k", key, "-i", gate.directory / "users"],
                            check=True, capture_output=True)

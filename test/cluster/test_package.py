@@ -109,9 +109,11 @@ def test_files_under_etc_suit_the_user_of_the_service(cluster):
     root.write("/users", "alice:secret\n")
     passwd = ["pgtorii", "passwd", "-m", "-i", "/users"]
     root.run(*passwd)
-    assert call("stat", "--format=%u:%g %a", "pool_passwd", "pool_key", cwd=root.path / "etc/pgtorii") == "0:26 640\n" * 2
+    for name in ("pool_passwd", "pool_key"):
+        assert call("stat", "--format=%u:%g %a", root.path / "etc/pgtorii" / name) == "0:26 640\n"
     (root.path / "etc/pgtorii/pool_key").unlink()
-    assert "the key of the existing passwords" in subprocess.run(root.command(*passwd), capture_output=True, text=True).stderr
+    refused = subprocess.run(root.command(*passwd), capture_output=True, text=True)
+    assert refused.returncode != 0 and "the key of the existing passwords" in refused.stderr
 
     (root.path / "etc/pgtorii").chmod(0o700)
     assert '"/etc/pgtorii/pgpool.conf": Permission denied' in check()
