@@ -18,6 +18,10 @@ if(NOT PGTORII_SANITIZE)  # sanitizers have a malloc of their own
   set(heap_meter --heap-meter $<TARGET_FILE:heap_meter>)
 endif()
 
+add_library(unshifted_timers MODULE ../support/unshifted_timers.cpp)  # for test_watchdog_members
+target_compile_options(unshifted_timers PRIVATE -fno-sanitize=all)
+target_link_options(unshifted_timers PRIVATE -fno-sanitize=all)
+
 add_executable(address_holder ../support/address_holder.cpp)  # for test_virtual_address
 target_link_libraries(address_holder PRIVATE pgtorii_ha)
 set_target_properties(address_holder PROPERTIES UNITY_BUILD OFF)

@@ -5,6 +5,7 @@ import datetime
 import re
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import harness
@@ -188,14 +189,34 @@ def test_a_leader_whose_disk_is_full_gives_way_and_comes_back(cluster):
             assert administrator.log_in().ask("C", "1") == ("c", ["CommandComplete"])
 
 
-def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
+def clock_libraries() -> str:
+    """LD_PRELOAD for a process whose wall clock can be set."""
     if not FAKETIME:
         raise Skip("libfaketime is not installed; .packages names it")
+    unshifted_timers = (Gate.program.parent / "test/cluster/libunshifted_timers.so").resolve(strict=True)
+    return f"{unshifted_timers}:{FAKETIME}"
+
+
+def test_a_simulated_date_does_not_shift_monotonic_timers():
+    """The next test relies on this. The timer is armed as Asio arms one that is already due."""
+    script = """if True:
+        import ctypes, select, time
+        libc, TFD_TIMER_ABSTIME = ctypes.CDLL(None), 1
+        timer = libc.timerfd_create(time.CLOCK_MONOTONIC, 0)
+        assert libc.timerfd_settime(timer, TFD_TIMER_ABSTIME, (ctypes.c_long * 4)(0, 0, 0, 1), None) == 0
+        assert select.select([timer], [], [], 30)[0], "the timer did not expire"
+    """
+    for offset in ("-10y", "+10y"):  # more than the machine's uptime
+        environment = {"LD_PRELOAD": clock_libraries(), "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+        subprocess.run([sys.executable, "-c", script], env=environment, check=True)
+
+
+def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
     clocks = [harness.make_directory() / "clock" for _ in range(COUNT)]
     for clock in clocks:
         clock.write_text("+0\n")
     # Clocks that count from the start of the machine stay as they are: nobody can set them.
-    own = tuple({"preloads": FAKETIME, "log_line_prefix": "%t ",
+    own = tuple({"preloads": clock_libraries(), "log_line_prefix": "%t ",
                  "environment": {"FAKETIME_TIMESTAMP_FILE": str(clock), "FAKETIME_NO_CACHE": "1",
                                  "FAKETIME_DONT_FAKE_MONOTONIC": "1"}} for clock in clocks)
     with Trio(cluster, own=own) as trio:

@@ -25,7 +25,7 @@ class Gate:
 
     Settings given by name go into the file; a value of None leaves the program's default. Weights are the primary's
     and the standbys': by default every read that may go to a standby does. `files`: others beside it, by their names.
-    `preloads`: a library whose functions take the place of the system's. `given`: a listening socket, which it gets as
+    `preloads`: a library, or several in the format of LD_PRELOAD. `given`: a listening socket, which it gets as
     from systemd. `environment`: variables besides ours.
     """
 
@@ -35,7 +35,7 @@ class Gate:
 
     def __init__(self, cluster: harness.Cluster, *, weights: tuple = (), waits: bool = True,
                  measures_heap: bool = False, files: dict[str, str] | None = None,
-                 preloads: Path | None = None, environment: dict | None = None,
+                 preloads: Path | str | None = None, environment: dict | None = None,
                  given: socket.socket | None = None, **settings):
         self.cluster = cluster
         self.directory = harness.make_directory()
