@@ -175,6 +175,8 @@ struct settings {
 
     /// No parameter: where pgpool.conf stands. Relative paths of other files start there.
     std::string config_directory;
+    /// Not a parameter: the users, such as sr_check_user, whose passwords came from pool_passwd.
+    std::vector<std::string> users_from_pool_passwd;
 
     // connections
     string_list listen_addresses;

@@ -259,10 +259,9 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
     const auto passwords = read_passwords(settings, files, outcome.diagnostics);
     if (running && !running->credentials.empty() && !settings.pool_passwd.empty() &&
         passwords.is_sound && passwords.entries.all().empty()) {
-        outcome.diagnostics.push_back(
-            {severity::warning, path_in(files, settings.pool_passwd), 0,
-             "the password file is missing or empty",
-             "Clients and health checks that rely on its passwords cannot log in."});
+        outcome.diagnostics.push_back({severity::warning, path_in(files, settings.pool_passwd), 0,
+                                       "the password file is missing or empty",
+                                       "Clients that rely on its passwords cannot log in."});
     }
     for (const auto& [user, entry] : passwords.entries.all()) {
         if (auto known = credential_of(entry, passwords.key)) {
@@ -315,19 +314,25 @@ void fill_in_check_passwords(config::settings& settings, const login_files& file
 {
     std::vector<config::diagnostic> told_elsewhere;
     const auto passwords = read_passwords(settings, files, told_elsewhere);
+    const auto has_lost_file = [&](const std::string& user) {
+        return running && !settings.pool_passwd.empty() && passwords.entries.all().empty() &&
+               std::ranges::count(running->users_from_pool_passwd, user) > 0;
+    };
     const auto fill = [&](auto& fresh, const auto* old, auto user_member, auto password_member) {
         const std::string& user = fresh.*user_member;
         std::string& password = fresh.*password_member;
         const auto own = config::password_entry_of(password);
         if (!password.empty() && own.kind != password_kind::aes) return;
         const auto* entry = &own;
-        if (password.empty()) {
+        const bool is_from_file = password.empty();
+        if (is_from_file) {
             entry = passwords.entries.find(std::string{config::server_user_prefix} + user);
             if (!entry) entry = passwords.entries.find(user);
         }
         const auto clear = entry ? clear_text_of(*entry, passwords.key) : std::nullopt;
         const bool is_unreadable =
-            !passwords.is_sound || (entry && entry != &own && entry->kind == password_kind::aes);
+            !passwords.is_sound ||
+            (entry ? is_from_file && entry->kind == password_kind::aes : has_lost_file(user));
         if (clear) {
             password = "TEXT" + std::string{clear->view()};
         } else if (entry && entry->kind == password_kind::md5) {
@@ -335,6 +340,7 @@ void fill_in_check_passwords(config::settings& settings, const login_files& file
         } else if (is_unreadable && old && old->*user_member == user) {
             password = old->*password_member;
         }
+        if (is_from_file && !password.empty()) settings.users_from_pool_passwd.push_back(user);
     };
     using all = config::settings;
     fill(settings, running, &all::sr_check_user, &all::sr_check_password);

@@ -191,7 +191,8 @@ def test_a_reload_that_cannot_read_the_passwords_does_not_prevent_a_failover():
             subprocess.run([Gate.program, "passwd", "-m", "-f", gate.conf, "-k", key, "-i", gate.directory / "users"],
                            check=True, capture_output=True)
             # A directory in place of a file is unreadable even for root.
-            for damage in (key.unlink, key.mkdir, lambda: (passwords.unlink(), passwords.mkdir())):
+            for damage in (key.unlink, key.mkdir, lambda: (passwords.unlink(), passwords.mkdir()),
+                           passwords.rmdir, passwords.touch):
                 damage()
                 gate.reload()
             cluster.primary.stop()
