@@ -242,7 +242,7 @@ int serve(const core::command_line& call)
         commands,
         [&call](const core::configuration& running) { return load_all_again(call, running); });
     pgtorii::admin::pcp_server pcp{*gate, call.pcp_file.string()};
-    pgtorii::admin::web_server web{*gate, call.config_file.string(), call.pcp_file.string()};
+    pgtorii::admin::web_server web{*gate, call};
     pgtorii::admin::console console{*gate};
     gate->serve_console_by(
         [&console](core::console_question asked) { return console.answer(std::move(asked)); });

@@ -6,6 +6,7 @@
 #include "config/load/reload.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/show.hpp"
+#include "core/login_files.hpp"
 #include "routing/analyze.hpp"
 #include "routing/decision.hpp"
 #include "routing/rules.hpp"
@@ -51,12 +52,31 @@ json::object parameter_of(const parameter_states& states, const config::paramete
             {"meaning", json_text(row.meaning)}};
 }
 
+/// pgpool.conf as a reload would use it, which also depends on the authentication files.
+config::load_outcome preview_reload(const core::command_line& command_line, const settings& running)
+{
+    auto file = config::load_for_reload(command_line.config_file, running);
+    if (file.has_errors()) return file;
+    const auto login_files = core::login_files_of(command_line);
+    core::fill_in_check_passwords(file.values, login_files, &running);
+    if (file.values.enable_pool_hba != running.enable_pool_hba &&
+        !core::load_login_rules(file.values, login_files).rules) {
+        file.values.enable_pool_hba = running.enable_pool_hba;
+        // The errors themselves may quote those files, which a REST client must not see.
+        file.diagnostics.push_back(
+            {config::severity::warning, command_line.config_file, 0,
+             "\"enable_pool_hba\" cannot change while an authentication file has an error",
+             "Run pgtorii --check-config."});
+    }
+    return file;
+}
+
 }  // namespace
 
 awaitable<web_answer> get_parameters(web_call& call)
 {
     const auto running = call.house.gate.settings();
-    const auto file = config::load_for_reload(call.house.config_file, *running);
+    const auto file = preview_reload(call.house.command_line, *running);
     // With an error in the file, a reload changes nothing.
     const auto reloaded =
         file.has_errors() ? *running : config::reload(*running, file.values).values;

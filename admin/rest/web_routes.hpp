@@ -2,6 +2,7 @@
 
 #include "admin/rest/web_access.hpp"
 #include "admin/rest/web_message.hpp"
+#include "core/command_line.hpp"
 #include "core/operations.hpp"
 #include "core/runtime/executor.hpp"
 
@@ -17,9 +18,9 @@ namespace pgtorii::admin {
 /// What the answers of REST are made from.
 struct web_house {
     core::operations& gate;
-    std::string config_file;
-    bool is_draining = false;        ///< /readyz says no, so that new clients go elsewhere.
-    std::uint64_t scrape_count = 0;  ///< With format=pgpool2.
+    core::command_line command_line;  ///< Locates the configuration files.
+    bool is_draining = false;         ///< /readyz says no, so that new clients go elsewhere.
+    std::uint64_t scrape_count = 0;   ///< With format=pgpool2.
 };
 
 /// A request that has found its route.

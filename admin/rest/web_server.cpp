@@ -47,10 +47,10 @@ struct web_server::client_state {
     bool is_within = false;  // a request has begun, and request_limit applies
 };
 
-web_server::web_server(core::operations& gate, std::string config_file, std::string users_file)
+web_server::web_server(core::operations& gate, const core::command_line& command_line)
     : gate_(gate),
-      house_{.gate = gate, .config_file = std::move(config_file)},
-      users_file_(std::move(users_file)),
+      house_{.gate = gate, .command_line = command_line},
+      users_file_(command_line.pcp_file.string()),
       listener_({.name = "REST",
                  .origin = {.application = "rest", .process_kind = "REST"},
                  .too_many_clients =

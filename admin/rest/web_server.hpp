@@ -13,8 +13,8 @@ namespace pgtorii::admin {
 /// the control thread.
 class web_server {
 public:
-    /// `users_file`: pcp.conf, which is read at every login. `gate` must outlive this object.
-    web_server(core::operations& gate, std::string config_file, std::string users_file);
+    /// pcp.conf is read at every login. `gate` must outlive this object.
+    web_server(core::operations& gate, const core::command_line& command_line);
 
     /// Opens the sockets, and serves clients until pgtorii stops.
     void start();

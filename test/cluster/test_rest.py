@@ -61,6 +61,37 @@ def test_a_reload_that_would_be_refused_announces_no_change():
             assert "configures no backend" in answer["remarks"][-1]
 
 
+def pending_changes(gate: Gate) -> list[str]:
+    parameters = Web(gate).get("/api/parameters").json["parameters"]
+    return [each["name"] for each in parameters if each["changes_at_reload"] or each["needs_restart"]]
+
+
+def test_pending_changes_include_the_passwords_of_pool_passwd():
+    files = {**web.ACCESS["files"], "pool_passwd": "postgres:TEXTold\n"}
+    with served(0, sr_check_user="postgres", files=files) as (_, gate):
+        assert pending_changes(gate) == []
+        for entries in ("postgres:TEXTnew\n", "other:TEXTnew\n"):
+            gate.write_files({"pool_passwd": entries})
+            assert "sr_check_password" in pending_changes(gate)
+            gate.reload()
+            assert pending_changes(gate) == []
+
+
+def test_pending_changes_include_a_password_removed_from_pgpool_conf():
+    with served(0, sr_check_password="TEXTold") as (_, gate):
+        gate.write_conf(sr_check_password=None)
+        assert pending_changes(gate) == ["sr_check_password"]
+
+
+def test_pending_changes_exclude_access_rules_with_an_error():
+    with served(0, files={**web.ACCESS["files"], "pool_hba.conf": "nonsense\n"}) as (_, gate):
+        gate.write_conf(enable_pool_hba="on")
+        assert pending_changes(gate) == []
+        assert "authentication file has an error" in Web(gate).get("/api/parameters").json["remarks"][-1]
+        gate.write_files({"pool_hba.conf": "host all all all trust\n"})
+        assert pending_changes(gate) == ["enable_pool_hba"]
+
+
 def test_reading_and_acting_are_different_rights():
     with served() as (_, gate):
         stranger, reader, user = Web(gate, None), Web(gate, READER), Web(gate, USER)
