@@ -42,10 +42,10 @@ public:
         const auto pid_file = runtime::pid_file_path(values.pid_file_name, of_.file);
         if (!is_made_by_service(pid_file.parent_path()))
             need(config::severity::error, "pid_file_name", pid_file,
-                 is_under_etc() ? "'/var/run/postgresql/pgpool.pid'" : "'pgtorii.pid'");
+                 needs_other_directory() ? "'/var/run/postgresql/pgpool.pid'" : "'pgtorii.pid'");
         const auto state = std::filesystem::absolute(values.work_dir) / "pgpool_status";
         need(config::severity::warning, "work_dir", state,
-             is_under_etc() ? "'/var/lib/pgtorii'" : own_directory());
+             needs_other_directory() ? "'/var/lib/pgtorii'" : own_directory());
         if (!values.logging_collector) return;
         // A start creates the directory, but not its parent.
         auto log = std::filesystem::absolute(values.log_directory);
@@ -53,7 +53,7 @@ public:
         std::error_code ignored;
         if (std::filesystem::exists(log, ignored)) log /= values.log_filename;
         need(config::severity::error, "log_directory", log,
-             is_under_etc() ? "'/var/log/pgtorii'" : own_directory());
+             needs_other_directory() ? "'/var/log/pgtorii'" : own_directory());
     }
 
     void check_client_sockets()
@@ -121,6 +121,13 @@ private:
 
     /// The service cannot write there (ProtectSystem).
     bool is_under_etc() const { return of_.file.starts_with("/etc/"); }
+
+    /// Whether pgtorii cannot keep its files beside pgpool.conf.
+    bool needs_other_directory() const
+    {
+        const auto beside = std::filesystem::path{of_.file}.replace_filename("pgpool_status");
+        return is_under_etc() || !write_failure(beside).empty();
+    }
 
     std::string own_directory() const
     {

@@ -285,6 +285,15 @@ def test_the_hints_about_paths_lead_to_a_start(cluster):
         assert Path(f"/tmp/.s.PGSQL.{user.port}").exists()
 
 
+def test_the_hints_do_not_propose_a_directory_that_is_read_only(cluster):
+    user = User(cluster)
+    user.write_conf(pid_file_name="pid")
+    user.run("chmod a-w .")
+    output = user.call("pgtorii check -f pgpool.conf").stdout
+    user.run("chmod u+w .")
+    assert "Set work_dir = '/var/lib/pgtorii'" in output and "Set pid_file_name = '/var/run/" in output, output
+
+
 def test_a_socket_directory_may_be_named_twice(cluster):
     user = User(cluster)
     user.write_conf(unix_socket_directories=f"{user.home},{user.home}/.")
