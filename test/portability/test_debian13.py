@@ -44,7 +44,7 @@ def test_a_build_by_gcc_passes_the_unit_tests_and_the_main_cluster_tests():
     output = debian_13().run("bash", "-ec", f"""
         cd /src
         source test/packages.sh
-        install_packages build demo test gcc
+        install_packages build demo unit test gcc
         cmake --preset gcc
         cmake --build --preset gcc -j {os.cpu_count()}
         ctest --test-dir build/gcc --output-on-failure -j {os.cpu_count()} \
