@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/state/inferred_types.hpp"
 #include "core/state/session_settings.hpp"
 #include "routing/statement_facts.hpp"
 
@@ -33,7 +34,14 @@ struct prepared_statement {
     bool is_sql = false;  ///< Made by PREPARE.
     /// Too long to be kept: it is only where it was made, and of its text the beginning is known.
     bool is_cut = false;
-    std::vector<std::uint32_t> parameter_types;
+    bool infers_types = false;  ///< has_undeclared_parameter()
+    std::vector<std::uint32_t> declared_types;
+    mutable inferred_types inferred;
+    /// Returns the types that a replay declares.
+    std::span<const std::uint32_t> parameter_types() const
+    {
+        return inferred.are_known() ? inferred.oids() : declared_types;
+    }
     routing::query_facts_ptr facts;
     /// In the copy that a portal holds: what set_config() assigns with the bound parameters.
     std::vector<routing::assignment> bound_assignments;
@@ -95,10 +103,20 @@ struct placed_statement {
     std::uint64_t id = 0;
     std::uint64_t content = 0;
     std::uint64_t shape = 0;  ///< As far as somebody has asked for it here.
+    std::uint64_t types = 0;  ///< inferred_types::hash()
     bool is_closed = false;   ///< A Close of it is under way.
     bool is_unread = false;   ///< Its text will be read once more, by the settings of then.
+    /// Returns what a server has after a replay of the statement.
+    static placed_statement replayed(const prepared_statement& statement, std::uint64_t shape = 0)
+    {
+        return {statement.id, statement.content, shape, statement.inferred.hash()};
+    }
     /// It is this one, or another one (of whatever session) that does the same.
     bool serves_as(const prepared_statement& wanted) const
+    {
+        return has_content_of(wanted) && types == wanted.inferred.hash();
+    }
+    bool has_content_of(const prepared_statement& wanted) const
     {
         return id == wanted.id || (content != 0 && content == wanted.content);
     }

@@ -14,7 +14,7 @@ prepared_ptr bind_settings(const prepared_statement& statement, std::span<const 
                            bool is_ascii_safe_encoding)
 {
     const auto& facts = *statement.facts;
-    const auto& types = statement.parameter_types;
+    const auto& types = statement.declared_types;
     const auto parameters = protocol::read_bind_parameters(bind);
     std::vector<routing::bound_value> values;
     values.reserve(parameters.size());

@@ -22,7 +22,7 @@ std::uint64_t content_of(const client& client, const session_record& record,
         key.push_back('\0');
         key.append(part);
     };
-    for (const auto type : statement.parameter_types) add(std::to_string(type));
+    for (const auto type : statement.declared_types) add(std::to_string(type));
     if (statement.text_settings) {
         for (const auto& [name, sql] : *statement.text_settings) add(sql);
     }
@@ -112,9 +112,10 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
                           const protocol::parse_message& parse)
 {
     const auto has_types_of = [&parse](const prepared_statement& known) {
-        if (known.parameter_types.size() != parse.type_count) return false;
+        if (known.inferred.are_known()) return false;  // this Parse infers them again
+        if (known.declared_types.size() != parse.type_count) return false;
         for (std::size_t i = 0; i < parse.type_count; ++i) {
-            if (known.parameter_types[i] != parse.type(i)) return false;
+            if (known.declared_types[i] != parse.type(i)) return false;
         }
         return true;
     };
@@ -130,7 +131,8 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
     made->name = significant_part(parse.statement);
     made->text = parse.query;
     for (std::size_t i = 0; i < parse.type_count; ++i)
-        made->parameter_types.push_back(parse.type(i));
+        made->declared_types.push_back(parse.type(i));
+    made->infers_types = has_undeclared_parameter(made->text, made->declared_types);
     made->facts = client.home.facts.find_or_analyze(parse.query, client.text_rules);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();

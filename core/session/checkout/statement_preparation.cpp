@@ -76,7 +76,7 @@ void prepare_by_name(session_home& home, session_record& record, const transacti
     if (wanted.is_sql) {
         run_within(home, link, wanted.text, internal_tag);
     } else {
-        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
+        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types());
         link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     }
     for (const auto& sql : detour.back) run_within(home, link, sql, internal_tag);
@@ -104,7 +104,7 @@ void prepare_and_describe(analysis_parts session, server_link& link,
     const auto detour = detour_for(session.record(), session.transaction(), link, wanted);
     for (const auto& sql : detour.there) run_within(session.home(), link, sql, internal_tag);
     session.home()
-        .replies.parse(name, wanted.text, wanted.parameter_types)
+        .replies.parse(name, wanted.text, wanted.parameter_types())
         .describe_statement(name);
     link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     link.ledger.expect(protocol::expected_kind::describe_statement, internal_tag, true);
@@ -146,7 +146,7 @@ task<bool> replay_statements(loss_parts session, server_link& link)
         const bool is_there = co_await finish_internal(session, link);
         if (client.is_over() || link.is_spoiled) co_return true;
         if (is_there) {
-            link.statements[each->name] = {each->id, each->content};
+            link.statements[each->name] = placed_statement::replayed(*each);
         } else if (is_guarded) {
             (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
             if (client.is_over() || link.is_spoiled) co_return true;
@@ -193,8 +193,8 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
             co_await report_replay_failure(session);
             co_return false;
         }
-        link.statements[statement.link_name()] = {statement.id, statement.content,
-                                                  session.work().own.shape};
+        link.statements[statement.link_name()] =
+            placed_statement::replayed(statement, session.work().own.shape);
     }
     co_return true;
 }

@@ -34,7 +34,8 @@ prepared_statement taken_name(session_record& record, const prepared_statement& 
 {
     prepared_statement taken = named;
     taken.text = "ROLLBACK";
-    taken.parameter_types.clear();
+    taken.declared_types.clear();
+    taken.inferred = {};
     taken.id = unknown_statement;
     taken.content = 0;
     taken.is_sql = false;
@@ -99,13 +100,13 @@ void replay_statement(analysis_parts session, server_link& link,
     }
     const auto detour = detour_for(session.record(), session.transaction(), link, statement);
     for (const auto& each : detour.there) run_within(session.home(), link, each, replay_tag);
-    out.parse(name, statement.text, statement.parameter_types);
+    out.parse(name, statement.text, statement.parameter_types());
     link.ledger.expect(protocol::expected_kind::parse,
                        session.work().parses.add(std::make_shared<prepared_statement>(statement)),
                        true);
     for (const auto& each : detour.back) run_within(session.home(), link, each, replay_tag);
     send_built(session.home(), link);
-    link.statements[name] = {statement.id, statement.content};
+    link.statements[name] = placed_statement::replayed(statement);
 }
 
 /// Brings a link to where the item finds just what the session has.
@@ -210,12 +211,12 @@ void replay_within(session_home& home, session_record& record, const transaction
     if (wanted.is_sql) {
         run_within(home, link, wanted.text, replay_tag);
     } else {
-        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types);
+        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types());
         link.ledger.expect(protocol::expected_kind::parse, replay_tag, true);
     }
     for (const auto& each : detour.back) run_within(home, link, each, replay_tag);
     send_built(home, link);
-    link.statements[wanted.name] = {wanted.id, wanted.content};
+    link.statements[wanted.name] = placed_statement::replayed(wanted);
     link.note_brought(wanted.name);
 }
 

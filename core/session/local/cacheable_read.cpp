@@ -3,6 +3,7 @@
 #include "core/cache/cache_key.hpp"
 #include "core/cache/query_cache.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/parts/statement_statistics.hpp"
@@ -38,6 +39,10 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
             // What no server has read may be wrong.
             if (parsed || found.statement) return std::nullopt;
             parsed = item.statement.get();
+            // Only a server can tell the parameter types that its later executions need.
+            if (item.name_bytes > 0 &&
+                needs_internal_describe(item, client.unread().subspan(item.offset + item.total)))
+                return std::nullopt;
             break;
         case 'S': break;
         case 'B': {
@@ -109,12 +114,15 @@ bool is_read_committed(session_record& record, const lease& lease)
     });
 }
 
-/// Records the result type that the client has been told, as note_described() does for a server's.
-void note_cached_shape(const prepared_statement& statement, std::string_view description)
+/// Records the types that the client has been told, as if they had come from a server.
+void note_cached_types(const client& client, const lease& lease,
+                       const prepared_statement& statement, std::string_view description)
 {
     auto rest = std::as_bytes(std::span{description});
     while (const auto message = protocol::whole_message(rest)) {
-        if (message->type == 'T') statement.shape = protocol::shape_of_row(message->body);
+        if (message->type == 't') learn_parameter_types(client, statement, message->body);
+        if (message->type == 'T' && !statement.name.empty() && lease.shares_links())
+            statement.shape = protocol::shape_of_row(message->body);
         rest = rest.subspan(message->whole.size());
     }
 }
@@ -229,7 +237,10 @@ std::string_view key_of(const client& client, session_record& record, const cach
     }
     if (read.statement) {
         key.add(read.describes_statement ? "described" : "extended").add(read.arguments);
-        for (const auto type : read.statement->parameter_types) key.add(std::uint64_t{type});
+        const auto& statement = *read.statement;
+        const auto types =
+            read.is_parsed_now ? statement.declared_types : statement.parameter_types();
+        for (const auto type : types) key.add(std::uint64_t{type});
     }
     return key.add(defaults).text();
 }
@@ -243,9 +254,8 @@ bool build_cached_reply(local_parts session, const cacheable_read& read, const c
     record_without_server(session.client(), session.record(), session.work(), read.sql,
                           execution_kind::cache, rows_in(known.rows));
     if (!read.statement) end_unnamed(session.record(), session.work());
-    if (read.statement && read.wants_description && !read.statement->name.empty() &&
-        session.lease().shares_links())
-        note_cached_shape(*read.statement, known.description);
+    if (read.statement && read.wants_description)
+        note_cached_types(session.client(), session.lease(), *read.statement, known.description);
     settle_portals(session, read);
     if (!session.transaction().is_in_unit())
         home.replies.ready_for_query(session.transaction().status());

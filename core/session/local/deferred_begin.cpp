@@ -65,7 +65,7 @@ std::optional<sole_statement> sole_statement_of(const client& client, const unit
         protocol::read_bind(bytes.subspan(bind->offset + header_bytes, bind->total - header_bytes));
     if (!values) return std::nullopt;
     return sole_statement{run->facts, run->text, run->assignments(),
-                          values->parameter_count > 0 || !run->parameter_types.empty()};
+                          values->parameter_count > 0 || !run->declared_types.empty()};
 }
 
 /// Returns false if a server might refuse the statement, for its parameters or its encoding.

@@ -66,7 +66,7 @@ void replay_portal(session_home& home, server_link& link, const prepared_stateme
     bind.append(internal_name).append(1, '\0').append(arguments);
     auto& out = home.replies;
     out.close_statement(internal_name)
-        .parse(internal_name, statement.text, statement.parameter_types);
+        .parse(internal_name, statement.text, statement.parameter_types());
     out.head('B', static_cast<std::uint32_t>(sizeof(std::uint32_t) + bind.size()));
     out.raw(std::as_bytes(std::span{bind})).execute({}).close_statement(internal_name);
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,

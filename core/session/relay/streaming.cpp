@@ -3,6 +3,7 @@
 #include "core/session/analyze/analyze.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
@@ -156,6 +157,10 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         is_written = is_renamed(item);
         if (is_written)
             write_renamed(session.home(), link, item, client.input.bytes().first(there));
+        if (needs_internal_describe(item, present.subspan(there))) {
+            if (!std::exchange(is_written, true)) link.send(present.first(there));
+            send_internal_describe(session.home(), work, link, item.statement);
+        }
         // Behind the last byte of a function call only its answer is to come, as behind a Query.
         if (header.type == 'F' && !is_whole) work.now.sent_query(true);
         break;

@@ -1,6 +1,7 @@
 #include "core/session/replies/replies.hpp"
 
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -66,7 +67,6 @@ constexpr bool is_inspected(char type)
     case 'D':
     case 'd':
     case 'T':
-    case 't':
     case 'V': return false;
     default: return true;
     }
@@ -98,7 +98,7 @@ void note_described(unit_at_work& work, server_link& link, char type,
         return;
     }
     work.described.answered(what.tag, [&](const prepared_ptr& statement) {
-        if (!statement || statement->name.empty()) return;
+        if (!statement || statement->name.empty() || what.swallowed) return;
         statement->shape = shape();
         const auto there = link.statements.find(statement->link_name());
         if (there != link.statements.end() && there->second.id == statement->id)
@@ -238,7 +238,7 @@ bool on_ready(reply_parts session, server_link& link, char status)
         // Nor is it known what stands under that name now: the next to use the name closes it
         // first. A later message of the unit may have taken it for another one of its content.
         const auto there = link.statements.find(each->link_name());
-        if (there != link.statements.end() && there->second.serves_as(*each))
+        if (there != link.statements.end() && there->second.has_content_of(*each))
             there->second = {.id = unknown_statement};
     });
     work.parses.clear();
@@ -352,6 +352,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     case 'I':
         if (!is_ours) on_completed(session, link, reply, {});
         return !is_ours;
+    case 't': on_parameter_description(session, link, reply.tag, body); return !is_ours;
     case 'T':
     case 'n': note_described(work, link, type, body, reply); return !is_ours;
     case '1':

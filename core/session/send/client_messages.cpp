@@ -3,6 +3,7 @@
 #include "core/runtime/log_text.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/cache/invalidation.hpp"
@@ -402,7 +403,8 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
     case 'D':
         log_node_statement(session.client(), work, link, {}, "D message");
         // Whoever may read a result by what he was told of it before: see must_check_result_type().
-        if (lease.shares_links() && item.statement && !item.statement->name.empty())
+        if (item.statement && ((lease.shares_links() && !item.statement->name.empty()) ||
+                               (item.statement->infers_types && !item.names_portal)))
             number = work.described.add(item.statement);
         link.ledger.expect(item.names_portal ? expected_kind::describe_portal
                                              : expected_kind::describe_statement,
@@ -458,6 +460,13 @@ void send_extended(send_parts session, server_link& link, std::span<const std::b
             link.send(bytes.subspan(run, item.offset - run));
             run = item.offset + item.total;
             write_renamed(session.home(), link, item, bytes.subspan(item.offset, item.total));
+        }
+        if (const auto end = item.offset + item.total;
+            needs_internal_describe(item, bytes.subspan(end))) {
+            link.is_corked = true;
+            link.send(bytes.subspan(run, end - run));
+            run = end;
+            send_internal_describe(session.home(), work, link, item.statement);
         }
     }
     link.send(bytes.subspan(run));

@@ -1,6 +1,7 @@
 #include "core/session/send/single_statement.hpp"
 
 #include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/statement_statistics.hpp"
@@ -37,6 +38,7 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
                                statement.facts.get() != work.way.plain_read &&
                                statement.facts->first().kind != routing::statement_kind::begin;
     if (!is_plain || may_need_mark) return false;
+    if (makes_it && needs_internal_describe(first, bytes.subspan(first.total))) return false;
     auto& ledger = link.ledger;
     if (makes_it) {
         link.statements[statement.name] = {statement.id, statement.content};

@@ -1,0 +1,71 @@
+#include "core/session/analyze/parameter_types.hpp"
+
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/client_messages.hpp"
+
+namespace pgtorii::core {
+
+namespace {
+
+bool binds_unnamed_with_text(std::span<const std::byte> bind)
+{
+    protocol::byte_reader in{bind};
+    in.string();  // the portal
+    if (!in.string().empty()) return false;
+    for (auto formats = in.uint16(); formats > 0 && !in.error(); --formats) {
+        if (in.uint16() != 0) return false;
+    }
+    return !in.error();
+}
+
+}  // namespace
+
+bool needs_internal_describe(const unit_item& item, std::span<const std::byte> following)
+{
+    if (item.type != 'P' || !item.statement || !item.statement->infers_types) return false;
+    if (item.more().conflict) return false;
+    const auto next = protocol::whole_message(following);
+    if (!next) return true;
+    const auto& name = item.statement->name;
+    // This is how drivers run a statement once, so it must cost the server nothing more.
+    if (next->type == 'B') return !name.empty() || !binds_unnamed_with_text(next->body);
+    if (next->type != 'D') return true;
+    const auto described = protocol::read_describe(next->body);
+    return !described || described->kind != 'S' || described->name != name;
+}
+
+void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
+                            const prepared_ptr& statement)
+{
+    home.replies.describe_statement(statement->link_name());
+    send_built(home, link);
+    link.ledger.expect(protocol::expected_kind::describe_statement, work.described.add(statement),
+                       true);
+}
+
+void learn_parameter_types(const client& client, const prepared_statement& statement,
+                           std::span<const std::byte> description)
+{
+    if (!statement.infers_types) return;
+    const bool have_same_oids =
+        client.settings->backend_clustering_mode != config::clustering_mode::logical_replication;
+    statement.inferred = {description, statement.declared_types, have_same_oids};
+}
+
+void on_parameter_description(pin_parts session, server_link& link, std::uint32_t tag,
+                              std::span<const std::byte> description)
+{
+    const auto* const described = session.work().described.find(tag);
+    if (!described || !*described || !(*described)->infers_types) return;
+    const auto& statement = **described;
+    learn_parameter_types(session.client(), statement, description);
+    // The description of many thousands of parameters is streamed.
+    if (!statement.inferred.are_known()) pin(session, "a long statement");
+    const auto there = link.statements.find(statement.link_name());
+    if (there != link.statements.end() && there->second.id == statement.id)
+        there->second.types = statement.inferred.hash();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,25 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+#include <cstddef>
+#include <span>
+
+namespace pgtorii::core {
+
+// Learns the inferred_types of statements from the Describe that follows their Parse.
+
+/// Returns true if the item is a Parse that needs an internal Describe after it. `following` is the
+/// client's input after the item, as far as it has arrived.
+bool needs_internal_describe(const unit_item& item, std::span<const std::byte> following);
+/// Sends that Describe, as part of the client's request.
+void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
+                            const prepared_ptr& statement);
+/// Records the body of a ParameterDescription.
+void learn_parameter_types(const client& client, const prepared_statement& statement,
+                           std::span<const std::byte> description);
+/// Does the same for a server's reply to the Describe with this tag.
+void on_parameter_description(pin_parts session, server_link& link, std::uint32_t tag,
+                              std::span<const std::byte> description);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,107 @@
+"""A prepared statement keeps the parameter types of its Parse, on every connection and after any ALTER TABLE."""
+
+import struct
+
+import stage as stages
+import wire
+from stage import CACHED_TRANSACTIONS, DIRECT, ON_PRIMARY, SESSIONS, TRANSACTIONS, Stage, ask, expect, play, reads, run
+
+STANDBYS = 1
+prepare = stages.prepare
+
+INSERT = "INSERT INTO p VALUES ($1)"
+BINARY = {"int": struct.pack("!i", 1999), "real": struct.pack("!f", 1999), "bigint": struct.pack("!q", 1999)}
+ONE_CONNECTION = {"one connection": {"pool_mode": "transaction", "num_init_children": 1, "worker_threads": 1}}
+
+
+def described(sql: str, name: str) -> bytes:
+    return wire.parse(sql, name) + wire.describe_statement(name) + wire.SYNC
+
+
+def execution(name: str, *values: bytes | str) -> bytes:
+    return wire.bind(*values, statement=name) + wire.execute() + wire.SYNC
+
+
+def test_a_replay_keeps_the_types(cluster):
+    def story(stage: Stage, name: str, preparation: bytes, old: str = "int", new: str = "real") -> None:
+        stage.define(f"CREATE TABLE p (v {old})")
+        client, other = stage.client(), stage.client()
+        run(client, preparation)
+        run(other, f"ALTER TABLE p ALTER v TYPE {new}", "TRUNCATE p", "DEALLOCATE ALL")
+        run(client, execution(name, BINARY[old]))
+        assert stage.truth("TABLE p") == "1999"
+
+    play(cluster, story, DIRECT | ONE_CONNECTION, {
+        "described": ("s", described(INSERT, "s")),
+        "a wider type": ("s", described(INSERT, "s"), "int", "bigint"),
+        "eight bytes": ("s", described(INSERT, "s"), "bigint", "float8"),
+        "not described": ("s", wire.parse(INSERT, "s") + wire.SYNC),
+        "declared as unspecified": ("s", wire.parse(INSERT, "s", (0,)) + wire.SYNC),
+        "declared as unknown": ("s", wire.parse(INSERT, "s", (705,)) + wire.SYNC),
+        "executed at once": ("s", wire.parse(INSERT, "s") + execution("s", "1")),
+        "with a result": ("s", described(INSERT + " RETURNING 1", "s")),
+        "after a Flush": ("s", wire.parse("DELETE FROM p") + wire.FLUSH + wire.parse(INSERT, "s") + wire.SYNC),
+        "unnamed": ("", described(INSERT, "")),
+        "unnamed and not described": ("", wire.parse(INSERT) + wire.SYNC),
+        "unnamed and executed at once": ("", wire.parse(INSERT) + execution("", BINARY["int"])),
+    })
+
+
+def test_equal_texts_with_different_types_stay_apart(cluster):
+    def story(stage: Stage, name: str) -> None:
+        stage.define("CREATE TABLE p (v int)")
+        old, new = stage.client(), stage.client()
+        for client in (old, new):
+            run(client, described(INSERT, name), execution(name, BINARY["int"]))
+        stage.define("ALTER TABLE p ALTER v TYPE real")  # pgtorii does not see this
+        run(new, wire.close_statement(name) + described(INSERT, name))
+        for _ in range(2):
+            run(old, execution(name, BINARY["int"]))
+            run(new, execution(name, BINARY["real"]))
+        assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,6"
+
+    play(cluster, story, DIRECT | ONE_CONNECTION, {"named": ("s",), "unnamed": ("",)}, catalog_check_interval="1h")
+
+
+def test_the_types_follow_a_statement_to_another_server(cluster):
+    def story(stage: Stage) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        client = stage.client()
+        run(client, described("SELECT count(*) FROM p WHERE v = $1", "s"), "BEGIN", "ALTER TABLE p ALTER v TYPE real")
+        expect(client, execution("s", BINARY["int"]), "1")
+        run(client, "COMMIT")
+        expect(client, execution("s", BINARY["int"]), "1")
+
+    play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS)
+
+
+def test_the_cache_tells_equal_bytes_of_different_types_apart(cluster):
+    def story(stage: Stage, describing: bytes) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        old, new = stage.client(), stage.client()
+        read = execution("s", BINARY["int"])
+        first = wire.parse("SELECT count(*) FROM p WHERE v = $1", "s") + describing + read
+        for _ in range(stages.READS):
+            run(stage.client(), first)
+        expect(old, first, "1")
+        run(new, "ALTER TABLE p ALTER v TYPE real")
+        expect(new, first, "0")
+        stage.caches(new, read)
+        reads(old, read, "1")
+        reads(new, read, "0")
+
+    play(cluster, story, DIRECT | CACHED_TRANSACTIONS,
+         {"described": (wire.describe_statement("s"),), "not described": (b"",)})
+
+
+def test_thousands_of_parameters_keep_their_types(cluster):
+    def story(stage: Stage, count: int) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        client, other = stage.client(), stage.client()
+        parameters = ",".join(f"${number}" for number in range(1, count + 1))
+        preparation = wire.parse(f"{ON_PRIMARY}SELECT count(*) FROM p WHERE v IN ({parameters})", "s")
+        assert ask(client, preparation + wire.SYNC).kinds == "1Z"
+        run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
+        expect(client, execution("s", *[BINARY["int"]] * count), "1")
+
+    play(cluster, story, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)

@@ -1,0 +1,37 @@
+#include "core/state/inferred_types.hpp"
+
+#include "protocol/byte_reader.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+TEST_CASE("A parameter is undeclared if the Parse gives no type for it")
+{
+    using oids = std::vector<std::uint32_t>;
+    CHECK_FALSE(has_undeclared_parameter("SELECT $$a$$, b$", {}));
+    CHECK_FALSE(has_undeclared_parameter("SELECT $2, $1", oids{23, 25}));
+    CHECK(has_undeclared_parameter("SELECT $1", {}));
+    CHECK(has_undeclared_parameter("SELECT $1, $10", oids{23}));
+    CHECK(has_undeclared_parameter("SELECT $1, $2", oids{23, 0}));
+    CHECK(has_undeclared_parameter("SELECT $1", oids{705}));
+}
+
+TEST_CASE("Inferred types are read from a complete ParameterDescription")
+{
+    using oids = std::vector<std::uint32_t>;
+    const auto body = protocol::as_byte_span({"\0\2\0\0\0\x17\0\0\x40\0", 10});
+    const inferred_types physical{body, {}, true};
+    const inferred_types logical{body, {}, false};
+    CHECK(physical.are_known());
+    CHECK(std::ranges::equal(physical.oids(), oids{23, 16384}));
+    CHECK(std::ranges::equal(logical.oids(), oids{23, 0}));
+    CHECK(physical.hash() != logical.hash());
+    CHECK(inferred_types{body, oids{0, 16384}, false}.hash() == physical.hash());
+    for (std::size_t size = 0; size < body.size(); ++size)
+        CHECK_FALSE(inferred_types{body.first(size), {}, true}.are_known());
+}
+
+}  // namespace pgtorii::core
