@@ -494,10 +494,10 @@ bool counts_as_write(const query_facts& facts, const rules& rules, const catalog
             statement = content_of(each.kind == sk::prepare ? *each.inner : *prepared);
             if (statement == nullptr) return true;
         }
-        if ((statement->kind != sk::select && statement->kind != sk::copy_to) ||
-            is_set_by_select(each)) {
+        if (each.kind == sk::set || is_set_by_select(each))
+            return each.counts_as_write || !rules.may_balance_after(each);
+        if (statement->kind != sk::select && statement->kind != sk::copy_to)
             return statement->counts_as_write;
-        }
         if (statement->has_row_lock || statement->has_into || statement->has_modifying_with) {
             return true;
         }

@@ -49,6 +49,14 @@ bool rules::is_balancing() const
     return parameters_.load_balance_mode && is_mode_balanced(parameters_.backend_clustering_mode);
 }
 
+bool rules::may_balance_after(const statement_facts& setting) const
+{
+    if (parameters_.load_balance_after_set_config) return true;
+    if (parameters_.causal_reads == config::causality::off) return false;
+    return !is_set_by_select(setting) || !has_function_lists() ||
+           !may_write_by_lists(parameters_, "set_config");
+}
+
 bool rules::has_function_lists() const
 {
     return is_set(parameters_.read_only_function_list) || is_set(parameters_.write_function_list);
@@ -208,6 +216,8 @@ rules make_rules(const config::settings& settings)
     routing_parameters taken;
     taken.backend_clustering_mode = settings.backend_clustering_mode;
     taken.load_balance_mode = settings.load_balance_mode;
+    taken.load_balance_after_set_config = settings.load_balance_after_set_config;
+    taken.causal_reads = settings.causal_reads;
     taken.allow_sql_comments = settings.allow_sql_comments;
     taken.ignore_leading_white_space = settings.ignore_leading_white_space;
     taken.prefer_lower_delay_standby = settings.prefer_lower_delay_standby;

@@ -22,6 +22,8 @@ struct routing_parameters {
     config::clustering_mode backend_clustering_mode =
         config::clustering_mode::streaming_replication;
     bool load_balance_mode = true;
+    bool load_balance_after_set_config = false;
+    config::causality causal_reads = config::causality::off;
     bool allow_sql_comments = false;
     bool ignore_leading_white_space = true;
     bool prefer_lower_delay_standby = false;
@@ -51,6 +53,9 @@ public:
 
     /// Whether reads may leave the primary at all.
     bool is_balancing() const;
+    /// Returns true if reads may leave the primary after this SET LOCAL or SELECT set_config().
+    /// Pgpool-II counts both as writes, and applications rely on the current rows that follow.
+    bool may_balance_after(const statement_facts& setting) const;
 
     /// What the functions of `facts` say: read_balanced when they keep nothing on the primary, else
     /// function_list or writing_function. Without the catalog's answer

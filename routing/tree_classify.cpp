@@ -115,7 +115,7 @@ void statement_reader::classify_set(const tree_object& node)
         facts_.change = setting_change::reset_all;
     } else if (flag_in(node, "is_local")) {
         facts_.change = setting_change::set_local;
-        // Pgpool-II counts every SET as a write. These choose the tenant whose rows are read.
+        // These choose the tenant whose rows are read: see rules::may_balance_after().
         facts_.counts_as_write = facts_.name != "role" && facts_.name != "search_path" &&
                                  facts_.name.find('.') == std::string::npos;
     } else if (how == "VAR_RESET" || how == "VAR_SET_DEFAULT") {

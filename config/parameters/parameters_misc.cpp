@@ -371,6 +371,13 @@ constexpr parameter pgtorii_rows[] = {
         "primary, starting with the fourth transaction of a session.")
         .at_reload()
         .ours(),
+    row<&settings::load_balance_after_set_config>(
+        "load_balance_after_set_config", "off",
+        "Load-balances the reads after SELECT set_config(), and after SET LOCAL of the role, "
+        "search_path or a custom setting, even without causal_reads. If off, these statements "
+        "count as writes unless causal_reads is enabled.")
+        .at_reload()
+        .ours(),
     row<&settings::resolve_commits>(
         "resolve_commits", "off",
         "If the answer to a commit is lost, finds out on the next primary whether the transaction "

@@ -1,8 +1,9 @@
-"""Transactions that choose their tenant by set_config() are pooled, and their reads are balanced."""
+"""Transactions that choose their tenant by set_config() are pooled, and their reads can be balanced."""
 
 import harness
 import stage as stages
 import wire
+from gate import Gate
 from stage import (CACHED_TRANSACTIONS, DIRECT, ON_PRIMARY, SESSIONS, TENANTS, TRANSACTIONS, UNCACHED, Stage, ask,
                    expect, play, run)
 
@@ -53,7 +54,31 @@ def test_tenants_share_connections_and_read_from_the_standby(cluster):
         "true in quotes": (lambda uid: [role, f"SELECT set_config('app.uid', '{uid}', 'true')"],),
         "with the role": (lambda uid: [("select set_config($1, $2, true), set_config($3, $4, true)",
                                         "role", "seller", "app.uid", uid)],),
-    })
+    }, load_balance_after_set_config="on")
+
+
+def test_a_lagging_standby_loses_no_update_after_a_setting():
+    settings = ("SELECT set_config('app.uid', '7', true)", (BOUND, "app.uid", "7", "t"), "SET LOCAL ROLE postgres",
+                "SET LOCAL search_path = public", "SET LOCAL app.uid = 7", "SET LOCAL work_mem = '5MB'")
+    with harness.Cluster(1) as cluster:
+        cluster.run("CREATE TABLE t AS SELECT 0 AS v")
+        cluster.standbys[0].pause_replay()
+        for options in ({}, {"pool_mode": "transaction"}, {"causal_reads": "session", "causal_reads_timeout": 0}):
+            with Gate(cluster, **options) as gate, gate.wire() as client:
+                run(client, "UPDATE t SET v = 1")
+                for updates, setting in enumerate(settings * 2, 1):
+                    if updates > len(settings):  # such a session's next transaction is expected on the standby
+                        run(client, *("BEGIN", "SELECT v FROM t", "COMMIT") * 8)
+                    run(client, "BEGIN", setting)
+                    expect(client, "SELECT v FROM t", str(updates), f"after {setting} with {options}")
+                    run(client, f"UPDATE t SET v = {updates + 1}", "COMMIT")
+                assert not pins(client)
+
+
+def test_causal_reads_balance_the_reads_after_a_setting(cluster):
+    with Gate(cluster, causal_reads="session", causal_reads_timeout="60s") as gate, gate.wire() as client:
+        run(client, "BEGIN", (BOUND, "app.uid", "7", "t"), "SET LOCAL ROLE seller")
+        expect(client, f"SELECT {PORT}", str(cluster.standbys[0].port))
 
 
 def test_short_sessions_with_the_same_names_reuse_connections(cluster):
@@ -103,7 +128,7 @@ def test_the_path_keeps_its_text(cluster):
             run(client, "COMMIT")
             expect(client, "SELECT v FROM t", "public")
 
-    play(cluster, story, UNCACHED)
+    play(cluster, story, UNCACHED, load_balance_after_set_config="on")
 
 
 def test_what_cannot_be_replayed_ends_with_its_transaction(cluster):

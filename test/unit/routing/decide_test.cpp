@@ -234,6 +234,31 @@ TEST_CASE("Writes are counted by the rules")
     CHECK(writes("SELECT f() FOR UPDATE", parameters));
 }
 
+TEST_CASE("Choosing a tenant is a write, unless the configuration says otherwise")
+{
+    const auto writes = [](const char* sql, const routing_parameters& parameters) {
+        return counts_as_write(*analyze(sql, {}), rules(parameters));
+    };
+    routing_parameters causal;
+    causal.causal_reads = config::causality::session;
+    routing_parameters balanced;
+    balanced.load_balance_after_set_config = true;
+    const auto* const call = "SELECT set_config('app.u', '7', true)";
+    for (const auto* const sql :
+         {call, "SELECT set_config('app.u', '7', false)", "SET LOCAL ROLE r",
+          "SET LOCAL search_path = s", "BEGIN; SET LOCAL app.u = 7"}) {
+        CAPTURE(sql);
+        CHECK(writes(sql, {}));
+        CHECK_FALSE(writes(sql, causal));
+        CHECK_FALSE(writes(sql, balanced));
+    }
+    CHECK(writes("SET app.u = 7", balanced));
+    auto list = config::pattern_list::parse("set_config", config::pattern_syntax::names);
+    REQUIRE(list.has_value());
+    causal.write_function_list = std::make_shared<const config::pattern_list>(std::move(*list));
+    CHECK(writes(call, causal));
+}
+
 TEST_CASE("What changes the session stays on the primary whatever the lists say")
 {
     asked question;
