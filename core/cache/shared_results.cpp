@@ -1,5 +1,6 @@
 #include "core/cache/shared_results.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/runtime/log.hpp"
 
 #include <boost/asio/post.hpp>
@@ -111,7 +112,7 @@ void shared_results::add(errand what)
             return;
         }
         if (std::exchange(is_unhurried_, false) && connection_)
-            connection_->limit_to(clock::now() + patience);
+            connection_->limit_to(clock::now() + fixed_limits.memcached);
         errands_.push_back(std::move(what));
         wake_.cancel();
     });
@@ -288,7 +289,8 @@ awaitable<bool> shared_results::ask_next()
 awaitable<bool> shared_results::open()
 {
     const auto began = clock::now();
-    const std::chrono::milliseconds limit = is_silent_ ? rest_after_failure : patience;
+    const std::chrono::milliseconds limit =
+        is_silent_ ? rest_after_failure : fixed_limits.memcached;
     const auto found = co_await addresses_.resolve(began + limit);
     if (!found) {
         is_silent_ = true;
@@ -298,7 +300,7 @@ awaitable<bool> shared_results::open()
     const auto made = std::make_shared<runtime::control_connection>(control_.get_executor());
     const auto failure =
         co_await ha::connect(*made, *found, hostname_, nullptr, limit, began + limit);
-    is_silent_ = failure && clock::now() - began >= patience;
+    is_silent_ = failure && clock::now() - began >= fixed_limits.memcached;
     if (failure) tell_of_absence(failure.message());
     if (failure || tasks_.is_stopped()) co_return false;
     connection_ = made;
@@ -333,7 +335,7 @@ awaitable<bool> shared_results::ask(std::deque<errand>& some)
 {
     const auto with = connection_;
     const auto asked = generation_;
-    with->limit_to(clock::now() + (is_unhurried_ ? rest_after_failure : patience));
+    with->limit_to(clock::now() + (is_unhurried_ ? rest_after_failure : fixed_limits.memcached));
     std::string out;
     leases_.follow_members();
     for (auto& each : some) {

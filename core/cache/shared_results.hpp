@@ -32,7 +32,7 @@ namespace pgtorii::core {
 ///
 /// Invariants:
 /// - Nothing is given out that depends on a table while somebody may commit a write of it.
-/// - No step that a session waits for takes longer than `patience`, whatever memcached does.
+/// - No step that a session waits for exceeds time_limits::memcached, whatever memcached does.
 /// - A write goes unheard only if memcached has just refused a connection, or is silent.
 class shared_results {
 public:
@@ -66,8 +66,6 @@ public:
 
     const std::string& secret() const { return secret_; }
     bool is_reachable() const { return is_reachable_.load(std::memory_order_relaxed); }
-
-    static constexpr std::chrono::milliseconds patience{100};
 
 private:
     using values = memcached_answer::values;

@@ -1,6 +1,7 @@
 #include "core/links/idle_leases.hpp"
 
 #include "core/base/always_assert.hpp"
+#include "core/base/time_limits.hpp"
 
 #include <algorithm>
 #include <ranges>
@@ -160,7 +161,8 @@ void idle_leases::release(lease_list::iterator which)
 bool idle_leases::release_oldest(clock::time_point now)
 {
     const auto free = std::ranges::find_if(leases_, [now](const lease& each) {
-        return each.kept_for == session_key{} || each.since + keep_time <= now;
+        return each.kept_for == session_key{} ||
+               each.since + fixed_limits.currval_reservation <= now;
     });
     if (free == leases_.end()) return false;
     release(free);

@@ -30,7 +30,7 @@ public:
 
     /// Keeps a turn of `of` and its links: at least one, each fit to be parked, watched here; the
     /// one to `node` was used last. Where somebody waits for a turn, it goes there instead.
-    /// `kept_for`: a session that needs what is on these links. For keep_time nobody else gets
+    /// `kept_for`: a session that needs what is on these links. For a moment nobody else gets
     /// them, and after it only who would wait.
     void put(pool& of, link_list&& links, clock::time_point now, int node = -1,
              session_key kept_for = {});
@@ -52,9 +52,6 @@ public:
     link_list take_kept(const pool& of, session_key session);
     /// This session doesn't come back for it.
     void end_keeping(const pool& of, session_key session);
-
-    /// What a program takes that asks for its numbers at once, over a network of its own.
-    static constexpr std::chrono::milliseconds keep_time{10};
 
     /// Gives back the longest unused one. False: there is none.
     bool release_oldest(clock::time_point now);

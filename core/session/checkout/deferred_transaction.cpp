@@ -1,5 +1,6 @@
 #include "core/session/checkout/deferred_transaction.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -32,7 +33,7 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
     if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =
         transaction.reader_has_queried || transaction.expects_standby_only();
-    const std::chrono::milliseconds limit{is_for_standby ? 200 : 10};
+    const auto limit = is_for_standby ? fixed_limits.deferred_read : fixed_limits.deferred_begin;
     if (client.home.loop.now() - work.transaction_began >= limit) return true;
     client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), limit);
     return false;

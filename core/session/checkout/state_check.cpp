@@ -1,5 +1,6 @@
 #include "core/session/checkout/state_check.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/shared_channels.hpp"
@@ -275,7 +276,7 @@ bool is_state_check_due(inspect_parts session)
 bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work)
 {
     if (doubts.ddl_count < doubts::many_ddl) return false;
-    constexpr std::chrono::milliseconds pause{20};
+    const auto pause = fixed_limits.ddl_pause;
     if (!work.deferral_limit)
         client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), pause);
     return !work.deferral_limit->has_passed();

@@ -3,6 +3,7 @@
 
 #include "core/session/parts/lease.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/session/worker/cluster_context.hpp"
 
 #include <utility>
@@ -50,7 +51,7 @@ void lease::bound_keeping()
     if (!keeps_numbers()) return;
     auto& keeping = seldom().keeping;
     if (!keeping) keeping = std::make_unique<runtime::deadline>(client_.events, event_keeping);
-    cluster_->loop.arm(*keeping, idle_leases::keep_time);
+    cluster_->loop.arm(*keeping, fixed_limits.currval_reservation);
 }
 
 /// That moment is over, DISCARD ALL has run, or the session ends.

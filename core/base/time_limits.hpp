@@ -1,0 +1,36 @@
+#pragma once
+
+#include <chrono>
+#include <cstdlib>
+
+namespace pgtorii {
+
+/// Fixed time limits that change what a client sees, and that a busy host can exceed. So that no
+/// test has to race them, an environment variable can replace each. They are not for users.
+struct time_limits {
+    using milliseconds = std::chrono::milliseconds;
+
+    /// How long BEGIN is deferred.
+    milliseconds deferred_begin = from("PGTORII_TEST_DEFERRED_BEGIN_MS", 10);
+    /// The same for a transaction that reads from a standby.
+    milliseconds deferred_read = from("PGTORII_TEST_DEFERRED_READ_MS", 200);
+    /// The pause that ends a series of DDL statements, after which the session state is checked.
+    milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);
+    /// How long a session waits for memcached.
+    milliseconds memcached = from("PGTORII_TEST_MEMCACHED_MS", 100);
+    /// How long an idle connection is reserved for a session that may call currval(): enough
+    /// for an application on a local network that does so at once.
+    milliseconds currval_reservation = from("PGTORII_TEST_CURRVAL_RESERVATION_MS", 10);
+
+private:
+    static milliseconds from(const char* variable, int otherwise) noexcept
+    {
+        const char* const text = std::getenv(variable);
+        const auto value = text ? std::strtol(text, nullptr, 10) : 0;
+        return milliseconds{value > 0 ? value : otherwise};
+    }
+};
+
+inline const time_limits fixed_limits;
+
+}  // namespace pgtorii
