@@ -45,14 +45,14 @@ constexpr refusal_row refusal_rows[] = {
     {cache_refusal::unreachable, "unreachable", "memcached does not respond"},
 };
 
-constexpr bool is_in_order()
+constexpr bool are_refusals_in_order()
 {
     for (std::size_t i = 0; i < std::size(refusal_rows); ++i) {
         if (refusal_rows[i].why != static_cast<cache_refusal>(i)) return false;
     }
     return std::size(refusal_rows) == cache_refusal_count;
 }
-static_assert(is_in_order());
+static_assert(are_refusals_in_order());
 
 bool are_alike(char one, char other)
 {

@@ -17,7 +17,7 @@ namespace pgtorii::admin {
 
 namespace {
 
-constexpr const char* help =
+constexpr const char* import_help =
     R"(Converts a pgbouncer.ini of PgBouncer 1.18 or later to an equivalent pgpool.conf.
 
 Usage:
@@ -139,7 +139,7 @@ int run_import_pgbouncer(std::span<const std::string> arguments, std::ostream& o
     try {
         const auto asked = parse_options(arguments);
         if (!asked.wants_help) return run(asked, out, terminal);
-        out << help;
+        out << import_help;
         return 0;
     } catch (const import_refusal& wrong) {
         terminal << wrong.what() << '\n';

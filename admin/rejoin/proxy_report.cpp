@@ -33,8 +33,8 @@ send_request(pcp_client::request wanted, const init::address& proxy, const std::
     run_conversation(exchange, server.socket, nullptr);
     send_terminate(server.socket, nullptr);
     if (exchange.failure().empty()) return {exchange.rows().begin(), exchange.rows().end()};
-    if (password) throw refused{exchange.failure()};
-    throw refused{
+    if (password) throw pcp_client::refused{exchange.failure()};
+    throw pcp_client::refused{
         fmt::format("{}\"{}\" has no password for PCP user \"{}\"", warnings.view(), file, user)};
 }
 

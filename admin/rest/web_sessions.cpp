@@ -24,7 +24,7 @@ struct pool_sum {
     std::map<int, std::pair<std::size_t, std::size_t>> links;  // by node: in use, and idle
 };
 
-json::value wait_text(core::session_wait wait)
+json::value json_of_wait(core::session_wait wait)
 {
     switch (wait) {
     case core::session_wait::none: break;
@@ -49,7 +49,7 @@ json::object session_of(const core::session_facts& each)
             {"state", json_text(name_of(each.activity))},
             {"state_since", json_time(std::chrono::system_clock::now() - each.state_time)},
             {"state_seconds", json_seconds(each.state_time)},
-            {"waiting_for", wait_text(each.wait)},
+            {"waiting_for", json_of_wait(each.wait)},
             {"holding_seconds", json_optional(each.has_pool_slot, json_seconds(each.hold_time))},
             {"transaction_seconds",
              json_optional(each.transaction_time.count() > 0, json_seconds(each.transaction_time))},

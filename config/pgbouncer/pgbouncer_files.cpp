@@ -14,10 +14,10 @@
 namespace pgtorii::config {
 namespace {
 
-constexpr std::size_t bytes_max = 4 << 20;
-constexpr std::size_t entries_max = 20'000;
-constexpr int files_max = 1'000;
-constexpr int depth_max = 10;
+constexpr std::size_t ini_bytes_max = 4 << 20;
+constexpr std::size_t ini_entries_max = 20'000;
+constexpr int ini_files_max = 1'000;
+constexpr int ini_depth_max = 10;
 constexpr std::string_view blanks = " \t";
 
 /// Takes blanks off the head of `text`.
@@ -70,15 +70,15 @@ private:
 
     void read_file(const std::string& path, int depth, const place& from)
     {
-        if (depth > depth_max || ++file_count_ > files_max)
+        if (depth > ini_depth_max || ++file_count_ > ini_files_max)
             return stop(from, "too many included files");
         std::string bytes;
-        const int failure = source_.read(path, bytes_max - byte_count_, bytes);
+        const int failure = source_.read(path, ini_bytes_max - byte_count_, bytes);
         if (failure != 0)
             return fail(from, fmt::format("could not read {}: {}", in_quotes(path),
                                           std::strerror(failure)));
         byte_count_ += bytes.size();
-        if (byte_count_ > bytes_max) return stop(from, "the files are too large");
+        if (byte_count_ > ini_bytes_max) return stop(from, "the files are too large");
         file_text text(bytes);
         if (text.refusal()) return fail({path, 0}, text.refusal()->message, text.refusal()->hint);
         std::size_t number = 0;
@@ -127,7 +127,7 @@ private:
                         "Put a name in single quotes if it contains characters other than letters, "
                         "digits, underscores, periods and hyphens.");
         if (section_.empty()) return fail(where, "the line precedes the first [section]");
-        if (made_.entries.size() == entries_max) return stop(where, "too many lines");
+        if (made_.entries.size() == ini_entries_max) return stop(where, "too many lines");
         entry.value = trimmed(line.substr(1));
         made_.entries.push_back(std::move(entry));
     }

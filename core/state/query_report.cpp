@@ -7,7 +7,7 @@ namespace pgtorii::core {
 
 namespace {
 
-auto key_of(const query_row* row)
+auto merge_key(const query_row* row)
 {
     return std::tie(row->identity->fingerprint, row->identity->user, row->identity->database);
 }
@@ -30,10 +30,10 @@ query_report sum_reports(std::span<const query_report> parts,
                 visible.push_back(&row);
         }
     }
-    std::ranges::sort(visible, {}, key_of);
+    std::ranges::sort(visible, {}, merge_key);
     std::vector<query_row> merged;
     for (const auto* const row : visible) {
-        if (merged.empty() || key_of(&merged.back()) != key_of(row))
+        if (merged.empty() || merge_key(&merged.back()) != merge_key(row))
             merged.push_back(*row);
         else
             merged.back().counts += row->counts;

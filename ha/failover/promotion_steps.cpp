@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 using config::message_level;
 using order_kind = failover_order::kind;
 
-constexpr clock::duration retry_pause = 5s;
+constexpr clock::duration promotion_retry_pause = 5s;
 /// pcp_promote_node returns then, although the plan goes on.
 constexpr clock::duration promote_answer_limit = 60s;
 
@@ -56,7 +56,8 @@ bool failover_machine::fence()
     const auto hint = fmt::format("If node {} is certainly stopped, run pcp_promote_node -n {}.",
                                   record_.primary, plan.candidate);
     if (!step_.awaited.empty()) {
-        if (has_passed(std::max(step_.begun, step_.ended + retry_pause) + promotion_patience))
+        if (has_passed(std::max(step_.begun, step_.ended + promotion_retry_pause) +
+                       promotion_patience))
             block(plan_event(), "fence_command has not finished",
                   "No standby is promoted before fence_command has succeeded.", hint);
         if (has_passed(step_.begun + promote_answer_limit))
@@ -74,7 +75,7 @@ bool failover_machine::fence()
               cause +
                   (record_.is_paused ? ". Automatic failover is paused." : ". It will be retried."),
               hint);
-        if (record_.is_paused || !has_passed(step_.ended + retry_pause)) return false;
+        if (record_.is_paused || !has_passed(step_.ended + promotion_retry_pause)) return false;
     }
     return await_command("fence_command", rules().fence_command);
 }
@@ -129,13 +130,13 @@ bool failover_machine::promote()
     if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
         step_.begun > since_) {
         promotion_failure_ = step_.result->cause;
-        timers(next->id()).retry_at = when_.now + retry_pause;
+        timers(next->id()).retry_at = when_.now + promotion_retry_pause;
         say(message_level::error, fmt::format("could not promote node {}", next->id()),
             promotion_failure_);
         return give_up_candidate(promotion_failure_);
     }
     // A promotion can't be taken back, so that a request with an unknown fate is repeated.
-    if (!step_.result || has_passed(step_.ended + retry_pause)) {
+    if (!step_.result || has_passed(step_.ended + promotion_retry_pause)) {
         ++step_.attempt_count;
         await({.what = order_kind::promote, .node = next->id()});
     }
