@@ -23,6 +23,7 @@ find_program(PGTORII_CCACHE ccache)
 if(PGTORII_CCACHE)
   # Without being told so it never keeps what was compiled with a precompiled header.
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros ${PGTORII_CCACHE})
+  set(CMAKE_C_COMPILER_LAUNCHER ${PGTORII_CCACHE})
 endif()
 
 option(PGTORII_LTO "Link-time optimisation" OFF)
@@ -30,9 +31,9 @@ set(PGTORII_SANITIZE "" CACHE STRING "Sanitizers, as in -fsanitize=: 'address,un
 set(PGTORII_PROFILE "" CACHE STRING "Profile of the hot paths: 'use' bench/hot_paths.profdata, or 'make' one (bench/train)")
 option(PGTORII_TESTS "Build the tests" ON)
 
-include(core/base/coroutine_probe.cmake)
 # Before the options below, which are not for the sources of other projects.
 include(packaging/libraries.cmake)
+include(core/base/coroutine_probe.cmake)
 
 # The presets turn warnings into errors. char is unsigned by default on Arm, but hosts of both kinds must agree on hashes.
 add_compile_options(-Wall -Wextra -Wpedantic -fno-omit-frame-pointer -fsigned-char)
@@ -55,18 +56,22 @@ else()
     add_compile_options(-Wno-error=${warning})
   endforeach()
 endif()
-# Ten files of a folder are compiled as one, in a third of the time: everywhere in the presets with sanitizers, and but for the
-# preset "debug" in folders whose speed nobody measures. The profile knows functions of the other ones by their files. So names
-# in anonymous namespaces of a folder must differ: "redefinition of ..." asks for a name that says more, or for one definition.
+
+# Compiles the files of a target as one, because most of the time goes to their headers. Debug builds compile each file by
+# itself, with the remaining arguments as precompiled headers. See "Unity builds" in docs/testing.md.
 function(pgtorii_compile_together target)
-  if(NOT CMAKE_BUILD_TYPE STREQUAL Debug OR CMAKE_UNITY_BUILD)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 10)
-    # What a name shadows in another file is of no matter; within one file the preset "debug" tells.
-    target_compile_options(${target} PRIVATE -Wno-shadow)
-    # g++ takes the included files for headers.
-    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+  if(CMAKE_BUILD_TYPE STREQUAL Debug AND NOT CMAKE_UNITY_BUILD)
+    target_precompile_headers(${target} PRIVATE ${ARGN})
+    return()
   endif()
+  # The profile identifies static functions by the name of their translation unit, which a named group keeps.
+  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP ${target})
+  # A name may shadow one of another file. g++ takes the included files for headers.
+  target_compile_options(${target} PRIVATE -Wno-shadow $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()
+
 if(PGTORII_LTO AND NOT PGTORII_HAS_LLD)
   message(FATAL_ERROR "PGTORII_LTO needs clang and lld. With other tools, set CMAKE_INTERPROCEDURAL_OPTIMIZATION instead.")
 elseif(PGTORII_LTO)
@@ -110,7 +115,7 @@ add_compile_definitions(BOOST_ASIO_RECYCLING_ALLOCATOR_CACHE_SIZE=8 BOOST_ASIO_N
 function(pgtorii_library name folder)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cpp)
   if(name STREQUAL core)
-    list(FILTER sources EXCLUDE REGEX "/core/(base|runtime)/[^/]*$")
+    list(FILTER sources EXCLUDE REGEX "/core/(base|runtime|session)/")
   endif()
   list(FILTER sources EXCLUDE REGEX "/core/main\\.cpp$")
   add_library(pgtorii_${name} STATIC ${sources})
@@ -125,6 +130,9 @@ pgtorii_library(ha ha pgtorii_config pgtorii_protocol pgtorii_runtime)
 pgtorii_library(routing routing pgtorii_config pgtorii_protocol PRIVATE pg_query simdjson::simdjson re2)
 pgtorii_library(core core pgtorii_config pgtorii_protocol pgtorii_runtime pgtorii_ha pgtorii_routing
   PRIVATE pgtorii_version ldap_headers ${CMAKE_DL_LIBS} pam)
+# Part of core, but with its own translation unit and precompiled header.
+pgtorii_library(session core/session pgtorii_core)
+target_link_libraries(pgtorii_core PRIVATE pgtorii_session)
 pgtorii_library(admin admin pgtorii_core pgtorii_config pgtorii_protocol pgtorii_runtime pgtorii_ha pgtorii_routing
   PRIVATE simdjson::simdjson Boost::url)
 
@@ -136,23 +144,15 @@ file(READ admin/rest/openapi.json api_document)
 configure_file(admin/rest/embedded_files.cpp.in ${CMAKE_BINARY_DIR}/embedded_files.cpp @ONLY)
 target_sources(pgtorii_admin PRIVATE ${CMAKE_BINARY_DIR}/embedded_files.cpp)
 
-foreach(name config ha admin)
-  pgtorii_compile_together(pgtorii_${name})
-endforeach()
-if(CMAKE_UNITY_BUILD)
-  foreach(name protocol runtime routing core)
-    pgtorii_compile_together(pgtorii_${name})
-  endforeach()
-endif()
-# It opens the namespace "route", whose names others of the folder have too.
-set_source_files_properties(admin/route/route_verb.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-
 foreach(name config protocol routing)
-  target_precompile_headers(pgtorii_${name} PRIVATE core/base/precompiled.hpp)
+  pgtorii_compile_together(pgtorii_${name} core/base/precompiled.hpp)
 endforeach()
 foreach(name runtime ha core admin)
-  target_precompile_headers(pgtorii_${name} PRIVATE core/runtime/precompiled.hpp)
+  pgtorii_compile_together(pgtorii_${name} core/runtime/precompiled.hpp)
 endforeach()
+pgtorii_compile_together(pgtorii_session core/session/precompiled.hpp)
+# It opens the namespace "route", whose names others of the folder have too.
+set_source_files_properties(admin/route/route_verb.cpp PROPERTIES UNITY_GROUP route_verb)
 
 add_executable(pgtorii core/main.cpp)
 target_link_libraries(pgtorii PRIVATE pgtorii_admin)

@@ -1,17 +1,76 @@
-# The target pg_query. Debian 12's libpg_query has the grammar of PostgreSQL 15, so by default Debian 13's, with that of 17,
-# is fetched into the build directory and linked statically. Any version from 15 to 18 is safe: a statement that the
-# library cannot parse goes to the primary, and its effects are unknown.
-if(PGTORII_FETCH_PG_QUERY)
-  pgtorii_fetch(trixie ${debian_architecture} libpg-query-dev)
-  set(pg_query_headers ${fetched}/libpg-query-dev/usr/include)
-  file(GLOB pg_query_library ${fetched}/libpg-query-dev/usr/lib/*/libpg_query.a)
-  pgtorii_install_license(libpg_query ${fetched}/libpg-query-dev/usr/share/doc/libpg-query-dev/copyright)
-else()
-  find_path(pg_query_headers pg_query.h NO_CACHE)
-  find_library(pg_query_library pg_query NO_CACHE)
-  pgtorii_require("libpg_query 15 or later" pg_query_headers AND pg_query_library)
-endif()
+# The target pg_query. Its version decides which statements can be routed, so one release is pinned and linked statically.
+# An installed version from 15 to 18 is safe, too: a statement that the library cannot parse goes to the primary, and its
+# effects are unknown.
+set(pg_query_version 17-6.1.0)
+set(pg_query_sha256 a3dc0e4084a23da35128d4e9809ff27241c29a44fde74ba40a378b33d2cdefe2)
+set(pg_query_url https://github.com/pganalyze/libpg_query/archive/refs/tags/${pg_query_version}.tar.gz)
 
-add_library(pg_query INTERFACE)
-target_include_directories(pg_query SYSTEM INTERFACE ${pg_query_headers})
-target_link_libraries(pg_query INTERFACE ${pg_query_library} Threads::Threads)
+function(pgtorii_download_pg_query archive)
+  # Debian has the same file, and many build hosts can reach only their mirror.
+  execute_process(COMMAND apt-get indextargets --format "$(REPO_URI)" "Label: Debian" "Component: main"
+    "Identifier: Packages" OUTPUT_VARIABLE mirrors ERROR_QUIET)
+  set(urls ${pg_query_url})
+  if(mirrors MATCHES "^(https?://[^\n]+)")
+    list(PREPEND urls ${CMAKE_MATCH_1}pool/main/libp/libpg-query/libpg-query_${pg_query_version}.orig.tar.gz)
+  endif()
+  message(STATUS "Fetching libpg_query ${pg_query_version}")
+  foreach(url IN LISTS urls)
+    file(DOWNLOAD ${url} ${archive} STATUS status INACTIVITY_TIMEOUT 30 TLS_VERIFY ON)
+    list(POP_FRONT status failure)
+    if(NOT failure)
+      return()
+    endif()
+    string(APPEND causes "  ${url}: ${status}\n")
+  endforeach()
+  message(FATAL_ERROR "Could not download libpg_query:\n${causes}"
+    "Configure with -DPGTORII_PG_QUERY_ARCHIVE=FILE to use a copy of that archive, or with "
+    "-DPGTORII_FETCH_PG_QUERY=OFF to use an installed library.")
+endfunction()
+
+function(pgtorii_unpack_pg_query directory)
+  set(archive ${PGTORII_PG_QUERY_ARCHIVE})
+  if(NOT archive)
+    set(archive ${directory}.tar.gz)
+    pgtorii_download_pg_query(${archive})
+  elseif(NOT EXISTS ${archive} OR IS_DIRECTORY ${archive})
+    message(FATAL_ERROR "PGTORII_PG_QUERY_ARCHIVE is not a file:\n  ${archive}\nIt must be a copy of ${pg_query_url}")
+  endif()
+  file(SHA256 ${archive} actual)
+  if(NOT actual STREQUAL pg_query_sha256)
+    message(FATAL_ERROR "The archive of libpg_query has the wrong SHA-256 checksum:\n  file:     ${archive}\n"
+      "  actual:   ${actual}\n  expected: ${pg_query_sha256}\nIt must be a copy of ${pg_query_url}")
+  endif()
+  # The directory appears only when it is complete.
+  file(ARCHIVE_EXTRACT INPUT ${archive} DESTINATION ${directory}.new)
+  file(RENAME ${directory}.new/libpg_query-${pg_query_version} ${directory})
+  file(REMOVE_RECURSE ${directory}.new ${directory}.tar.gz)
+endfunction()
+
+function(pgtorii_build_pg_query)
+  set(top ${fetched}/libpg_query-${pg_query_version})
+  if(NOT EXISTS ${top})
+    pgtorii_unpack_pg_query(${top})
+  endif()
+  file(GLOB sources ${top}/src/*.c ${top}/src/postgres/*.c ${top}/vendor/*/*.c ${top}/protobuf/*.c)
+  list(FILTER sources EXCLUDE REGEX "(deparse|readfuncs_protobuf)\\.c$")
+  add_library(pg_query STATIC ${sources})
+  set_target_properties(pg_query PROPERTIES UNITY_BUILD OFF C_STANDARD 11)
+  target_include_directories(pg_query SYSTEM PUBLIC ${top})
+  target_include_directories(pg_query PRIVATE ${top}/vendor ${top}/src/include ${top}/src/postgres/include)
+  target_compile_options(pg_query PRIVATE -w -fno-strict-aliasing -fwrapv)
+  target_link_libraries(pg_query PUBLIC Threads::Threads)
+  # The parser refers to these large files, but pgtorii reads JSON, and rarely copies or compares a tree.
+  list(FILTER sources INCLUDE REGEX "(protobuf|protobuf-c|pb-c|copyfuncs|equalfuncs)\\.c$")
+  set_source_files_properties(${sources} PROPERTIES COMPILE_OPTIONS -O0)
+
+  # The archive lacks PostgreSQL's license, and has those of other bundled code only in comments.
+  file(READ ${top}/LICENSE licenses)
+  foreach(source vendor/protobuf-c/protobuf-c.c vendor/xxhash/xxhash.c src/postgres/src_port_snprintf.c)
+    file(READ ${top}/${source} text)
+    string(REGEX MATCH " \\* Copyright[^\n]*\n( \\*( [^\n]*)?\n)+" text "${text}")
+    string(APPEND licenses "\n${source}:\n${text}")
+  endforeach()
+  file(READ ${PROJECT_SOURCE_DIR}/packaging/postgresql.license text)
+  file(WRITE ${top}.license "${licenses}\n${text}")
+  pgtorii_install_license(libpg_query ${top}.license)
+endfunction()

@@ -1,7 +1,14 @@
+if(PGTORII_LTO)
+  # The libraries are optimized already. To do that again for each test program would take most of the build's time.
+  add_compile_options(-fno-lto)
+  add_link_options(-Wl,--lto-O0,--lto-CGO0)
+endif()
+
 # Unit tests: one program for each folder under test/unit, from its *_test.cpp files.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(pgtorii_catch_main STATIC unit/catch_main.cpp)
   target_link_libraries(pgtorii_catch_main PUBLIC Catch2::Catch2)
+  target_compile_options(pgtorii_catch_main PRIVATE -O0)
   set(fail_without_tests --warn NoTests)
 else()
   add_library(pgtorii_catch_main INTERFACE)
@@ -38,6 +45,8 @@ function(pgtorii_unit_test folder)
   add_executable(unit_${folder} ${sources})
   target_link_libraries(unit_${folder} PRIVATE pgtorii_catch_main ${ARGN})
   pgtorii_compile_together(unit_${folder})
+  # In batches, because many test files have helpers with the same names.
+  set_target_properties(unit_${folder} PROPERTIES UNITY_BUILD_MODE BATCH UNITY_BUILD_BATCH_SIZE 10)
   target_precompile_headers(unit_${folder} PRIVATE <catch2/catch.hpp>)
   if(folder MATCHES "^(ha|core|admin)$")
     target_precompile_headers(unit_${folder} PRIVATE ${PROJECT_SOURCE_DIR}/core/runtime/precompiled.hpp)
@@ -45,10 +54,6 @@ function(pgtorii_unit_test folder)
   if(NOT PGTORII_SANITIZE AND NOT folder MATCHES "^(ha|routing)$")
     # Optimizing the tests takes longer than running them, except for the simulations in those two.
     target_compile_options(unit_${folder} PRIVATE -O0)
-  endif()
-  if(PGTORII_LTO)
-    # The objects are optimised already; to do it again across all of them takes most of a build's time.
-    target_link_options(unit_${folder} PRIVATE -Wl,--lto-O0)
   endif()
   add_test(NAME ${PGTORII_VARIANT}_unit_${folder} COMMAND unit_${folder})
   set_tests_properties(${PGTORII_VARIANT}_unit_${folder} PROPERTIES LABELS unit

@@ -1,10 +1,6 @@
 # Refuses a compiler that destroys temporaries of a co_await expression twice. g++ 12 does: an aggregate that is braced in
 # the arguments of an awaited call is destroyed by the caller's frame twice, at every optimisation level.
 set(supported_compilers "use clang 19 or later, or g++ 14 or later")
-if((CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19) OR
-   (CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 14))
-  message(FATAL_ERROR "${CMAKE_CXX_COMPILER} has version ${CMAKE_CXX_COMPILER_VERSION}; ${supported_compilers}.")
-endif()
 if(NOT DEFINED PGTORII_COROUTINES_SOUND AND (CMAKE_CROSSCOMPILING_EMULATOR OR NOT CMAKE_CROSSCOMPILING))
   try_run(PGTORII_PROBE_EXIT PGTORII_PROBE_BUILT ${CMAKE_BINARY_DIR}/probe
     ${CMAKE_CURRENT_LIST_DIR}/coroutine_probe.cpp
