@@ -1,6 +1,11 @@
 # Tests against real PostgreSQL servers: one ctest test for each module, so that they run side by side. Sanitizer builds
 # run those modules that drive the sessions; the others are about load, the command line and Pgpool-II, or too slow there.
-file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.py)
+file(GLOB paths CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */test_*.py)
+foreach(path IN LISTS paths)
+  cmake_path(GET path FILENAME file)
+  cmake_path(GET path PARENT_PATH folder_of_${file})
+  list(APPEND modules ${file})
+endforeach()
 if(PGTORII_SANITIZE)
   list(REMOVE_ITEM modules test_load.py test_verbs.py test_differential.py test_differences.py test_lag.py
     test_transparency.py test_route.py test_route_agrees.py test_passwd.py test_auth_rules.py test_postgres18.py
@@ -32,7 +37,7 @@ foreach(file IN LISTS modules)
   set(name ${PGTORII_VARIANT}_cluster_${module})
   add_test(NAME ${name} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py
     --program $<TARGET_FILE:pgtorii> --sanitizer "${PGTORII_SANITIZE}" ${heap_meter} test_${module})
-  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT 900 SKIP_RETURN_CODE 77
+  set_tests_properties(${name} PROPERTIES LABELS "cluster;${folder_of_${file}}" TIMEOUT 900 SKIP_RETURN_CODE 77
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endforeach()
 

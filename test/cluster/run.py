@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the cluster tests: functions test_* of the modules test_*.py beside this file.
+"""Runs the cluster tests: functions test_* of the modules test_*.py in the folders beside this file.
 
     test/cluster/run.py --program build/debug/pgtorii [module [part of a test's name]]
 
@@ -23,7 +23,7 @@ import traceback
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path.insert(1, str(HERE.parent / "support"))
+sys.path[1:1] = map(str, [HERE.parent / "support", *HERE.glob("*/")])
 
 import gate  # noqa: E402
 import harness  # noqa: E402
@@ -166,7 +166,7 @@ def main() -> int:
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
-    names = [chosen.module] if chosen.module else sorted(path.stem for path in HERE.glob("test_*.py"))
+    names = [chosen.module] if chosen.module else sorted(path.stem for path in HERE.rglob("test_*.py"))
     outcomes = []
     for name in names:
         module = Module(name)

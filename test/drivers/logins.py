@@ -1,4 +1,4 @@
-"""What test/cluster/test_auth_matrix.py asks byte by byte, asked by drivers."""
+"""What test/cluster/authentication/test_auth_matrix.py asks byte by byte, asked by drivers."""
 
 import os
 import subprocess

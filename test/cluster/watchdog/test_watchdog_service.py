@@ -12,7 +12,7 @@ from hosts import HostedCluster, HostedGate, Lan
 from test_watchdog import table, writes
 from test_watchdog_hosts import ADDRESS, PORT, HostedTrio
 
-UNIT_FILE = Path(__file__).resolve().parents[2] / "packaging/pgtorii.service"
+UNIT_FILE = Path(__file__).resolve().parents[3] / "packaging/pgtorii.service"
 UNIT = dict(re.findall(r"^(\w+)=(.*)$", UNIT_FILE.read_text().split("[Service]")[1], re.MULTILINE))
 # Most restrictions of systemd.exec(5) imply NoNewPrivileges, so every line that is not listed here is taken to.
 LEAVES_PRIVILEGES = {"Type", "User", "ExecStart", "ExecReload", "KillSignal", "TimeoutStopSec", "Restart", "WantedBy",

@@ -13,7 +13,7 @@ import web
 from gate import Gate
 from web import READER, Web
 
-DASHBOARD = Path(__file__).resolve().parents[2] / "packaging" / "grafana-dashboard.json"
+DASHBOARD = Path(__file__).resolve().parents[3] / "packaging" / "grafana-dashboard.json"
 ALERTS = DASHBOARD.with_name("prometheus-alerts.yml")
 
 

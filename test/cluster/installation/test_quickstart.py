@@ -10,7 +10,7 @@ from pathlib import Path
 import harness
 from gate import Gate
 
-CHECKOUT = Path(__file__).parent.parent.parent
+CHECKOUT = Path(__file__).parents[3]
 BUILT_ALREADY = "exit 0"
 BUILDS_FOR_EVER = '[ "$1" != --build ] || { sleep 600 & wait; }'
 

@@ -16,7 +16,7 @@ from gate import Gate
 from rejoining import Outcome, write_private
 
 PASSWORD = "it's a \\ s3cr3t"
-DROP_IN = Path(__file__).parents[2] / "packaging/pgtorii-rejoin.conf"
+DROP_IN = Path(__file__).parents[3] / "packaging/pgtorii-rejoin.conf"
 KILLS_EVERYWHERE = bool(os.environ.get("PGTORII_EVERY_STEP"))
 TEST_LIMIT = 3000 if KILLS_EVERYWHERE else 180
 CONTENTS = "SELECT md5(string_agg(t::text, ',' ORDER BY id, note)) FROM t"

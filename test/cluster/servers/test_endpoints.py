@@ -13,7 +13,7 @@ from scenario import PORT, Operated, kill, prepared, row_count
 from test_names import hanging_names
 from web import Web
 
-PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
+PACKAGING = Path(__file__).resolve().parents[3] / "packaging"
 AURORA, KUBERNETES = "aurora/pgpool.conf", "kubernetes/pgtorii.yaml"
 WRITE = "INSERT INTO t VALUES (1) RETURNING inet_server_port()"
 

@@ -41,12 +41,12 @@ def test_pages_are_played():
     probe = call_apart("true")
     if probe.returncode != 0:
         raise Skip(f"this machine allows no network and /etc of its own: {probe.stdout.strip()}")
-    done = call_apart(sys.executable, "-B", HERE / "run.py", "--program", Gate.program, "printed_pages")
+    done = call_apart(sys.executable, "-B", HERE.parent / "run.py", "--program", Gate.program, "printed_pages")
     print(done.stdout)
     assert done.returncode == 0
 
 
 def test_every_page_is_known():
     code = Path(printed_pages.__file__).read_text()
-    for page in sorted((HERE.parents[1] / "docs").glob("*.md")):
+    for page in sorted((HERE.parents[2] / "docs").glob("*.md")):
         assert page.name in OTHERS or page.name in code, f"{page.name} is played by no test"

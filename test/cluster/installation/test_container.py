@@ -26,7 +26,7 @@ from run import Skip
 BUILDS_IMAGE = os.environ.get("PGTORII_IMAGE") == "1"
 TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
 
-PACKAGING = Path(__file__).parent.parent.parent / "packaging"
+PACKAGING = Path(__file__).parents[3] / "packaging"
 ENTRY_POINT = PACKAGING / "container/entrypoint"
 CONTENT = "0 errors, 0 warnings, 0 notices"
 ODD = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # with all that a shell or pgpool.conf might take for its own

@@ -111,7 +111,7 @@ def test_auth_query_needs_no_file(cluster):
 
 def test_auth_query_by_the_function_of_the_manual(cluster):
     """Its user has no rights but that one."""
-    page = (Path(__file__).parents[2] / "docs" / "authentication.md").read_text()
+    page = (Path(__file__).parents[3] / "docs" / "authentication.md").read_text()
     text = page[page.index("    CREATE SCHEMA pgtorii;"):]
     cluster.primary.run("CREATE ROLE pgtorii LOGIN")
     cluster.run(text[:text.index("\n\n")])
