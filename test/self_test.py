@@ -92,7 +92,8 @@ class Runner(InDirectory):
     def play(self, *bodies: str) -> tuple[int, list[str]]:
         """The exit code and the list of skipped tests, for a module of these tests."""
         tests = "".join(f"def test_{number}():\n    {body}\n" for number, body in enumerate(bodies))
-        (self.directory / "test_some.py").write_text(f"from harness import Skip, leave_out\n{tests}")
+        (self.directory / "test_some.py").write_text(
+            f"import threading; from harness import Skip, leave_out\n{tests}")
         listed = self.directory / "skipped"
         listed.write_text("")
         done = python(HERE / "cluster/run.py", "--program", sys.executable, "test_some", PGTORII_POSTGRES_BIN="",
@@ -109,6 +110,13 @@ class Runner(InDirectory):
     def test_a_skip_hides_no_failure(self):
         self.assertEqual(self.play("assert False", "raise Skip('why')"), (1, ["test_some.test_1: why"]))
         self.assertEqual(self.play("leave_out('why'); assert False"), (1, []))
+
+    def test_an_exception_in_a_thread_fails_its_test_and_no_other(self):
+        start = "thread = threading.Timer(0.1, lambda: 1 / 0); thread.start()"
+        self.assertEqual(self.play(f"{start}; thread.join()", start, "pass", f"{start}; raise Skip('why')"), (1, []))
+        failed = (self.directory / "failed").read_text().splitlines()
+        self.assertEqual([line.partition(":")[0] for line in failed if "ZeroDivisionError" in line],
+                         [f"test_some.test_{number}" for number in (0, 1, 3)])
 
     def test_a_failure_is_listed_with_its_place(self):
         self.play("pass", "assert False, 'two\\nlines'")

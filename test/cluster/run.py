@@ -94,6 +94,35 @@ def append_to_list(variable: str, name: str, remark: str) -> None:
             file.write(" ".join(f"{name}{server}{remark}".split()) + "\n")
 
 
+class ThreadFailures:
+    """Collects the exceptions that end threads. Python only prints them."""
+
+    def __init__(self):
+        self._failures = []
+        threading.excepthook = self._add
+
+    def _add(self, ended) -> None:
+        threading.__excepthook__(ended)
+        self._failures.append(ended.exc_value)
+
+    def __enter__(self):
+        self._earlier_threads = set(threading.enumerate())
+
+    def __exit__(self, kind, *_):
+        """Waits for the test's threads, and fails it with their first exception unless it has failed already."""
+        has_failed = kind not in (None, Skip)
+        threads = [each for each in threading.enumerate() if not each.daemon and each not in self._earlier_threads]
+        give_up = time.monotonic() + (1 if has_failed else harness.WAIT_LIMIT)
+        for thread in threads:
+            thread.join(max(0, give_up - time.monotonic()))
+        failures, self._failures = self._failures, []
+        if has_failed:
+            return
+        if failures:
+            raise AssertionError(f"a thread has failed: {summary_of(failures[0])}") from failures[0]
+        assert not any(thread.is_alive() for thread in threads), f"the test has left a thread running: {threads}"
+
+
 class Module:
     """One test module with its cluster."""
 
@@ -101,6 +130,7 @@ class Module:
         self.name = name
         self._code = importlib.import_module(name)
         self._cluster = None
+        self._thread_failures = ThreadFailures()
 
     def tests(self, part: str) -> list:
         return [test for name, test in vars(self._code).items() if name.startswith("test_") and part in name]
@@ -127,7 +157,8 @@ class Module:
         with Watchdog(name, getattr(self._code, "TEST_LIMIT", TEST_LIMIT)) as watchdog:
             try:
                 wanted = inspect.signature(test).parameters
-                test(**({"cluster": self.cluster()} if "cluster" in wanted else {}))
+                with self._thread_failures:
+                    test(**({"cluster": self.cluster()} if "cluster" in wanted else {}))
                 if harness.left_out:
                     outcome, remark = "skipped", f" in part: {'; '.join(harness.left_out)}"
             except Skip as reason:
@@ -172,6 +203,7 @@ def main() -> int:
         module = Module(name)
         outcomes += [module.run(test) for test in module.tests(chosen.part)]
         module.close()
+    print(f"CPU time, with that of the servers: {sum(os.times()[:4]):.0f} s")
     failed, skipped = outcomes.count("FAILED"), outcomes.count("skipped")
     print(f"{len(outcomes) - failed - skipped} passed, {failed} failed, {skipped} skipped")
     if not outcomes:
