@@ -17,6 +17,8 @@ SANITIZER_OPTIONS = {
     "UBSAN_OPTIONS": "print_stacktrace=1",
     "TSAN_OPTIONS": "halt_on_error=1:second_deadlock_stack=1",
 }
+NEVER = 600_000  # milliseconds: longer than any test
+LIMITS = {"memcached": 5000}
 SANITIZER_REPORT = re.compile(r"(ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|SUMMARY: \w+Sanitizer|runtime error:)")
 
 
@@ -26,7 +28,8 @@ class Gate:
     Settings given by name go into the file; a value of None leaves the program's default. Weights are the primary's
     and the standbys': by default every read that may go to a standby does. `files`: others beside it, by their names.
     `preloads`: a library, or several in the format of LD_PRELOAD. `given`: a listening socket, which it gets as
-    from systemd. `environment`: variables besides ours.
+    from systemd. `environment`: variables besides ours. `limits`: values for core/base/time_limits.hpp in
+    milliseconds, or None for the program's own.
     """
 
     program: Path  # set by the runner
@@ -36,7 +39,7 @@ class Gate:
     def __init__(self, cluster: harness.Cluster, *, weights: tuple = (), waits: bool = True,
                  measures_heap: bool = False, files: dict[str, str] | None = None,
                  preloads: Path | str | None = None, environment: dict | None = None,
-                 given: socket.socket | None = None, **settings):
+                 given: socket.socket | None = None, limits: dict[str, int | None] | None = None, **settings):
         self.cluster = cluster
         self.directory = harness.make_directory()
         self.port = settings.get("port") or harness.hold_port()
@@ -52,7 +55,8 @@ class Gate:
         self._waits = waits
         self._measures_heap = measures_heap and self.heap_meter is not None
         self._preloads = preloads
-        self._environment = environment or {}
+        self._environment = {f"PGTORII_TEST_{name.upper()}_MS": str(value)
+                             for name, value in (LIMITS | (limits or {})).items() if value} | (environment or {})
         self._given = given
         self.write_conf()
         self.write_files(files or {})
@@ -105,6 +109,7 @@ class Gate:
             "health_check_period": 1,
             "num_init_children": 16,
             "max_pool": 2,
+            "catalog_wait_timeout": "60s",  # after it, a read rightly goes to the primary
             "shutdown_timeout": 0,  # many tests end with an open transaction
         }
         weights = weights or (0, *(1 for _ in self.cluster.standbys))
@@ -150,8 +155,12 @@ class Gate:
         self.log.wait_for("successfully started", mark, alive=self.process)
         if self._waits if waits is None else waits:
             self.log.wait_for(r"primary node is \d", mark, alive=self.process)
-            for _ in self.cluster.standbys:
-                self.log.wait_for(r"standby node is \d", mark, alive=self.process)
+            harness.wait_until(lambda: self._knows_all_nodes(mark), "all nodes are known", alive=self.process)
+
+    def _knows_all_nodes(self, mark: int) -> bool:
+        known = re.findall(r"(?:primary|standby) node is (\d+)", self.log.since(mark))
+        return all(str(node) in known for node, server in enumerate(self.cluster.servers)
+                   if self._settings.get(f"backend_hostname{node}") is not None and server.process.poll() is None)
 
     def stop(self, how: signal.Signals = signal.SIGINT, code: int = 0) -> None:
         """Stops it, and asserts that it ended by itself, as it should, and clean."""

@@ -74,20 +74,28 @@ _directories: list[Path] = []
 _held_ports: list[socket.socket] = []
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
+_LISTS_CHILDREN = Path("/proc/thread-self/children").exists()  # CONFIG_PROC_CHILDREN
 
 
 def descendants_of(pid: int) -> list[int]:
     """The process ids below `pid`. PostgreSQL's children lead groups of their own, so groups don't find them."""
-    children: dict[int, list[int]] = {}
-    for each in filter(str.isdecimal, os.listdir("/proc")):
-        if fields := _stat_of(int(each)):
-            children.setdefault(int(fields[1]), []).append(int(each))
     found, ahead = [], [pid]
     while ahead:
-        below = children.get(ahead.pop(), [])
+        below = _children_of(ahead.pop())
         found += below
         ahead += below
     return found
+
+
+def _children_of(pid: int) -> list[int]:
+    if not _LISTS_CHILDREN:
+        return [int(each) for each in os.listdir("/proc")
+                if each.isdecimal() and _stat_of(int(each))[1:2] == [str(pid)]]
+    try:
+        threads = os.listdir(f"/proc/{pid}/task")
+    except (FileNotFoundError, ProcessLookupError):
+        return []
+    return [int(child) for thread in threads for child in _about(pid, f"task/{thread}/children").split()]
 
 
 def _about(pid: int, file: str) -> str:
@@ -221,9 +229,19 @@ def install_clean_up() -> None:
         signal.signal(which, lambda number, _: sys.exit(128 + number))
 
 
-def make_directory() -> Path:
+def _memory_directory() -> str | None:
+    """/dev/shm, if it can hold the servers of all modules that run at once and their scripts."""
+    try:
+        shared = os.statvfs("/dev/shm")
+    except OSError:
+        return None
+    return "/dev/shm" if shared.f_bavail * shared.f_frsize > 4 << 30 and not shared.f_flag & os.ST_NOEXEC else None
+
+
+def make_directory(in_memory: bool = False) -> Path:
     """A new directory that belongs to OWNER. Its path is short: a socket's path has at most 107 bytes."""
-    directory = Path(tempfile.mkdtemp(prefix="pgtorii-", dir="/tmp"))
+    parent = os.environ.get("TMPDIR") or (in_memory and _memory_directory()) or "/tmp"
+    directory = Path(tempfile.mkdtemp(prefix="pgtorii-", dir=parent))
     _directories.append(directory)
     directory.chmod(0o755)
     if os.geteuid() == 0:
@@ -242,26 +260,32 @@ def has_ipv6() -> bool:
 HAS_IPV6 = has_ipv6()
 
 
-def hold_port() -> int:
+def _hold(port: int) -> bool:
+    holder = socket.socket(socket.AF_UNIX)
+    try:
+        holder.bind(f"\0pgtorii-test-port-{port}")
+        with socket.create_server(("127.0.0.1", port)):
+            pass
+        if HAS_IPV6:
+            with socket.create_server(("::1", port), family=socket.AF_INET6):
+                pass
+    except OSError:
+        holder.close()
+        return False
+    _held_ports.append(holder)
+    return True
+
+
+def hold_port(companion: int = 0) -> int:
     """A loopback port that is free, and that no other test program will take while this one lives.
 
     It lies below the range from which outgoing connections take theirs. An abstract socket of that number holds it.
+    `companion`: the distance to a second port that is held with it.
     """
     for _ in range(1000):
         port = random.randrange(20000, 32000)
-        holder = socket.socket(socket.AF_UNIX)
-        try:
-            holder.bind(f"\0pgtorii-test-port-{port}")
-            with socket.create_server(("127.0.0.1", port)):
-                pass
-            if HAS_IPV6:
-                with socket.create_server(("::1", port), family=socket.AF_INET6):
-                    pass
-        except OSError:
-            holder.close()
-            continue
-        _held_ports.append(holder)
-        return port
+        if all(_hold(each) for each in {port, port + companion}):
+            return port
     raise RuntimeError("no free loopback port between 20000 and 32000")
 
 
@@ -285,6 +309,13 @@ def wait_for_port(port: int) -> None:
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", port)) == 0
     wait_until(is_open, f"port {port} is open")
+
+
+def wait_until_read(client: socket.socket) -> None:
+    """Returns when the other end of a TCP connection over IPv4 loopback has read all that was sent to it."""
+    ours, theirs = (f"[0-9A-F]+:{port:04X}" for _, port in (client.getsockname(), client.getpeername()))
+    for empty_queue in (f"{ours} {theirs} 01 0+:", f"{theirs} {ours} 01 [0-9A-F]+:0+ "):
+        wait_until(lambda row=empty_queue: re.search(row, Path("/proc/net/tcp").read_text()), "the request is read")
 
 
 def run_in_parallel(*tasks) -> None:
@@ -550,6 +581,9 @@ class Server:
         return self.one("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'"
                         f" AND application_name <> 'harness' AND ({condition})")
 
+    def wait_for_backends(self, condition: str, count: int = 1) -> None:
+        wait_until(lambda: self.count_backends(condition) >= count, f"{self.name} has {count} with {condition}")
+
     def _accepts(self) -> bool:
         try:
             with self.session():
@@ -563,7 +597,7 @@ class Cluster:
 
     def __init__(self, standbys: int = 2, programs: Path | None = None):
         self.programs = programs or find_server_programs()
-        self.directory = make_directory()
+        self.directory = make_directory(in_memory=True)
         self.servers = [self.make_server(name)
                         for name in ("primary", *(f"standby{n}" for n in range(1, standbys + 1)))]
         for server in self.servers:
@@ -592,6 +626,7 @@ class Cluster:
             signal_each([process.pid, *descendants_of(process.pid)], signal.SIGCONT)  # one may have been frozen
         for process in running:
             wait_for_end(process)
+        subprocess.run(["rm", "-rf", *(server.directory for server in self.servers)], check=False)
 
     @property
     def major(self) -> int:

@@ -250,7 +250,8 @@ def wire_of_primary(cluster, database: str, sql: str) -> wire.Answer:
 
 
 def test_a_memcached_that_is_slow_or_gone_holds_nobody_up(cluster):
-    with memcached() as (shared, process), Gate(cluster, **CACHED, **shared) as gate, client_of(gate) as client:
+    with memcached() as (shared, process), Gate(cluster, **CACHED, **shared, limits={"memcached": None}) as gate, \
+            client_of(gate) as client:
         warm(client, ITEMS, gate)
         wanted = client.query(ITEMS).rows
         with harness.stalled(process.pid):
@@ -282,9 +283,12 @@ def test_nothing_is_cached_while_it_is_written(cluster):
     read = "SELECT note FROM parted_high"
     with Gate(cluster, **CACHED) as gate, client_of(gate) as reader, client_of(gate) as writer:
         warm(reader, read)
-        writer.send(query("UPDATE parted_high SET note = 'slow' WHERE pg_sleep(0.5) IS NOT NULL"))
-        harness.wait_until(lambda: reader.query(read) and "being_written" in misses(gate), "the write is under way")
-        assert counted(gate, lambda: [reader.query(read) for _ in range(3)]) == 0
+        with cluster.primary.session(dbname="own") as holder:
+            holder.run("BEGIN; LOCK parted_high IN SHARE MODE")
+            writer.send(query("UPDATE parted_high SET note = 'slow'"))
+            cluster.primary.wait_for_backends("wait_event = 'relation'")
+            assert counted(gate, lambda: [reader.query(read) for _ in range(3)]) == 0
+            assert "being_written" in misses(gate)
         assert writer.answer().tags == ["UPDATE 1"]
         assert reader.query(read).one == "slow"
 
@@ -706,8 +710,7 @@ def test_writers_and_readers_at_once(cluster):
 
         def write():
             with client_of(gate) as writer:
-                until = time.monotonic() + 3
-                while time.monotonic() < until:
+                while committed[0] < 120:
                     answer = writer.query(f"UPDATE ticks SET n = {committed[0] + 1}")
                     assert not answer.error
                     committed[0] += 1

@@ -9,7 +9,7 @@ from wire import FLUSH, SYNC, bind, close_portal, describe_portal, describe_stat
 STANDBYS = 1
 # No test depends on how soon a server answers.
 CACHED = {"memory_cache_enabled": "on", "rest_open_metrics": "on", "catalog_check_interval": "60s",
-          "catalog_wait_timeout": "10s", "causal_reads_timeout": "10s"}
+          "causal_reads_timeout": "10s"}
 POOLED = {**CACHED, "pool_mode": "transaction", "num_init_children": 8, "causal_reads": "global"}
 ON_PRIMARY = {**CACHED, "weights": (1, 0)}
 

@@ -1,10 +1,10 @@
 """What a client is told when the primary is lost under it, message for message; and that a switchover loses nothing."""
 
 import contextlib
+import functools
 import itertools
 import signal
 import threading
-import time
 
 import harness
 import pcp
@@ -76,15 +76,17 @@ def test_a_switchover_loses_no_write_that_waited_for_its_turn():
                     if own.query(f"INSERT INTO t VALUES ({number})").error is None:
                         confirmed.append(number)
 
-            threads = [threading.Thread(target=each, args=(gate.wire(),)) for each in [read] * 6 + [write] * 6]
-            for each in threads:
-                each.start()
-            time.sleep(1.5)
-            assert promote(gate, 1)[0] == "d"
-            time.sleep(0.5)
-            over.set()
-            for each in threads:
-                each.join()
+            def switch(over=over, confirmed=confirmed, gate=gate):
+                try:
+                    harness.wait_until(lambda: len(confirmed) >= 18, "the writers are at work")
+                    assert promote(gate, 1)[0] == "d"
+                    before = len(confirmed)
+                    harness.wait_until(lambda: len(confirmed) >= before + 12, "the writers go on")
+                finally:
+                    over.set()
+
+            clients = [functools.partial(each, gate.wire()) for each in [read] * 6 + [write] * 6]
+            harness.run_in_parallel(switch, *clients)
             gone = set(confirmed) - set(rows(cluster.servers[1]))
             assert confirmed and not gone, f"confirmed, and gone: {sorted(gone)}"
 
@@ -95,10 +97,10 @@ def test_a_switchover_runs_nothing_twice():
         writers = [client(gate) for _ in range(16)]
         for each in readers:
             each.send(query("SELECT count(*) FROM g a, g b, (VALUES (1), (2), (3)) c"))
-        time.sleep(0.3)
+            harness.wait_until_read(each.socket)
         for number, each in enumerate(writers):
             each.send(query(f"CALL p({number})"))
-        time.sleep(0.3)
+            harness.wait_until_read(each.socket)
         assert promote(gate, 1)[0] == "d"
         assert [each.answer().error for each in writers] == [None] * 16
         assert rows(cluster.servers[1]) == list(range(16))
@@ -109,7 +111,7 @@ def test_a_transaction_that_begins_with_its_first_statement_is_lost_as_a_whole()
         own = client(gate, "DELETE FROM t")
         own.send(run("BEGIN") + run("INSERT INTO t VALUES (1)") + run("SELECT pg_sleep(30)") + SYNC,
                  run("INSERT INTO t VALUES (2)") + SYNC, run("ROLLBACK") + SYNC)
-        time.sleep(0.5)
+        cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
         lose(cluster, gate, signal.SIGINT)
         answers = [own.answer() for _ in range(3)]
         assert [(answer.error or {}).get("C") for answer in answers] == ["40001", "25P02", None]
@@ -169,9 +171,11 @@ def in_doubt(*before, flight: bytes) -> None:
         cluster.primary.set("synchronous_standby_names", "standby1")
         own = client(gate, "SET synchronous_commit = remote_apply", *before)
         cluster.wait_for_replay()
-        cluster.standbys[0].run("SELECT pg_wal_replay_pause()")
+        cluster.standbys[0].pause_replay()
         own.send(flight)
-        time.sleep(1)
+        cluster.primary.wait_for_backends("wait_event = 'SyncRep'")
+        received = f"SELECT pg_last_wal_receive_lsn() >= '{cluster.primary.one('SELECT pg_current_wal_flush_lsn()')}'"
+        harness.wait_until(lambda: cluster.standbys[0].one(received), "the standby has the commit")
         lose(cluster, gate)
         error = own.answer().error
         assert rows(cluster.servers[1]) != [] and error["C"] == "08007", error
@@ -186,9 +190,11 @@ def test_what_may_have_been_committed_is_never_called_rolled_back():
 def test_a_reader_fails_when_the_primary_is_gone():
     with servers() as (cluster, gate):
         own = client(gate, "SELECT count(*) FROM g", "BEGIN", "SELECT count(*) FROM g")
-        own.send(query("SELECT 1 / (count(*) - 9000000) FROM g a, g b"))
-        time.sleep(0.2)
-        cluster.primary.stop(signal.SIGKILL)
+        failing = "SELECT 1 / (count(*) - {}) FROM g a, g b WHERE a.i = 1"
+        own.query(failing.format(0))
+        with harness.stalled(cluster.standbys[0].one("SELECT pid FROM pg_stat_activity WHERE query ~ '^SELECT 1 /'")):
+            harness.wait_until_read(own.send(query(failing.format(3000))).socket)
+            cluster.primary.stop(signal.SIGKILL)
         answer = own.answer()
         assert answer.kinds.endswith("EZ") and answer.status == "E", answer
 
@@ -198,7 +204,7 @@ def test_a_result_ends_with_an_error_between_two_rows():
         own = client(gate)
         own.send(query("SELECT a.i, repeat('x', 300) FROM g a, g b"))
         own.answer(until="D")
-        time.sleep(0.3)
+        cluster.primary.wait_for_backends("wait_event = 'ClientWrite'")
         lose(cluster, gate)
         assert own.answer().error["C"] == "08006"
         assert own.query("SELECT count(*) FROM g").rows == [("3000",)]
@@ -207,8 +213,12 @@ def test_a_result_ends_with_an_error_between_two_rows():
 def test_a_read_is_run_again():
     with servers(weights=(1, 0)) as (cluster, gate):
         own = client(gate, "SELECT count(*) FROM g a, g b WHERE a.i < 0")
-        own.send(query("SELECT count(*) FROM g a, g b WHERE a.i + b.i > 0"))
-        time.sleep(0.2)
+        # It takes hours on the first primary.
+        factor = f"CASE current_setting('port') WHEN '{cluster.primary.port}' THEN 100000 ELSE 1 END"
+        read = f"SELECT count(*) FROM g a, g b, generate_series(1, {factor}) WHERE a.i + b.i > 0"
+        own.query(f"{read} LIMIT 0")
+        own.send(query(read))
+        cluster.primary.wait_for_backends("state = 'active' AND query LIKE '%b.i > 0'")
         lose(cluster, gate, signal.SIGINT)
         assert own.answer().rows == [("9000000",)]
 
@@ -223,7 +233,7 @@ def test_a_rollback_under_way_is_one():
         own = client(gate, *WRITTEN)
         cluster.primary.freeze()
         own.send(query("ROLLBACK"))
-        time.sleep(0.2)
+        harness.wait_until_read(own.socket)
         lose(cluster, gate)
         assert told(own.answer()) == ("CZ", None, ["ROLLBACK"], "I")
 

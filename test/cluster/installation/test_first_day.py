@@ -64,6 +64,12 @@ class User:
     def write(self, name: str, text: str) -> None:
         self.run(f"umask 077; cat > {name}", text)
 
+    def move_to_held_ports(self, directory: str) -> None:
+        """init chooses ports for PCP and REST that are free, but another test may take them."""
+        text = (self.home / directory / "pgpool.conf").read_text()
+        for port in re.findall(r"^(?:pcp|rest)_port = (\d+)", text, re.MULTILINE):
+            self.run(rf"cd {directory} && sed -i 's/\b{port}\b/{harness.hold_port()}/' pgpool.conf pcppass")
+
     def write_conf(self, **changes) -> None:
         """A file by hand, with paths that this user can write."""
         values = {"port": self.port, "pcp_port": harness.hold_port(), "rest_port": 0, "pid_file_name": "pid",
@@ -133,6 +139,7 @@ def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
     assert all(PASSWORDS["boss"] not in each.read_text() for each in files.iterdir())
     assert {each.name for each in files.iterdir() if each.stat().st_mode & 0o077} == {
         "pgpool.conf", "pool_hba.conf", "server.crt"}
+    user.move_to_held_ports("gate")
     with user.served(start) as log:
         assert user.run(f"{connect} -Atc 'SELECT current_user'", PGPASSWORD=PASSWORDS["boss"]) == "boss\n"
         user.is_pooled_and_balanced(sslmode="verify-full", sslrootcert=str(files / "server.crt"),
@@ -144,8 +151,7 @@ def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
         pcp_port = re.search(r"pcp_port = (\d+)", (files / "pgpool.conf").read_text())[1]
         assert user.run(f"pcp_node_count -h localhost -p {pcp_port} -U admin -w",
                         PCPPASSFILE=str(files / "pcppass")) == "3\n"
-        # Another test's init may have chosen the same free port for PCP or REST.
-        assert not re.search("WARNING:  (?!PCP: could not bind|REST: could not bind)", log.since()), log.since()
+        assert "WARNING:" not in log.since(), log.since()
 
 
 def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(cluster):
@@ -160,8 +166,7 @@ def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(clus
     told = user.run(f"pgtorii init --port {user.port} '{uri}'")
     assert cluster.primary.one(roles) == before and "CREATE ROLE pgtorii_" in told, told
     assert "backend_ssl_mode = verify-full" in (user.home / "pgpool.conf").read_text().replace("'", "")
-    # The ports that were free a moment ago are not held for this test.
-    user.run(f"sed -i 's/^pcp_port.*/pcp_port = {harness.hold_port()}/; s/^rest_port.*/rest_port = 0/' pgpool.conf")
+    user.move_to_held_ports(".")
     apply, check, start, _ = commands_in(told)
     assert user.call(check).returncode == 1
     user.run(apply, PGPASSFILE=str(user.home / ".pgpass"))  # libpq 13 does not look at HOME

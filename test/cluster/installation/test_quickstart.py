@@ -28,7 +28,7 @@ def running(cmake: str):
     (root / "bin").mkdir()
     (root / "bin/cmake").write_text(f"#!/bin/sh\n{cmake}\n")
     (root / "bin/cmake").chmod(0o755)
-    ports = [harness.hold_port() for _ in range(4)]
+    ports = [harness.hold_port(companion=-9), *(harness.hold_port() for _ in range(3))]  # -9: the REST port
     environment = {"PATH": f"{root}/bin:{os.environ['PATH']}", "GATE_PORT": str(ports[0]),
                    "SERVER_PORTS": " ".join(map(str, ports[1:]))}
     log = harness.LogFile(root / "log")

@@ -207,11 +207,14 @@ def test_a_session_that_keeps_its_connection_goes_on():
 
 
 def test_what_waits_in_a_pipeline_keeps_no_connection():
-    with served() as (_, gate):
-        client = gate.wire()
-        client.send(wire.query("SELECT pg_sleep(1)") + wire.query("SELECT 2"))
-        console = Console(gate)
-        paused_by(console).join()
+    with served() as (cluster, gate):
+        client, console = gate.wire(), Console(gate)
+        with cluster.primary.session() as holder:
+            holder.run("SELECT pg_advisory_lock(1)")
+            client.send(wire.query("SELECT pg_advisory_xact_lock(1)") + wire.query("SELECT 2"))
+            cluster.primary.wait_for_backends("wait_event = 'advisory'")
+            pause = paused_by(console)
+        pause.join()
         assert client.answer().tags == ["SELECT 1"]
         console.ask("RESUME")
         assert client.answer().rows == [("2",)]

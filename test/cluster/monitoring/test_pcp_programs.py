@@ -160,7 +160,8 @@ def test_questions_are_answered_alike(cluster):
 def figures_aside(text: str) -> str:
     """Ports, process ids, moments and weights belong to a server."""
     text = re.sub(r"\d+-\d+-\d+ \d+:\d+:\d+", "(moment)", text)
-    return re.sub(r"/tmp/\w+-\w+", "(directory)", re.sub(r"(?<![\d.])\d+\.\d+(?![\d.])|\d{4,}", "(figure)", text))
+    return re.sub(r"(/[\w.-]+)+/pgtorii-\w+", "(directory)",
+                  re.sub(r"(?<![\d.])\d+\.\d+(?![\d.])|\d{4,}", "(figure)", text))
 
 
 # Where Pgpool-II has processes, there are sessions; what is said of parameters is worded anew.

@@ -82,7 +82,8 @@ def test_causal_reads_balance_the_reads_after_a_setting(cluster):
 
 
 def test_short_sessions_with_the_same_names_reuse_connections(cluster):
-    with Stage(cluster, {"num_init_children": 1}) as stage:
+    # A periodic catalog check that overlaps a lookup may open a connection of its own.
+    with Stage(cluster, {"num_init_children": 1, "catalog_check_interval": "1h"}) as stage:
         processes = set()
         for uid in range(10):
             with stage.client() as client:
@@ -137,7 +138,7 @@ def test_what_cannot_be_replayed_ends_with_its_transaction(cluster):
         run(client, "BEGIN", request)
         assert ask(client, UID).one == value
         run(client, "COMMIT")
-        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced", seconds=10)
+        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
 
     play(cluster, story, UNCACHED, {
         "computed": (("SELECT set_config('app.uid', upper($1), $2)", "a", "t"), "A"),
@@ -166,7 +167,7 @@ def test_reads_return_to_the_standby_when_the_reason_has_ended(cluster):
         assert not any(is_balanced(stage, client) for _ in range(3))
         assert reason in pins(stage.client())
         run(client, ending)
-        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced", seconds=10)
+        harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
 
     table = "CREATE TEMP TABLE x ()"
     play(cluster, story, UNCACHED, {

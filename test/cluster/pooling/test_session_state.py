@@ -282,7 +282,7 @@ def test_a_statement_that_is_possible_no_more_harms_no_other(cluster):
     """It was prepared on a standby. The primary hears of it when code may mean it, or when its name is used again."""
     for mode in ("session", "transaction"):
         cluster.run("CREATE TABLE passing (i int)")
-        with Gate(cluster, pool_mode=mode, catalog_wait_timeout="60s") as gate, gate.wire() as client:
+        with Gate(cluster, pool_mode=mode) as gate, gate.wire() as client:
             assert not client.query("PREPARE p AS TABLE passing").error
             cluster.run("DROP TABLE passing")
             client.query("BEGIN")

@@ -1228,7 +1228,7 @@ def test_a_client_that_waits_for_a_link_can_cancel(cluster):
         first.query("BEGIN")
         first.query(PRIMARY_PID)
         second.send(query("SELECT 1"))
-        threading.Event().wait(0.2)
+        harness.wait_until_read(second.socket)
         with wire.Wire(gate.port) as canceller:
             canceller.send(wire.cancel_request(second.pid, second.secret)).read_to_end()
         assert second.answer().error["C"] == "57014"
@@ -1243,7 +1243,7 @@ def test_a_cancel_while_a_link_is_opened(cluster):
         cluster.primary.freeze()
         try:
             first.send(query("SELECT pg_sleep(30)"))
-            threading.Event().wait(0.3)
+            harness.wait_until_read(first.socket)
             with wire.Wire(gate.port) as canceller:
                 canceller.send(wire.cancel_request(first.pid, first.secret)).read_to_end()
         finally:

@@ -18,7 +18,11 @@ connection.autocommit = True
 cursor = connection.cursor()
 cursor.execute("SELECT current_user, current_setting('server_version_num')::int / 10000")
 told = list(cursor.fetchone())
-threading.Timer(1, connection.cancel).start()
+def cancel_until_it_runs():
+    while "cancelled" not in told:
+        connection.cancel()
+        time.sleep(0.1)
+threading.Thread(target=cancel_until_it_runs).start()
 try:
     cursor.execute("SELECT pg_sleep(600)")
 except psycopg2.errors.QueryCanceled:
@@ -51,7 +55,7 @@ def test_logins_and_cancels():
 
 def test_reads_in_words_of_later_versions_are_balanced():
     """The parser that judges texts is of version 15."""
-    with postgres_versions.cluster(18, 1) as cluster, Gate(cluster, catalog_wait_timeout="60s") as gate, \
+    with postgres_versions.cluster(18, 1) as cluster, Gate(cluster) as gate, \
             gate.wire() as client:
         for sql in ("SELECT * FROM (SELECT inet_server_port())", "SELECT inet_server_port() + 0 * 1_000 + 0 * 0xFF"):
             assert client.query(sql).one == str(cluster.standbys[0].port), sql

@@ -312,7 +312,9 @@ def test_a_standby_that_is_promoted_beside_a_primary_that_lives():
             account.take(group, client.ask(group.bytes()), [])
         cluster.standbys[0].promote()
         mark = gate.log.mark()
-        threading.Event().wait(2.5)  # two looks at the servers; what the log says about it is not ours to judge here
+        probes = cluster.primary.log.mark()  # what the log says about them is not ours to judge here
+        harness.wait_until(lambda: cluster.primary.statements(probes).count("SELECT pg_catalog.pg_is_in_recovery()")
+                           >= 3, "the servers were probed twice")
         for each in (stories.read("SELECT i FROM one_row"), stories.insert(), stories.Statement("COMMIT", "commit")):
             if not account.is_over:
                 group = stories.Group(True, [each])

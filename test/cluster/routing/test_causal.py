@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import random
 import threading
-import time
 
 import harness
 import wire
@@ -359,15 +358,15 @@ def newly_written_is_seen(client) -> bool:
 # Replay that goes on -------------------------------------------------------------------------------------------------
 
 def test_standbys_that_have_caught_up_serve_nearly_all_reads(cluster):
-    """At least 90 % of the reads that are issued 50 ms after a write."""
+    """At least 90 % of the reads that are issued after the standbys have replayed a write."""
     cluster.wait_for_replay()
     for mode in ("session", "global"):
-        with Gate(cluster, causal_reads=mode) as gate, gate.wire() as client:
+        with Gate(cluster, causal_reads=mode, causal_reads_timeout=LONG) as gate, gate.wire() as client:
             count, marks = 60, marks_of(cluster.standbys)
             for _ in range(count):
                 number = next(_numbers)
                 by_query(client, number)
-                time.sleep(0.05)
+                cluster.wait_for_replay()
                 assert read_by_query(client, number) == "1", mode
             on_standbys = served(cluster.standbys, marks, "SELECT count(*) FROM seen WHERE")
             assert on_standbys >= 0.9 * count, (mode, on_standbys)

@@ -1,5 +1,6 @@
 """A transaction whose BEGIN has not reached the primary behaves like any other."""
 
+import functools
 import random
 import signal
 import threading
@@ -9,14 +10,17 @@ import harness
 import stage as stages
 import wire
 from application_forms import converse
-from gate import Gate
+from gate import NEVER, Gate
 from relay import Relay
 from run import Skip
 from scenario import DONE, scenario
-from stage import CACHED, CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, play, run
+from stage import CACHED, CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, run
 
 STANDBYS = 1
 prepare = stages.prepare
+BALANCED = {"load_balance_after_set_config": "on"}
+UNHURRIED = {"limits": {"deferred_begin": NEVER, "deferred_read": NEVER}}
+play = functools.partial(stages.play, **BALANCED)
 
 TABLE = "CREATE TABLE t (v text);"
 SET_TENANT = "SELECT set_config('role', $1, true), set_config('app.uid', $2, true)"
@@ -52,17 +56,13 @@ def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
     def story(stage: Stage, count: int) -> None:
         stage.define(TABLE)
         client = stage.client(user="member")
-        read_only(client)
+        read_only(client, 10)
+        mark = cluster.primary.log.mark()
+        read_only(client, 5)
+        log = cluster.primary.log.since(mark)
+        assert [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
 
-        def has_count() -> bool:
-            mark = cluster.primary.log.mark()
-            read_only(client, 5)
-            log = cluster.primary.log.since(mark)
-            return [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
-
-        harness.wait_until(has_count, "the primary gets just that", seconds=20)  # a slow one is not spared
-
-    play(cluster, story, UNCACHED, {"on": (0,)})
+    play(cluster, story, UNCACHED, {"on": (0,)}, **UNHURRIED)
     play(cluster, story, UNCACHED, {"off": (5,)}, defer_begin="off")
 
 
@@ -124,23 +124,15 @@ def test_a_setting_on_the_standby_does_not_keep_the_names_of_others(cluster):
 
 def test_no_write_runs_without_its_role(cluster):
     require_unreported_role(cluster)
-    with Stage(cluster, {}) as stage:
-        stage.define(TABLE + "CREATE ROLE former")
+    with Stage(cluster, BALANCED | UNHURRIED) as stage:
+        stage.define(TABLE + "CREATE ROLE former ROLE member")
         client = stage.client(user="member")
-
-        def is_refused() -> bool:
-            stage.define("GRANT former TO member")
-            open_deferred(client, "former")
-            stage.define("REVOKE former FROM member")
-            answer = ask(client, WRITE)
-            run(client, "ROLLBACK")
-            if answer.error:
-                assert (answer.error["C"], answer.status) == ("40001", "E")
-            else:  # a slow transaction has started on the primary before the REVOKE
-                assert answer.one == "former7"
-            return bool(answer.error)
-
-        harness.wait_until(is_refused, "the primary refuses the role", seconds=20)
+        read_only(client, role="former")
+        open_deferred(client, "former")
+        stage.define("REVOKE former FROM member")
+        answer = ask(client, WRITE)
+        assert (answer.error["C"], answer.status) == ("40001", "E")
+        run(client, "ROLLBACK")
         expect(client, "SELECT count(*) FROM t", "0")
 
 
@@ -148,7 +140,7 @@ def test_lag_and_the_loss_of_either_connection():
     with harness.Cluster(standbys=1) as cluster:
         cluster.run(TABLE + "GRANT ALL ON t TO PUBLIC; CREATE ROLE seller; CREATE ROLE member LOGIN IN ROLE seller")
         primary, standby = cluster.servers
-        with Gate(cluster, catalog_wait_timeout="60s") as gate, gate.wire(user="member") as client:
+        with Gate(cluster, **BALANCED) as gate, gate.wire(user="member") as client:
             open_deferred(client)
             standby.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             expect(client, WRITE, "seller7")
@@ -174,7 +166,7 @@ def test_a_pause_starts_the_transaction_and_its_timeout(cluster):
     def is_shown() -> bool:
         return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'") > 0
 
-    with Stage(cluster, {}) as stage:
+    with Stage(cluster, BALANCED) as stage:
         stage.define(TABLE)
         writer, reader = stage.client(), stage.client(user="member")
         run(writer, *WARM_UP, "SET idle_in_transaction_session_timeout = 100", "BEGIN")
@@ -253,7 +245,8 @@ def test_no_statement_runs_if_its_begin_fails(cluster):
         def altered(self, data: bytes) -> bytes:
             return data.replace(wire.parse("BEGIN"), wire.parse("BEGUN"))
 
-    with Spoiler(target=cluster.primary.port) as relay, Stage(cluster, {"backend_port0": relay.port}) as stage:
+    with Spoiler(target=cluster.primary.port) as relay, \
+            Stage(cluster, {"backend_port0": relay.port} | UNHURRIED) as stage:
         stage.define(TABLE)
         for encode in (wire.query, wire.ask):
             client = stage.client()

@@ -46,7 +46,7 @@ def prepare(cluster):
 def each_client(cluster, **settings):
     """A client in session and one in transaction pooling, whose reads go to a standby."""
     for mode in ("session", "transaction"):
-        with Gate(cluster, pool_mode=mode, catalog_wait_timeout="60s", **settings) as gate, gate.wire() as client:
+        with Gate(cluster, pool_mode=mode, **settings) as gate, gate.wire() as client:
             assert client.query(PORT).one != str(cluster.primary.port)
             yield client
 
