@@ -3,7 +3,7 @@
 
     test/checks.py format | shell | python | types | tidy [--all] [--build DIRECTORY]
 
-`tidy` looks at the files of the last 20 commits that changed C++; with --all, or without so much history, at every one.
+`tidy` looks at the files that differ from the commit in test/tidy_base; with --all, or without that commit, at all.
 New files count before git knows them. Exit code 0: the tool has looked at some files and is content.
 """
 
@@ -20,7 +20,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-RECENT_COMMITS = 20  # a few days of work; `test/run long` looks at all files
+TIDY_BASE = ROOT / "test/tidy_base"  # a commit that has passed clang-tidy
 BATCH = 20  # files that clang-tidy reads together: a gigabyte of memory at most
 CPP = ("*.cpp", "*.hpp")
 
@@ -95,13 +95,13 @@ def check_types(_) -> bool:
     return run("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *some(typed))
 
 
-def changed_sources() -> list[str]:
-    """Files to give to clang-tidy for what has changed lately: a header is seen with its own source.
-    Empty if the history is too short to tell."""
-    base = is_clone() and git("rev-list", "--first-parent", f"--skip={RECENT_COMMITS}", "--max-count=1",
-                              "--ignore-missing", "HEAD", "--", *CPP)
-    if not base:
-        return []
+def changed_sources() -> list[str] | None:
+    """Files to give to clang-tidy for what has changed: a header is seen with its own source.
+    None if all files need the check."""
+    base = is_clone() and TIDY_BASE.exists() and git("rev-list", "--max-count=1", "--ignore-missing",
+                                                     TIDY_BASE.read_text().strip())
+    if not base or git("diff", "--name-only", *base, "--", ".clang-tidy"):
+        return None
     changed = git("diff", "--name-only", "--diff-filter=d", *base, "--", *CPP)
     changed += git("ls-files", "--others", "--exclude-standard", "--", *CPP)
     sources = {str(Path(name).with_suffix(".cpp")) for name in changed}
@@ -110,7 +110,7 @@ def changed_sources() -> list[str]:
 
 class Tidy:
     """clang-tidy on many files. Nearly all of its time goes to the headers that they share, so that the files of a
-    folder are read together, as one text. Those that don't compile behind others, by equal names, are read again."""
+    library are read together, as one text. Those that don't compile behind others, by equal names, are read again."""
 
     def __init__(self, build: Path):
         commands = json.loads((build / "compile_commands.json").read_text())
@@ -125,7 +125,7 @@ class Tidy:
         return shlex.split(re.sub(r"^.*?\+\+\S* |-Xclang -include(-pch)? -Xclang \S+|-o \S+ -c \S+", "", command))
 
     def check(self, names: list[str]) -> list[str]:
-        """What is found in these files of one folder, and in the headers that they include."""
+        """What is found in these files of one library, and in the headers that they include."""
         # Folders of a unity build have no commands of their own. Catch2 3 needs our replacement for catch.hpp.
         default = [*self._flags["core"], f"-idirafter{ROOT}/test/unit/catch2_v3"]
         flags = self._flags.get(str(Path(names[0]).parent), default)
@@ -150,12 +150,19 @@ class Tidy:
         return self.check(names[:half]) + self.check(names[half:])
 
 
+def library_of(source: Path) -> tuple[str, ...]:
+    """Sources with the same result can be read as one text."""
+    if source.parts[0] == "test":
+        return source.parts[:-1]
+    return source.parts[:2 if source.parts[1] in ("base", "runtime", "session") else 1]
+
+
 def check_tidy(options: argparse.Namespace) -> bool:
-    recent = [] if options.all else changed_sources()
-    sources = [Path(name) for name in some(recent or files("*.cpp"))]
+    changed = None if options.all else changed_sources()
+    sources = [Path(name) for name in (some(files("*.cpp")) if changed is None else changed)]
     tidy = Tidy(options.build)
     batches = []
-    for _, folder in itertools.groupby(sorted(sources, key=lambda path: path.parts[:-1]), lambda path: path.parent):
+    for _, folder in itertools.groupby(sorted(sources, key=library_of), library_of):
         names = [str(path) for path in folder]
         batches += [names[begin:begin + BATCH] for begin in range(0, len(names), BATCH)]
     told: set[str] = set()  # a finding in a header comes with each text that includes it

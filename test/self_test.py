@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests of checks.py and cluster/run.py: neither reports success for what it has not looked at."""
+"""Tests of checks.py, release.py and cluster/run.py: none reports success for what it has not looked at."""
 
 import json
 import os
@@ -50,6 +50,9 @@ class Checks(InDirectory):
     def commit_many(self, name: str) -> None:
         self.commit(name, *(f"// {number}\n" for number in range(21)))
 
+    def record_base(self) -> None:
+        git(self.tree, "log", "-1", "--format=%H", f"--output={self.tree}/test/tidy_base")
+
     def check(self, name: str, code: int, words: str) -> None:
         command = {"file": str(self.tree / "core/a.cpp"), "command": "clang++ -std=c++20"}
         (self.directory / "compile_commands.json").write_text(json.dumps([command]))
@@ -74,6 +77,7 @@ class Checks(InDirectory):
 
     def test_old_files_are_left_alone_but_not_in_a_shallow_clone(self):
         self.commit("core/a.cpp", FAULTY)
+        self.record_base()
         self.commit_many("core/b.cpp")
         self.commit_many("README.md")
         self.check("tidy", 0, "1 files, 0 findings")
@@ -81,9 +85,18 @@ class Checks(InDirectory):
         self.tree = self.directory / "shallow"
         self.check("tidy", 1, "2 files, 1 findings")
 
-    def test_commits_of_documentation_hide_no_code(self):
-        self.commit_many("core/b.cpp")
+    def test_new_rules_apply_to_all_files(self):
         self.commit("core/a.cpp", FAULTY)
+        self.record_base()
+        self.check("tidy", 0, "0 files, 0 findings")
+        self.commit(".clang-tidy", "Checks: '-*,modernize-use-nullptr,modernize-use-auto'\n")
+        self.check("tidy", 1, "1 files, 1 findings")
+
+    def test_later_commits_hide_no_code(self):
+        self.commit("README.md", "")
+        self.record_base()
+        self.commit("core/a.cpp", FAULTY)
+        self.commit_many("core/b.cpp")
         self.commit_many("README.md")
         self.check("tidy", 1, "2 files, 1 findings")
 
@@ -122,6 +135,54 @@ class Runner(InDirectory):
         self.play("pass", "assert False, 'two\\nlines'")
         self.assertEqual((self.directory / "failed").read_text(),
                          "test_some.test_1: test_some.py:5: AssertionError: two lines\n")
+
+
+class Release(InDirectory):
+    """In place of test/run, a script runs three tests with ctest. Files in build/ decide their outcomes."""
+
+    def setUp(self):
+        super().setUp()
+        self.build, self.scripts = self.directory / "build", self.directory / "test"
+        self.build.mkdir()
+        self.scripts.mkdir()
+        for name in ("checks.py", "release.py"):
+            shutil.copy(HERE / name, self.scripts)
+        (self.scripts / "run").write_text(f'#!/bin/bash\ncd {self.build} && [ ! -e "$1.broken" ] &&\n'
+                                          'PART=$1 RUNNER=$PPID exec ctest --no-tests=error "${@:2}"\n')
+        (self.scripts / "run").chmod(0o755)
+        (self.build / "one").write_text("echo $PART.$1 >>ran; [ ! -e $PART.$1 ] || . ./$PART.$1")
+        (self.build / "CTestTestfile.cmake").write_text("".join(
+            f"add_test({name} sh one {name})\nset_tests_properties({name} PROPERTIES SKIP_RETURN_CODE 77)\n"
+            for name in "abc"))
+
+    def release(self, code: int, *rows: str) -> list[str]:
+        """Returns the tests that have run."""
+        (self.build / "ran").write_text("")
+        done = python(self.scripts / "release.py")
+        self.assertEqual(done.returncode, code, done.stdout)
+        for row in rows:
+            self.assertIn(row, " ".join(done.stdout.replace("|", " ").split()))
+        return (self.build / "ran").read_text().split()
+
+    def test_it_continues_where_it_stopped(self):
+        (self.build / "fuzz.b").write_text(  # as Ctrl-C does
+            "rm fuzz.b; until grep -q passed release-results/*/fuzz.json; do sleep 0.1; done; kill $RUNNER $PPID")
+        self.release(1, "tsan passed 3 0 0", "fuzz unfinished 1 0 0", "long not run")
+        self.assertEqual(self.release(0, "fuzz passed 3 0 0"), ["fuzz.b", "fuzz.c", "long.a", "long.b", "long.c"])
+
+    def test_a_failure_stays_until_the_source_changes(self):
+        (self.build / "asan.b").write_text("rm asan.b; exit 1")
+        self.release(1, "failed: b", "asan FAILED 2 1 0", "long passed 3 0 0")
+        self.assertEqual(self.release(1, "asan FAILED 2 1 0"), [])
+        (self.directory / "fix").touch()
+        self.assertEqual(len(self.release(0)), 27)
+
+    def test_neither_a_failed_build_nor_a_skip_is_a_success(self):
+        (self.build / "tsan.broken").touch()
+        (self.build / "long.a").write_text("exit 77")
+        self.release(1, "tsan FAILED 0 0 0")
+        (self.build / "tsan.broken").unlink()
+        self.release(77, "tsan passed 3 0 0", "long incomplete 2 0 1")
 
 
 if __name__ == "__main__":

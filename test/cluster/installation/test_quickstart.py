@@ -20,7 +20,7 @@ def running(cmake: str):
     """quickstart in a checkout of its own, where the program under test stands in place of a build, and `cmake` is this
     shell command. It ignores SIGINT, as what a script starts in the background does."""
     root = harness.make_directory()
-    for name in ("quickstart", ".packages", "test/packages.sh"):
+    for name in ("quickstart", ".packages", "test/packages.sh", "test/build.sh"):
         (root / name).parent.mkdir(exist_ok=True)
         shutil.copy(CHECKOUT / name, root / name)
     (root / "build/release").mkdir(parents=True)
@@ -111,13 +111,16 @@ def test_it_names_what_is_missing_on_another_system():
     release = harness.make_directory() / "os-release"
     release.write_text('ID="rocky"\nVERSION_ID="9.4"\n')
     tools = harness.make_directory()
-    for name in ("bash", "dirname", "id", "awk", "sed", "sort", "tail", "grep", "paste", "fold", "setpriv", "cmake"):
+    for name in ("bash", "dirname", "id", "awk", "sed", "sort", "tail", "grep", "paste", "fold", "setpriv", "cmake",
+                 "nproc"):
         (tools / name).symlink_to(shutil.which(name))
     for script in ("quickstart", "test/run"):
         done = subprocess.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/os-release && PATH=$1 "$2"',
                                release, tools, CHECKOUT / script], capture_output=True, text=True)
         missing = done.stderr.partition("These programs are missing:")[2].partition("\n")[0].split()
         assert done.returncode == 1 and "ninja" in missing and "cmake" not in missing, done.stderr
+        ubuntu, _, fedora = done.stderr.partition("Ubuntu:")[2].partition("Fedora:")
+        assert "libre2-dev" in ubuntu.split() and "re2-devel" in fedora.split(), done.stderr
 
 
 def test_cmake_names_all_missing_libraries():
@@ -128,3 +131,12 @@ def test_cmake_names_all_missing_libraries():
     missing = done.stderr.partition("libraries are missing:")[2]
     assert done.returncode == 1, done.stderr
     assert "Boost 1.81 or later" in missing and "simdjson" in missing and "OpenSSL" not in missing, done.stderr
+    assert "Ubuntu: libsimdjson-dev; Fedora: simdjson-devel" in missing, done.stderr
+
+
+def test_cmake_refuses_another_archive_of_libpg_query():
+    build = harness.make_directory()
+    done = subprocess.run(["cmake", "-S", CHECKOUT, "--preset", "release", "-B", build,
+                           f"-DPGTORII_PG_QUERY_ARCHIVE={CHECKOUT}/LICENSE"], capture_output=True, text=True)
+    assert done.returncode == 1 and "wrong SHA-256 checksum" in done.stderr, done.stderr
+    assert not (build / "fetched").exists(), "nothing is downloaded or unpacked"

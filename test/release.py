@@ -1,0 +1,125 @@
+#!/usr/bin/python3
+"""Runs every part of test/run, and ends with a table.
+
+A second call continues with the tests that have not ended, if the source is unchanged. It does not repeat a failed
+test. The exit status is 0 if all tests have passed, and 77 if some were skipped and none has failed.
+"""
+
+import argparse
+import collections
+import hashlib
+import json
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import checks
+
+PARTS = ("checks", "unit", "cluster", "drivers", "asan", "tsan", "versions", "fuzz", "long")
+DIRECTORY = checks.ROOT / "build/release-results"
+CTEST_RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\w+) \.*(?:\*\*\*| +)(\w+)")
+OUTCOMES = {"Passed": "passed", "Skipped": "skipped"}
+
+
+def hash_source() -> str:
+    digest = hashlib.sha256()
+    for name in checks.files("*"):
+        digest.update(name.encode() + hashlib.sha256((checks.ROOT / name).read_bytes()).digest())
+    return digest.hexdigest()[:12]
+
+
+class Part:
+    """One part of test/run with its results, which are saved after each test."""
+
+    def __init__(self, directory: Path, name: str):
+        self.name = name
+        self._file = directory / f"{name}.json"
+        # status: the exit status of test/run, or None if it has not ended.
+        self._saved = {"tests": {}, "seconds": 0, "status": None}
+        if self._file.exists():
+            self._saved = json.loads(self._file.read_text())
+
+    @property
+    def tests(self) -> dict[str, str]:
+        return self._saved["tests"]
+
+    @property
+    def result(self) -> str:
+        if self._saved["status"] is None:
+            return "unfinished" if self._file.exists() else "not run"
+        if self._saved["status"] or not self.tests or "failed" in self.tests.values():
+            return "FAILED"
+        return "incomplete" if "skipped" in self.tests.values() else "passed"
+
+    def run(self) -> None:
+        """Runs the tests that have no result."""
+        if self._saved["status"] == 0:
+            return
+        command = [checks.ROOT / "test/run", self.name]
+        if self.tests:
+            command += ["-E", f"^({'|'.join(self.tests)})$", "--no-tests=ignore"]
+        origin = time.monotonic() - self._saved["seconds"]
+        self._save(status=None)
+        with self._file.with_suffix(".log").open("a", buffering=1) as log, \
+                subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                                 errors="replace") as process:
+            for line in process.stdout:
+                log.write(line)
+                if ended := CTEST_RESULT.match(line):
+                    self.tests[ended[1]] = OUTCOMES.get(ended[2], "failed")
+                    self._save(seconds=time.monotonic() - origin)
+                print(line, end="", flush=True)
+        self._save(seconds=time.monotonic() - origin, status=process.returncode)
+
+    def row(self) -> str:
+        counts = collections.Counter(self.tests.values())
+        return (f"| {self.name:8} | {self.result:10} | {counts['passed']:6} | {counts['failed']:6} "
+                f"| {counts['skipped']:7} | {self._saved['seconds'] / 60:7.0f} |")
+
+    def _save(self, **changes) -> None:
+        self._saved |= changes
+        new = self._file.with_suffix(".new")
+        new.write_text(json.dumps(self._saved))
+        new.replace(self._file)
+
+
+def report(parts: list[Part], directory: Path) -> None:
+    print(f"\nThe output of each part is in {directory}.")
+    for part in parts:
+        for name, outcome in sorted(part.tests.items()):
+            if outcome != "passed":
+                print(f"  {outcome}: {name}")
+    print("\n| Part     | Result     | Passed | Failed | Skipped | Minutes |",
+          "|----------|------------|-------:|-------:|--------:|--------:|", *(part.row() for part in parts), sep="\n")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="test/run release", description=__doc__)
+    parser.add_argument("--restart", action="store_true", help="discard the earlier results")
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"run only these of {', '.join(PARTS)}")
+    options = parser.parse_args()
+    if unknown := set(options.parts) - set(PARTS):
+        parser.error(f"unknown part {min(unknown)}; the parts are {', '.join(PARTS)}")
+    directory = DIRECTORY / hash_source()
+    if options.restart:
+        shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(parents=True, exist_ok=True)
+    parts = {name: Part(directory, name) for name in PARTS}
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        for name in options.parts or PARTS:
+            print(f"== test/run {name}", flush=True)
+            parts[name].run()
+    except KeyboardInterrupt:
+        print("\nInterrupted. Run test/run release again to continue.")
+    report(list(parts.values()), directory)
+    results = {part.result for part in parts.values()} - {"passed"}
+    return 0 if not results else 77 if results == {"incomplete"} else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
