@@ -59,6 +59,9 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(container PGTORII_IMAGE=1)
   pgtorii_long_test(package PGTORII_INSTALL=1)
   pgtorii_long_test(watchdog_hosts PGTORII_STOP=60)
+  foreach(module deferred_begin dump_and_restore foreign_rows memcached_faults newer_servers older_servers stale_rows)
+    pgtorii_long_test(${module} PGTORII_ALL_MODES=1)
+  endforeach()
 endif()
 
 # test/run versions: the modules again, on the oldest and the newest PostgreSQL that are served. ctest knows these tests only

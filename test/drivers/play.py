@@ -95,7 +95,7 @@ def check(cluster, name: str, command: list, **environment) -> None:
 
 def must_have(is_there: bool, *packages: str) -> None:
     """For what .packages names, so that test/run has installed it."""
-    assert is_there, f"no {', '.join(packages)}: test/run installs that"
+    assert is_there, f"no {', '.join(packages)}: `test/run drivers` installs that"
 
 
 def works(*command) -> bool:

@@ -195,8 +195,8 @@ def test_a_clone_installs_elsewhere(cluster):
     clone, prefix = harness.make_directory() / "clone", harness.make_directory()
     call("git", "-c", "safe.directory=*", "clone", "-q", f"file://{ROOT}", clone)
     # Quick to compile: the way matters here, not the speed of what comes out.
-    call("cmake", "-S", clone, "--preset", "debug", "-DPGTORII_TESTS=OFF", "-DCMAKE_UNITY_BUILD=ON",
-         "-DCMAKE_CXX_FLAGS_DEBUG=-O0", cwd=clone)
+    call("cmake", "-S", clone, "--preset", "debug", "-DPGTORII_TESTS=OFF",
+         "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON", "-DCMAKE_CXX_FLAGS_DEBUG=-O0", cwd=clone)
     call("cmake", "--build", clone / "build/debug", "-j", os.cpu_count())
     call("cmake", "--install", clone / "build/debug", "--prefix", prefix)
     call("rm", "-rf", clone)
