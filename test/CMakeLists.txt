@@ -56,8 +56,8 @@ function(pgtorii_unit_test folder)
     target_compile_options(unit_${folder} PRIVATE -O0)
   endif()
   add_test(NAME ${PGTORII_VARIANT}_unit_${folder} COMMAND unit_${folder})
-  set_tests_properties(${PGTORII_VARIANT}_unit_${folder} PROPERTIES LABELS unit
-    TIMEOUT $<IF:$<BOOL:${CMAKE_CROSSCOMPILING}>,3600,600>
+  set_tests_properties(${PGTORII_VARIANT}_unit_${folder} PROPERTIES LABELS unit COST 100
+    TIMEOUT $<IF:$<BOOL:${CMAKE_CROSSCOMPILING}>,3600,1800>
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endfunction()
 

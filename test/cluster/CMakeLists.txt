@@ -3,8 +3,20 @@
 file(GLOB paths CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */test_*.py)
 foreach(path IN LISTS paths)
   cmake_path(GET path FILENAME file)
-  cmake_path(GET path PARENT_PATH folder_of_${file})
+  cmake_path(GET path PARENT_PATH labels_of_${file})
+  set(cost_of_${file} 10)
   list(APPEND modules ${file})
+endforeach()
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS modules.txt)
+file(STRINGS modules.txt rows REGEX "^[a-z]")
+foreach(row IN LISTS rows)
+  string(REGEX MATCHALL "[^ ]+" row "${row}")
+  list(POP_FRONT row module seconds)
+  if(NOT test_${module}.py IN_LIST modules)
+    message(FATAL_ERROR "modules.txt lists ${module}, but there is no test_${module}.py")
+  endif()
+  set(cost_of_test_${module}.py ${seconds})
+  list(APPEND labels_of_test_${module}.py ${row})
 endforeach()
 if(PGTORII_SANITIZE)
   list(REMOVE_ITEM modules test_load.py test_verbs.py test_differential.py test_differences.py test_lag.py
@@ -37,8 +49,8 @@ foreach(file IN LISTS modules)
   set(name ${PGTORII_VARIANT}_cluster_${module})
   add_test(NAME ${name} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py
     --program $<TARGET_FILE:pgtorii> --sanitizer "${PGTORII_SANITIZE}" ${heap_meter} test_${module})
-  set_tests_properties(${name} PROPERTIES LABELS "cluster;${folder_of_${file}}" TIMEOUT 900 SKIP_RETURN_CODE 77
-    ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
+  set_tests_properties(${name} PROPERTIES LABELS "cluster;${labels_of_${file}}" COST ${cost_of_${file}} TIMEOUT 3000
+    SKIP_RETURN_CODE 77 ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endforeach()
 
 # The same modules with more time, or more of their random sessions, than a run for each change has.
@@ -91,8 +103,8 @@ if(NOT PGTORII_SANITIZE)
       string(REGEX REPLACE "^test_(.*)\\.py$" "\\1" module ${file})
       add_test(NAME ${prefix}_${module} CONFIGURATIONS versions COMMAND /usr/bin/python3 -B
         ${CMAKE_CURRENT_SOURCE_DIR}/run.py --program $<TARGET_FILE:pgtorii> ${heap_meter} test_${module})
-      set_tests_properties(${prefix}_${module} PROPERTIES LABELS versions TIMEOUT 900 SKIP_RETURN_CODE 77
-        FIXTURES_REQUIRED postgres_${major}
+      set_tests_properties(${prefix}_${module} PROPERTIES LABELS versions TIMEOUT 3000 SKIP_RETURN_CODE 77
+        FIXTURES_REQUIRED postgres_${major} COST ${cost_of_${file}}
         ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_POSTGRES_BIN=${CMAKE_BINARY_DIR}/postgres-${major}/bin")
     endforeach()
   endforeach()

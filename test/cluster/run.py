@@ -29,7 +29,8 @@ import gate  # noqa: E402
 import harness  # noqa: E402
 from harness import Skip  # noqa: E402
 
-TEST_LIMIT = 180  # seconds; a test that takes longer hangs. A module may have its own
+TEST_LIMIT = 180  # seconds; a test that takes longer on an idle host hangs. A module may have its own
+SLOWDOWN = 4  # of that limit: several modules share each core
 LAST_GRACE = 20   # seconds for a test to notice that its gate was killed
 LINE_LENGTH_MAX = 2000  # of what is shown of a failure
 SKIPPED = 77  # the exit code; SKIP_RETURN_CODE in CMakeLists.txt
@@ -154,7 +155,7 @@ class Module:
         started = time.monotonic()
         outcome, remark = "passed", ""
         harness.left_out.clear()
-        with Watchdog(name, getattr(self._code, "TEST_LIMIT", TEST_LIMIT)) as watchdog:
+        with Watchdog(name, SLOWDOWN * getattr(self._code, "TEST_LIMIT", TEST_LIMIT)) as watchdog:
             try:
                 wanted = inspect.signature(test).parameters
                 with self._thread_failures:

@@ -7,7 +7,7 @@ if(NOT PGTORII_SANITIZE)
     set(name ${PGTORII_VARIANT}_drivers_${module})
     add_test(NAME ${name} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py
       --program $<TARGET_FILE:pgtorii> test_${module})
-    set_tests_properties(${name} PROPERTIES LABELS drivers TIMEOUT 600 SKIP_REGULAR_EXPRESSION " 0 failed, [1-9][0-9]* skipped"
-      ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}" COST 1)  # they start first, or the longest would run alone at the end
+    set_tests_properties(${name} PROPERTIES LABELS drivers TIMEOUT 1800 SKIP_REGULAR_EXPRESSION " 0 failed, [1-9][0-9]* skipped"
+      ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}" COST 200)  # they start first, or the longest would run alone at the end
   endforeach()
 endif()

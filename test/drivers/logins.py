@@ -9,7 +9,7 @@ from auth_roles import Directory, PamService, all_cases, settings
 from auth_rules import FRONTS, PASSWORDS, WRONG, Case, refusals
 from gate import Gate
 
-PROGRAM_LIMIT = 240  # seconds
+PROGRAM_LIMIT = 700  # seconds
 
 
 def prepare(cluster):

@@ -16,7 +16,7 @@ import npm
 from gate import Gate
 
 PROGRAMS = Path(__file__).parent / "programs"
-PROGRAM_LIMIT = 60  # seconds
+PROGRAM_LIMIT = 240  # seconds
 NODE_PACKAGES = ("pg@8.23.1", "pg-cursor@2.22.1", "pg-copy-streams@7.0.0")
 CHECKS = {"connect", "simple", "prepared", "concurrent", "pipeline", "transactions", "settings", "copy", "errors",
           "cancel",

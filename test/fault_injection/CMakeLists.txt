@@ -5,13 +5,13 @@ set(options --program $<TARGET_FILE:pgtorii> --keep ${CMAKE_CURRENT_BINARY_DIR}/
 # Chosen to cover the kinds of cluster. A change to schedule.py gives them other schedules: choose again.
 foreach(seed 3 4 21 133)
   add_test(NAME ${PGTORII_VARIANT}_cluster_faults_${seed} COMMAND ${faults} ${options} --seed ${seed})
-  set_tests_properties(${PGTORII_VARIANT}_cluster_faults_${seed} PROPERTIES LABELS cluster TIMEOUT 900
+  set_tests_properties(${PGTORII_VARIANT}_cluster_faults_${seed} PROPERTIES LABELS "cluster;extended" COST 50 TIMEOUT 900
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 endforeach()
 
 # One round of each kind.
 add_test(NAME ${PGTORII_VARIANT}_cluster_faults_heal COMMAND ${faults} ${options} --heal 4 --seed 5)
-set_tests_properties(${PGTORII_VARIANT}_cluster_faults_heal PROPERTIES LABELS cluster TIMEOUT 900
+set_tests_properties(${PGTORII_VARIANT}_cluster_faults_heal PROPERTIES LABELS "cluster;extended" COST 50 TIMEOUT 900
   ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT}")
 
 if(NOT PGTORII_SANITIZE)

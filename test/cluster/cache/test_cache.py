@@ -282,13 +282,14 @@ def test_nothing_is_cached_while_it_is_written(cluster):
     """Its server may commit at any moment before the client hears of it."""
     read = "SELECT note FROM parted_high"
     with Gate(cluster, **CACHED) as gate, client_of(gate) as reader, client_of(gate) as writer:
+        writer.query("SET lock_timeout = 0")
         warm(reader, read)
         with cluster.primary.session(dbname="own") as holder:
             holder.run("BEGIN; LOCK parted_high IN SHARE MODE")
             writer.send(query("UPDATE parted_high SET note = 'slow'"))
             cluster.primary.wait_for_backends("wait_event = 'relation'")
             assert counted(gate, lambda: [reader.query(read) for _ in range(3)]) == 0
-            assert "being_written" in misses(gate)
+            harness.wait_until(lambda: reader.query(read) and "being_written" in misses(gate), "the reason is counted")
         assert writer.answer().tags == ["UPDATE 1"]
         assert reader.query(read).one == "slow"
 

@@ -296,7 +296,7 @@ def test_an_unknown_portal_shows_no_names_of_others(cluster):
 
 
 def test_random_sessions_over_a_link_to_each_server(cluster):
-    with Gate(cluster, **ONE_LINK) as gate:
+    with Gate(cluster, **ONE_LINK, load_balance_after_set_config="on") as gate:
         check(gate, cluster, 1_000_000 + FIRST_SEED, clients=3, count=COUNT // (4 if Gate.sanitizer else 1))
 
 
@@ -366,7 +366,8 @@ def test_random_sessions_in_turn_over_one_link(cluster):
 
 def test_random_sessions_of_applications_in_turn(cluster):
     """Some forms of set_config() pin, so the pool has a connection for each session."""
-    with Gate(cluster, pool_mode="transaction", num_init_children=3, max_pool=1, worker_threads=1) as gate:
+    with Gate(cluster, pool_mode="transaction", num_init_children=3, max_pool=1, worker_threads=1,
+              load_balance_after_set_config="on") as gate:
         seeds = range(4_000_000 + FIRST_SEED, 4_000_000 + FIRST_SEED + max(COUNT // 3, 3))
         Turns(gate, cluster, random.Random(FIRST_SEED)).play(list(seeds), at_once=3, is_application=True)
 

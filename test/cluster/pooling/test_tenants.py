@@ -38,7 +38,8 @@ class Configuration:
         # Each client may have to keep a connection, and none is to spare.
         return {"pool_mode": self.pool_mode, "num_init_children": len(CLIENTS), "max_pool": 4,
                 "query_wait_timeout": 20, "memory_cache_enabled": "on" if self.has_cache else "off",
-                **({"write_function_list": WRITE_FUNCTION_LIST} if self.has_function_list else {}),
+                **({"write_function_list": WRITE_FUNCTION_LIST, "load_balance_after_set_config": "on"}
+                   if self.has_function_list else {}),
                 **({"causal_reads": "global", "causal_reads_poll": 1} if self.standby == "causal_reads" else {})}
 
     def __str__(self):

@@ -272,7 +272,7 @@ def test_standbys_with_wal_past_the_fork():
 
 def test_debian_layout_with_a_tablespace_and_a_linked_pg_wal():
     with Cluster() as cluster:
-        old, etc = cluster.old, harness.make_directory()
+        old, etc = cluster.old, harness.make_directory(in_memory=True)
         add_tablespace(cluster)
         links = {path: path.readlink() for path in old.files() if path.is_symlink()}
         cluster.diverge()
