@@ -129,11 +129,14 @@ def signal_each(pids: list[int], which: signal.Signals) -> None:
 def freeze_tree(pid: int) -> list[int]:
     """Stops a process that we started and all below it, and gives them. Who is listed while it runs may fork unseen."""
     found: list[int] = []
-    while new := [each for each in [pid, *descendants_of(pid)] if each not in found]:
+    new = [pid]
+    # Parents first: one that is in vfork() cannot stop while its child is stopped.
+    while new:
         signal_each(new, signal.SIGSTOP)
         wait_until(lambda seen=new: all(state_of(each) in ("T", "t", "Z", "X", "") for each in seen),
                    f"what runs below {pid} stands still")
         found += new
+        new = [child for each in new for child in _children_of(each)]
     return found
 
 
