@@ -16,6 +16,8 @@ ALTER TABLE orders ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON orders USING (tenant = current_setting('app.uid', true));
 """
 SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "query_wait_timeout": 10}
+# For tests that count connections: a periodic catalog check that overlaps a lookup may open one of its own.
+NO_CATALOG_CHECKS = {"catalog_check_interval": "1h"}
 BOUND = "SELECT set_config($1, $2, $3)"
 UID = "SELECT coalesce(current_setting('app.uid', true), 'null')"
 PORT = "current_setting('port')"
@@ -48,7 +50,7 @@ def test_tenants_share_connections_and_read_from_the_standby(cluster):
         assert not pins(clients[0])
 
     role = "SET LOCAL ROLE seller"
-    play(cluster, story, {"small pool": SMALL_POOL}, {
+    play(cluster, story, {"small pool": SMALL_POOL | NO_CATALOG_CHECKS}, {
         "all bound": (lambda uid: [role, (BOUND, "app.uid", uid, "t")],),
         "a constant name": (lambda uid: [role, ("SELECT set_config('app.uid', $1, $2)", uid, "true")],),
         "true in quotes": (lambda uid: [role, f"SELECT set_config('app.uid', '{uid}', 'true')"],),
@@ -82,8 +84,7 @@ def test_causal_reads_balance_the_reads_after_a_setting(cluster):
 
 
 def test_short_sessions_with_the_same_names_reuse_connections(cluster):
-    # A periodic catalog check that overlaps a lookup may open a connection of its own.
-    with Stage(cluster, {"num_init_children": 1, "catalog_check_interval": "1h"}) as stage:
+    with Stage(cluster, {"num_init_children": 1} | NO_CATALOG_CHECKS) as stage:
         processes = set()
         for uid in range(10):
             with stage.client() as client:

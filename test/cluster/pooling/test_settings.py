@@ -369,10 +369,10 @@ def test_idle_links_leave_a_database_that_is_wanted_alone(cluster):
     for mode in ({"pool_mode": "session"}, {"pool_mode": "transaction"}):
         with Gate(cluster, **mode, min_pool_size=1, worker_threads=2) as gate, gate.session() as client:
             client.run("CREATE DATABASE origin")
-            cluster.wait_for_replay()
             steps = ("CREATE DATABASE copy TEMPLATE origin", "ALTER DATABASE origin RENAME TO renamed",
                      "ALTER DATABASE renamed SET TABLESPACE elsewhere", "DROP DATABASE renamed", "DROP DATABASE copy")
             for sql, database in zip(steps, ("origin", "origin", "renamed", "renamed", "copy"), strict=True):
+                cluster.wait_for_replay()  # the replay of SET TABLESPACE ends the database's sessions on a standby
                 with clients(gate, 4, dbname=database) as others:
                     for each in others:
                         each.run("SELECT 1")
