@@ -8,11 +8,19 @@
 
 namespace pgtorii::core {
 
-bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_t> declared)
+namespace {
+
+bool is_left_to_server(std::uint32_t type)
 {
     constexpr std::uint32_t unknown_type = 705;
-    if (std::ranges::any_of(declared, [](auto type) { return type == 0 || type == unknown_type; }))
-        return true;
+    return type == 0 || type == unknown_type;
+}
+
+}  // namespace
+
+bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_t> declared)
+{
+    if (std::ranges::any_of(declared, is_left_to_server)) return true;
     // A "$1" in a literal or a comment counts, too. That only costs a Describe.
     for (auto at = sql.find('$'); at != std::string_view::npos; at = sql.find('$', at + 1)) {
         std::size_t number = 0;
@@ -22,8 +30,21 @@ bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_
     return false;
 }
 
-inferred_types::inferred_types(std::span<const std::byte> description,
-                               std::span<const std::uint32_t> declared, bool have_same_oids)
+void inferred_types::on_bind(std::span<const std::byte> formats,
+                             std::span<const std::uint32_t> declared)
+{
+    protocol::byte_reader in{formats};
+    const std::size_t count = in.uint16();
+    for (std::size_t i = 0; i < count && !are_required_; ++i) {
+        // A single code applies to all parameters.
+        are_required_ = in.uint16() != 0 &&
+                        (count == 1 || i >= declared.size() || is_left_to_server(declared[i]));
+    }
+    if (in.error()) are_required_ = true;
+}
+
+void inferred_types::learn(std::span<const std::byte> description,
+                           std::span<const std::uint32_t> declared, bool have_same_oids)
 {
     constexpr std::uint32_t first_unstable_oid = 10'000;  // PostgreSQL's FirstGenbkiObjectId
     protocol::byte_reader in{description};

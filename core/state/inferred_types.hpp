@@ -12,25 +12,35 @@ namespace pgtorii::core {
 bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_t> declared);
 
 /// The parameter types that a server chose when the client prepared a statement. PostgreSQL keeps
-/// them for the life of the statement, even if a column's type changes, and clients encode binary
-/// values by them. A replay must therefore declare them.
+/// them for the life of the statement, even if a column's type changes.
+///
+/// A replay declares them once the client may encode values by them. Until then, each server infers
+/// them again, because they may come from a standby that had not replayed an ALTER TABLE.
 class inferred_types {
 public:
-    /// The types are not known.
-    inferred_types() = default;
-    /// Reads the body of a ParameterDescription. If it is incomplete, the types are not known.
+    /// Reads the body of a ParameterDescription, unless it is incomplete.
     /// Unless the servers have the same OIDs, only built-in types replace the `declared` ones.
-    inferred_types(std::span<const std::byte> description, std::span<const std::uint32_t> declared,
-                   bool have_same_oids);
+    void learn(std::span<const std::byte> description, std::span<const std::uint32_t> declared,
+               bool have_same_oids);
+    /// Records that the client asks for the types.
+    void on_describe() { are_required_ = true; }
+    /// Checks whether a Bind has a binary value of an undeclared type. `formats` is its body from
+    /// the format codes on, as far as it has arrived.
+    void on_bind(std::span<const std::byte> formats, std::span<const std::uint32_t> declared);
 
     bool are_known() const { return hash_ != 0; }
+    /// Returns true if a replay must declare them.
+    bool are_required() const { return are_required_ && are_known(); }
     std::span<const std::uint32_t> oids() const { return oids_; }
     /// Zero if the types are not known.
     std::uint64_t hash() const { return hash_; }
+    /// The hash() of what a replay declares.
+    std::uint64_t replayed_hash() const { return are_required_ ? hash_ : 0; }
 
 private:
     std::vector<std::uint32_t> oids_;
     std::uint64_t hash_ = 0;
+    bool are_required_ = false;
 };
 
 }  // namespace pgtorii::core

@@ -40,7 +40,7 @@ struct prepared_statement {
     /// Returns the types that a replay declares.
     std::span<const std::uint32_t> parameter_types() const
     {
-        return inferred.are_known() ? inferred.oids() : declared_types;
+        return inferred.are_required() ? inferred.oids() : declared_types;
     }
     routing::query_facts_ptr facts;
     /// In the copy that a portal holds: what set_config() assigns with the bound parameters.
@@ -109,12 +109,13 @@ struct placed_statement {
     /// Returns what a server has after a replay of the statement.
     static placed_statement replayed(const prepared_statement& statement, std::uint64_t shape = 0)
     {
-        return {statement.id, statement.content, shape, statement.inferred.hash()};
+        return {statement.id, statement.content, shape, statement.inferred.replayed_hash()};
     }
     /// It is this one, or another one (of whatever session) that does the same.
     bool serves_as(const prepared_statement& wanted) const
     {
-        return has_content_of(wanted) && types == wanted.inferred.hash();
+        return has_content_of(wanted) &&
+               (types == wanted.inferred.hash() || types == wanted.inferred.replayed_hash());
     }
     bool has_content_of(const prepared_statement& wanted) const
     {

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -57,6 +58,7 @@ private:
         if (!bind || !bind->portal.empty()) return false;
         if (statement_) return bind->statement.empty();
         statement_ = known_statement(record, bind->statement);
+        note_bind_formats(statement_, *bind, body);
         return statement_ && statement_->facts && statement_->facts->is_self_contained;
     }
 

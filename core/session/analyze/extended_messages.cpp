@@ -3,6 +3,7 @@
 #include "core/runtime/log_text.hpp"
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -92,6 +93,7 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
             item.statement =
                 as_read_now(session.client(), session.record(),
                             statement_named(session.record(), session.work(), bind->statement));
+            note_bind_formats(item.statement, *bind, body);
             if (!item.statement)
                 item.make_more().unknown_name = significant_part(bind->statement);
             else if (item.statement->facts && item.statement->facts->first().calls_set_config)
@@ -108,9 +110,11 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
             item.names_portal = named->kind == 'P';
             if (!item.names_portal) {
                 item.statement = statement_named(session.record(), session.work(), named->name);
-                if (header.type == 'D')
+                if (header.type == 'D' && item.statement) {
+                    item.statement->inferred.on_describe();
                     item.statement =
                         as_read_now(session.client(), session.record(), std::move(item.statement));
+                }
                 if (!item.statement) item.make_more().unknown_name = significant_part(named->name);
             }
         }
@@ -158,6 +162,7 @@ unit_item read_item_head(const client& client, const session_record& record,
         item.name = significant_part(bind->portal);
         item.portal_hash = portal_hash_of(item.name);
         item.statement = statement_named(record, work, bind->statement);
+        note_bind_formats(item.statement, *bind, head);
         if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
     }
     return item;

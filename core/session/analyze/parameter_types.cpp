@@ -3,7 +3,6 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/byte_reader.hpp"
-#include "protocol/client_messages.hpp"
 
 namespace pgtorii::core {
 
@@ -45,13 +44,21 @@ void send_internal_describe(session_home& home, unit_at_work& work, server_link&
                        true);
 }
 
+void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,
+                       std::span<const std::byte> body)
+{
+    if (!statement || !statement->infers_types) return;
+    statement->inferred.on_bind(body.subspan(names.portal.size() + names.statement.size() + 2),
+                                statement->declared_types);
+}
+
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description)
 {
     if (!statement.infers_types) return;
     const bool have_same_oids =
         client.settings->backend_clustering_mode != config::clustering_mode::logical_replication;
-    statement.inferred = {description, statement.declared_types, have_same_oids};
+    statement.inferred.learn(description, statement.declared_types, have_same_oids);
 }
 
 void on_parameter_description(pin_parts session, server_link& link, std::uint32_t tag,

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
+#include "protocol/client_messages.hpp"
 
 #include <cstddef>
 #include <span>
@@ -15,6 +16,9 @@ bool needs_internal_describe(const unit_item& item, std::span<const std::byte> f
 /// Sends that Describe, as part of the client's request.
 void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
                             const prepared_ptr& statement);
+/// Passes a Bind to inferred_types::on_bind(). The statement may be null.
+void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,
+                       std::span<const std::byte> body);
 /// Records the body of a ParameterDescription.
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description);

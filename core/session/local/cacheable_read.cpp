@@ -237,10 +237,12 @@ std::string_view key_of(const client& client, session_record& record, const cach
     }
     if (read.statement) {
         key.add(read.describes_statement ? "described" : "extended").add(read.arguments);
-        const auto& statement = *read.statement;
-        const auto types =
-            read.is_parsed_now ? statement.declared_types : statement.parameter_types();
-        for (const auto type : types) key.add(std::uint64_t{type});
+        const auto& inferred = read.statement->inferred;
+        for (const auto type : read.statement->declared_types) key.add(std::uint64_t{type});
+        if (!read.is_parsed_now && inferred.are_known()) {
+            key.add(inferred.are_required() ? "required" : "inferred");
+            for (const auto type : inferred.oids()) key.add(std::uint64_t{type});
+        }
     }
     return key.add(defaults).text();
 }

@@ -75,6 +75,35 @@ def test_the_types_follow_a_statement_to_another_server(cluster):
     play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS)
 
 
+def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
+    def story(stage: Stage, padding: str) -> None:
+        stage.define("CREATE TABLE p (v int, t text)")
+        client, other = stage.client(), stage.client()
+        run(client, wire.parse("INSERT INTO p VALUES ($1, $2)", "s") + wire.SYNC)
+        run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
+        run(client, execution("s", "1999", ""), execution("s", BINARY["int"], padding))
+        assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
+
+    play(cluster, story, DIRECT | ONE_CONNECTION, {"buffered": ("",), "streamed": ("x" * 2_000_000,)})
+
+
+def test_text_values_do_not_keep_the_types_of_a_lagging_standby(cluster):
+    def story(stage: Stage) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        client, standby = stage.client(), cluster.standbys[0]
+        standby.pause_replay()
+        try:
+            run(stage.client(), "SET synchronous_commit = local", "ALTER TABLE p ALTER v TYPE text")
+            read = execution("s", "1999")
+            expect(client, wire.parse("SELECT inet_server_port() FROM p WHERE v = $1", "s") + read, str(standby.port))
+            run(client, "BEGIN", "INSERT INTO p VALUES ('x')")
+            expect(client, read, str(cluster.primary.port))
+        finally:
+            standby.run("SELECT pg_wal_replay_resume()")
+
+    play(cluster, story, SESSIONS | TRANSACTIONS, causal_reads="off")
+
+
 def test_the_cache_tells_equal_bytes_of_different_types_apart(cluster):
     def story(stage: Stage, describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
