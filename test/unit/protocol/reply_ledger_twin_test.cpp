@@ -6,6 +6,8 @@
 
 #include "protocol/writer.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <deque>
@@ -390,7 +392,7 @@ private:
 
 TEST_CASE("The ledger agrees with a server that follows PostgreSQL's loops")
 {
-    for (std::uint32_t seed = 1; seed <= 6'000; ++seed) {
+    for (std::uint32_t seed = 1; seed <= pgtorii::test::rounds(6'000U); ++seed) {
         INFO("seed " << seed);
         scenario(seed, false).run(300);
     }
@@ -398,7 +400,7 @@ TEST_CASE("The ledger agrees with a server that follows PostgreSQL's loops")
 
 TEST_CASE("The ledger agrees with it when Syncs come within COPY data")
 {
-    for (std::uint32_t seed = 1; seed <= 6'000; ++seed) {
+    for (std::uint32_t seed = 1; seed <= pgtorii::test::rounds(6'000U); ++seed) {
         INFO("seed " << seed);
         scenario(seed, true).run(300);
     }

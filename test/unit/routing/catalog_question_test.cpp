@@ -2,6 +2,8 @@
 
 #include "protocol/writer.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <array>
@@ -107,7 +109,7 @@ TEST_CASE("No name breaks out of its quotes, whatever the server thinks of backs
 {
     std::minstd_rand random{1};
     const std::string_view letters = "'\\\"a.E$;-/*\xc3\xa9";
-    for (int round = 0; round < 2000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(2000); ++round) {
         std::vector<catalog_name> names;
         for (int i = 0; i < 3; ++i) {
             std::string name{"n"};

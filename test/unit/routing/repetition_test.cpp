@@ -3,6 +3,8 @@
 #include "test/unit/routing/facts_dump.hpp"
 #include "test/unit/routing/repeated.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -125,7 +127,7 @@ TEST_CASE("The facts of a long text are those of the whole")
         "a /* , */"};
     std::mt19937 random(7);
     const auto upto = [&random](std::size_t limit) { return random() % limit; };
-    for (int round = 0; round < 300; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(300); ++round) {
         const char* const separator = std::array{" OR ", " AND ", ", ", ", "}[upto(4)];
         // Few kinds of items, so that they repeat.
         const auto first = upto(items.size());

@@ -1,6 +1,8 @@
 // The height that is estimated from tokens, beside that of the tree which libpg_query makes.
 #include "routing/text_outline.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 #include <pg_query.h>
 
@@ -135,7 +137,7 @@ TEST_CASE("No tree is higher than its text is estimated")
     std::mt19937 random(11);
     int parsed = 0;
     std::size_t deepest = 0;
-    for (int round = 0; round < 4'000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(4'000); ++round) {
         const auto text = grown(random, random() % 3'000);
         const auto estimated = outline(text, {}).height;
         if (estimated > analyze_limits{}.height_max) continue;
@@ -146,6 +148,6 @@ TEST_CASE("No tree is higher than its text is estimated")
         INFO("round " << round << ": " << text.substr(0, 500));
         REQUIRE(found <= brackets_of_level * estimated + brackets_of_all);
     }
-    CHECK(parsed > 1'000);
+    CHECK(parsed > pgtorii::test::rounds(1'000));
     CHECK(deepest > 200);
 }

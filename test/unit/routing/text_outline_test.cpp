@@ -3,6 +3,8 @@
 #include "routing/text_outline.hpp"
 #include "test/unit/routing/repeated.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <string>
@@ -204,7 +206,7 @@ TEST_CASE("Deep texts are refused before the parser, and moderate ones reach it"
         CHECK(analyze(deep.text(20), {})->is_parsed);
         CHECK_FALSE(outline(deep.text(1'000), {}).is_bounded);
         CHECK_FALSE(analyze(deep.text(1'000), {})->is_parsed);
-        CHECK_FALSE(analyze(deep.text(100'000), {})->is_parsed);
+        CHECK_FALSE(analyze(deep.text(pgtorii::test::rounds(100'000)), {})->is_parsed);
     }
 }
 

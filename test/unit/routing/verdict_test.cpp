@@ -2,6 +2,8 @@
 
 #include "routing/analyze.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <array>
@@ -131,7 +133,7 @@ TEST_CASE("More statements, or fewer facts, never narrow a verdict")
         &catalog_facts::numbers_rows,      &catalog_facts::has_unresolved_name,
         &catalog_facts::passes_updates_on, &catalog_facts::has_deep_cascade};
     std::minstd_rand random{Catch::rngSeed() + 29};
-    for (int round = 0; round < 3000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(3000); ++round) {
         catalog_facts catalog = plain_table;
         for (const auto flag : flags) catalog.*flag = random() % 4 == 0;
         const std::string one = texts.at(random() % texts.size());

@@ -3,6 +3,8 @@
 #include "admin/pcp_client/pcp_client_password.hpp"
 #include "test/unit/temporary_directory.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <initializer_list>
@@ -308,7 +310,7 @@ TEST_CASE("A damaged answer is an error or an answer, and never more")
                                     "primary", "0", "7", "", "", "1795383959"}) +
                        packet('i', {"CommandComplete"});
     std::mt19937 random(7);  // always the same
-    for (int round = 0; round < 20'000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(20'000); ++round) {
         auto bytes = whole;
         for (auto count = random() % 4; count > 0; --count)
             bytes[random() % bytes.size()] = static_cast<char>(random());

@@ -2,6 +2,8 @@
 
 #include "test/unit/config/memory_files.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -669,7 +671,7 @@ TEST_CASE("Damaged files never crash the reader, and remarks are printable")
     constexpr std::string_view likely = "'\\\"#=\n\r\t *|()[]{}^$.:;,/@+0123456789-_aZ\0\xff";
     std::mt19937 random(4711);
     int accepted = 0;
-    for (int round = 0; round < 5'000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(5'000); ++round) {
         std::string text(seed_text);
         for (auto changes = random() % 4 + 1; changes != 0; --changes) {
             const auto at = random() % text.size();
@@ -690,7 +692,7 @@ TEST_CASE("Damaged files never crash the reader, and remarks are printable")
         }
         (void)outcome.rules.match(from("10.1.1.1", "a", "x"));
     }
-    CHECK(accepted > 100);
+    CHECK(accepted > pgtorii::test::rounds(100));
     for (std::size_t size = 0; size < seed_text.size(); ++size)
         CHECK(read_hba(seed_text.substr(0, size), files).diagnostics.size() < 20);
 }

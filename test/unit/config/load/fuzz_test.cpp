@@ -2,6 +2,8 @@
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/sample.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <random>
@@ -48,7 +50,7 @@ TEST_CASE("Damaged files never crash the loader, and what it accepts is in range
     INFO("seed " << seed);
     std::mt19937 random(seed);
     int accepted = 0;
-    for (int round = 0; round < 4'000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(4'000); ++round) {
         const auto text = damaged(std::string(seed_text), random);
         const auto outcome = load_text("f", text);
         CHECK(outcome.diagnostics.size() < 250);
@@ -71,13 +73,13 @@ TEST_CASE("Damaged files never crash the loader, and what it accepts is in range
             }
         });
     }
-    CHECK(accepted > 100);
+    CHECK(accepted > pgtorii::test::rounds(100));
 }
 
 TEST_CASE("Random bytes never crash the loader")
 {
     std::mt19937 random(4711);
-    for (int round = 0; round < 2'000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(2'000); ++round) {
         std::string text(std::uniform_int_distribution<std::size_t>(0, 300)(random), '\0');
         for (char& c : text) c = static_cast<char>(random());
         const auto outcome = load_text("f", text);

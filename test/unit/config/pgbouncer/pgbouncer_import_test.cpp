@@ -5,6 +5,8 @@
 #include "config/pgbouncer/pgbouncer_rows.hpp"
 #include "test/unit/config/memory_files.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <random>
@@ -383,7 +385,7 @@ TEST_CASE("Damaged files give a pgpool.conf that loads, or an error")
     std::mt19937 random(11);
     constexpr std::string_view likely = "'\"\\#=[]\n *,:;%0123456789abz-_/$\0\xff";
     int count = 0;
-    for (int round = 0; round < 2'000; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(2'000); ++round) {
         auto text = seed;
         for (auto changes = 1 + random() % 6; changes > 0; --changes) {
             const auto at = random() % text.size();
@@ -402,5 +404,5 @@ TEST_CASE("Damaged files give a pgpool.conf that loads, or an error")
         if (loaded.has_errors())
             FAIL(text + "\n----\n" + made.conf + to_text(loaded.diagnostics[0]));
     }
-    CHECK(count > 200);
+    CHECK(count > pgtorii::test::rounds(200));
 }

@@ -1,5 +1,7 @@
 #include "core/cache/result_store.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <atomic>
@@ -101,7 +103,7 @@ TEST_CASE("Who adds a result looks at few others, even if all are in use")
 
 TEST_CASE("The store agrees with a plain table")
 {
-    for (unsigned seed = 1; seed <= 50; ++seed) {
+    for (unsigned seed = 1; seed <= pgtorii::test::rounds(50U); ++seed) {
         INFO("seed " << seed);
         std::mt19937 random{seed};
         result_store store{{.bytes_max = roomy, .count_max = 1000}, 1, seed};

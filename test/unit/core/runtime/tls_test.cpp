@@ -6,7 +6,9 @@
 #include "core/runtime/transport.hpp"
 #include "test/unit/core/tls_files.hpp"
 
+#include "test/unit/rounds.hpp"
 #include <boost/asio/error.hpp>
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -328,7 +330,7 @@ TEST_CASE("No altered byte is ever taken for the peer's")
     const auto contexts = make_tls_contexts(settings_of(shared_files()));
     std::minstd_rand random{11};
     int refused = 0;
-    for (int round = 0; round < 300; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(300); ++round) {
         connection both{100'000, contexts};
         const bool spoils_handshake = round % 3 == 0;
         const bool to_server = round % 2 == 0;
@@ -354,7 +356,7 @@ TEST_CASE("No altered byte is ever taken for the peer's")
         CHECK((got.empty() || got == whole));
         if (spoiled.failure) ++refused;
     }
-    CHECK(refused > 200);
+    CHECK(refused > pgtorii::test::rounds(200));
 }
 
 TEST_CASE("A million random bytes are no handshake")

@@ -3,6 +3,8 @@
 #include "config/load/load.hpp"
 #include "protocol/writer.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -70,7 +72,7 @@ void add_some_unit(message_buffer& out, std::mt19937& random)
 TEST_CASE("In whatever pieces a client's bytes come, its units are the same")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
-    for (unsigned seed = 1; seed <= 300; ++seed) {
+    for (unsigned seed = 1; seed <= pgtorii::test::rounds(300U); ++seed) {
         INFO("seed " << seed);
         std::mt19937 random{seed};
         message_buffer sent;

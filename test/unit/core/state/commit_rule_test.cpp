@@ -3,6 +3,8 @@
 #include "core/state/primary_runs.hpp"
 #include "protocol/writer.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -75,7 +77,7 @@ std::optional<commit_mark> mark_of(std::optional<std::string_view> xid,
 TEST_CASE("The commit rule is never wrong, and decides after one change of the primary")
 {
     int misleading_status_count = 0;
-    for (unsigned seed = 0; seed < 20'000; ++seed) {
+    for (unsigned seed = 0; seed < pgtorii::test::rounds(20'000U); ++seed) {
         CAPTURE(seed);
         std::mt19937 random{seed};
         wal_model wal;
@@ -102,7 +104,7 @@ TEST_CASE("The commit rule is never wrong, and decides after one change of the p
         REQUIRE(outcome ==
                 (is_committed ? commit_outcome::committed : commit_outcome::rolled_back));
     }
-    CHECK(misleading_status_count > 1000);
+    CHECK(misleading_status_count > pgtorii::test::rounds(1000));
 }
 
 TEST_CASE("A commit is unknown if the new primary's history or the side effects are in doubt")

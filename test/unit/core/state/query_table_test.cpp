@@ -1,5 +1,7 @@
 #include "core/state/query_table.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -46,12 +48,12 @@ TEST_CASE("A million distinct statements displace neither a slow, a frequent nor
     for (int i = 0; i < 1000; ++i)
         entry_for(table, 2)->row.counts.add(execution_kind::cache, 1, {});
     const auto running = entry_for(table, 3);
-    for (std::uint64_t i = 0; i < 1'000'000; ++i)
+    for (std::uint64_t i = 0; i < pgtorii::test::rounds(1'000'000U); ++i)
         count_call(entry_for(table, 10 + i, table_start + i * 100us), 200us);
     count_call(running, 1ms);
     const auto report = table.report();
     CHECK(report.bytes <= report.bytes_max);
-    CHECK(report.rows.size() + report.evictions == 1'000'003);
+    CHECK(report.rows.size() + report.evictions == pgtorii::test::rounds(1'000'000U) + 3);
     CHECK((has_row(table, 1) && has_row(table, 2) && has_row(table, 3)));
 }
 

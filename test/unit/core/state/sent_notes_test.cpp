@@ -1,5 +1,7 @@
 #include "core/state/sent_notes.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <cstdint>
@@ -46,7 +48,7 @@ TEST_CASE("Numbers that no note has, and tags of the session's own, find nothing
 TEST_CASE("Notes agree with a list of all that was ever sent")
 {
     std::mt19937 random{7};  // NOLINT: a failure must come again
-    for (int round = 0; round < 200; ++round) {
+    for (int round = 0; round < pgtorii::test::rounds(200); ++round) {
         sent_notes<int> notes;
         std::deque<std::pair<std::uint32_t, int>> wanted;
         int next = 0;

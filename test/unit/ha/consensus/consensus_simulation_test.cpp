@@ -3,6 +3,8 @@
 
 #include "test/unit/ha/consensus/consensus_storm.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <cstdlib>
@@ -15,7 +17,7 @@ using namespace pgtorii::ha::simulation;
 namespace {
 
 #if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
-constexpr std::uint64_t default_seed_count = 200;
+constexpr std::uint64_t default_seed_count = pgtorii::test::rounds(200U);
 constexpr bool is_slow = true;
 #else
 constexpr std::uint64_t default_seed_count = 5000;

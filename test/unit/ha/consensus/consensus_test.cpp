@@ -3,6 +3,8 @@
 
 #include "test/unit/ha/consensus/consensus_world.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -172,7 +174,7 @@ TEST_CASE("Nobody leaves the first word to a leader that is lost")
 TEST_CASE("Two members whose pre-votes cross on slow lines do not split the vote")
 {
     int split_count = 0;
-    for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+    for (std::uint64_t seed = 1; seed <= pgtorii::test::rounds(300U); ++seed) {
         cluster three{configs_of(3), seed};
         three.slow_lines(300 * millisecond);
         three.run_for(election);

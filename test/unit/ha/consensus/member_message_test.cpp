@@ -1,6 +1,8 @@
 #include "ha/consensus/consensus_file.hpp"
 #include "ha/consensus/member_message.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -134,7 +136,7 @@ TEST_CASE("A hostile member can't make the decoder do more than refuse")
 {
     std::mt19937 chance{1};
     const auto bodies = all_bodies();
-    for (int i = 0; i < 20'000; ++i) {
+    for (int i = 0; i < pgtorii::test::rounds(20'000); ++i) {
         auto input = encode(message_with(bodies[static_cast<std::size_t>(i) % bodies.size()]));
         for (auto count = chance() % 4 + 1; count > 0; --count)
             input[chance() % input.size()] = static_cast<std::byte>(chance());

@@ -4,6 +4,8 @@
 
 #include "test/unit/ha/failover/failover_world.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 #include <fmt/ranges.h>
 
@@ -185,7 +187,7 @@ private:
 }  // namespace
 
 #if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
-constexpr unsigned default_count = 50;
+constexpr unsigned default_count = pgtorii::test::rounds(50U);
 #else
 constexpr unsigned default_count = 500;
 #endif

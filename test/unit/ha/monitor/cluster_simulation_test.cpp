@@ -3,6 +3,8 @@
 
 #include "test/unit/ha/monitor/cluster_world.hpp"
 
+#include "test/unit/rounds.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <algorithm>
@@ -281,7 +283,7 @@ private:
 
 TEST_CASE("Whatever servers do, views keep their promises, and all is well once all is well")
 {
-    for (unsigned seed = 1; seed <= 1'500; ++seed) {
+    for (unsigned seed = 1; seed <= pgtorii::test::rounds(1'500U); ++seed) {
         INFO("seed " << seed);
         cluster_simulation cluster(seed);
         cluster.run(600);
