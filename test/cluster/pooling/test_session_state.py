@@ -383,3 +383,14 @@ def test_a_query_that_needs_no_server_ends_the_unnamed_statement(cluster):
                 assert client.ask(bind(), execute(), SYNC).one == "2"
                 assert not client.query(text).error
                 assert client.ask(bind(), execute(), SYNC).error["C"] == "26000", text
+
+
+def test_an_advisory_lock_stays_with_its_session_in_transaction_pooling(cluster):
+    cluster.run("CREATE VIEW locking AS SELECT pg_try_advisory_lock(8)")
+    with Gate(cluster, pool_mode="transaction", worker_threads=1) as gate, gate.session() as holder, \
+            gate.session() as other:
+        for sql in ("SELECT pg_try_advisory_lock(8)", "SELECT * FROM locking") * 2:
+            assert holder.one(sql) is True
+            assert [other.one("SELECT pg_try_advisory_xact_lock(8)") for _ in range(5)] == [False] * 5, sql
+            assert holder.one("SELECT pg_advisory_unlock(8)") is True
+            assert other.one("SELECT pg_try_advisory_xact_lock(8)") is True
