@@ -4,6 +4,7 @@ import re
 
 import stage as stages
 import wire
+from gate import NEVER
 from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
                    state_is_its_own, tenants_keep_apart, write_is_seen)
 
@@ -41,7 +42,8 @@ def test_a_series_costs_few_statements(cluster):
         count = count_server_statements(stage, requests)
         assert len(requests) <= count < 2 * len(requests), count
 
-    play(cluster, story, CACHED_TRANSACTIONS, {"restore": (TABLES * 2,), "dump": ([*SNAPSHOT, *COPIES, "COMMIT"],)})
+    play(cluster, story, CACHED_TRANSACTIONS, {"restore": (TABLES * 2,), "dump": ([*SNAPSHOT, *COPIES, "COMMIT"],)},
+         limits={"ddl_pause": NEVER})
 
 
 def test_a_search_path_that_ddl_has_set_stays_with_its_session(cluster):

@@ -10,7 +10,7 @@ import harness
 import replies
 import wire
 from application_forms import converse, shown
-from gate import Gate, keeps_link
+from gate import NEVER, Gate, keeps_link
 from sharing_requests import Requests
 from wire import FLUSH, SYNC, bind, close_statement, execute, parse, query
 
@@ -429,7 +429,7 @@ def test_numbers_from_sequences_keep_a_session_on_its_link_if_wanted(cluster):
 
 def test_numbers_that_were_missed_once_are_kept(cluster):
     with Gate(cluster, pool_mode="transaction", num_init_children=3, max_pool=1, weights=(1, 0),
-              worker_threads=1) as gate, \
+              worker_threads=1, limits={"currval_reservation": NEVER}) as gate, \
             gate.wire() as first, gate.wire() as second:
         first.query("SELECT 1; SELECT nextval('s'), lastval()")  # in a transaction, its names would take a second link
         for client in (first, second):
