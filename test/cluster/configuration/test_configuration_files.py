@@ -1,5 +1,6 @@
 """Configuration files as people have them: old versions, other editors; and what stops a start."""
 
+import os
 import signal
 import subprocess
 from pathlib import Path
@@ -80,8 +81,10 @@ def test_a_folder_that_may_not_be_entered_gives_the_usual_report():
     (directory / "closed").mkdir(mode=0o700)
     (directory / "closed" / "pgpool.conf").write_text("port = 5433\n")
     directory.chmod(0o755)
-    told = call("--check-config", "-f", directory / "closed" / "pgpool.conf", user="nobody", group="nogroup",
-                extra_groups=[], cwd="/")
+    (directory / "closed").chmod(0)
+    unprivileged = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
+    told = call("--check-config", "-f", directory / "closed" / "pgpool.conf", cwd="/", **unprivileged)
+    (directory / "closed").chmod(0o700)
     assert told.returncode == 1 and "Permission denied" in told.stdout and "1 errors" in told.stdout, told
 
 

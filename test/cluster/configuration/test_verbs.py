@@ -7,7 +7,7 @@ import harness
 from gate import Gate
 
 STANDBYS = 1
-DEBIAN_FILES = ("/etc/pgpool2/pgpool.conf", "/usr/share/doc/pgpool2/examples/pgpool.conf.sample-stream.gz")
+DEBIAN_FILE = Path("/usr/share/pgpool2/pgpool.conf")  # not every user can read its copy in /etc
 
 
 def call(*arguments, **options) -> subprocess.CompletedProcess:
@@ -58,9 +58,8 @@ def test_a_bad_file_does_not_start():
 
 def test_debians_own_files_load_and_start(cluster):
     """Debian's file, with nothing added but what keeps it in a corner of its own."""
-    found = [path for path in DEBIAN_FILES if Path(path).exists()]
-    assert "/etc/pgpool2/pgpool.conf" in found, "the package pgpool2 is not installed"
-    text = Path("/etc/pgpool2/pgpool.conf").read_text()
+    assert DEBIAN_FILE.exists(), "the package pgpool2 is not installed"
+    text = DEBIAN_FILE.read_text()
     assert call("--check-config", "-f", file_with(text)).returncode == 0
     with Gate(cluster) as gate:
         own = gate.conf.read_text()

@@ -214,7 +214,8 @@ def test_what_the_transaction_id_does_not_prove_stays_unknown():
     with lossy() as (cluster, gate, line):
         cluster.run(f"""CREATE UNLOGGED TABLE u (i int); CREATE EXTENSION postgres_fdw;
             CREATE SERVER s FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '{cluster.primary.port}');
-            CREATE USER MAPPING FOR postgres SERVER s; CREATE FOREIGN TABLE f (i int) SERVER s OPTIONS (table_name 't');
+            CREATE USER MAPPING FOR postgres SERVER s OPTIONS (user 'postgres');
+            CREATE FOREIGN TABLE f (i int) SERVER s OPTIONS (table_name 't');
             CREATE PROCEDURE p() LANGUAGE plpgsql AS 'BEGIN INSERT INTO t VALUES (1); COMMIT; END'""")
         cases = [(line.interrupt(gate.wire(), form, pattern), words) for form, pattern, words in (
             ([query("INSERT INTO u VALUES (1)")], ACKNOWLEDGMENT, "unlogged"),

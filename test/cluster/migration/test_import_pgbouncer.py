@@ -1,6 +1,7 @@
 """`pgtorii import-pgbouncer`: a PgBouncer that works is replaced, for the same users with the same passwords."""
 
 import contextlib
+import os
 import subprocess
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import psycopg2
 
 import harness
 from gate import Gate
+from run import Skip
 
 STANDBYS = 1
 PASSWORDS = {"alice": "it's \"hers\"", "bob": "b:o\\b"}
@@ -52,7 +54,8 @@ def replaced(cluster, ini: Path, log_name: str = "gate.log", expected: str = "")
         made = run_import("-a", gate.directory / "pool_hba.conf", "-p", gate.directory / "pool_passwd", ini)
         assert made.returncode == 0 and expected in made.stderr and bool(expected) == bool(made.stderr), made.stderr
         (gate.directory / "imported.conf").write_text(made.stdout)
-        gate.conf.write_text(f"include 'imported.conf'\nport = {gate.port}\npcp_port = {gate.pcp_port}\n"
+        gate.conf.write_text(f"pid_file_name = 'pgtorii.pid'\nwork_dir = '{gate.directory}'\n"
+                             f"include 'imported.conf'\nport = {gate.port}\npcp_port = {gate.pcp_port}\n"
                              f"rest_port = {gate.rest_port}\n")
         checked = subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True,
                                  text=True, timeout=harness.WAIT_LIMIT)
@@ -116,6 +119,8 @@ ignore_startup_parameters = extra_float_digits
 
 def test_debians_own_file_with_a_database(cluster):
     """Nothing is changed in it but what keeps it in a corner of its own."""
+    if DEBIAN_FILE.exists() and not os.access(DEBIAN_FILE, os.R_OK):
+        raise Skip(f"only root and postgres can read {DEBIAN_FILE}")
     directory = harness.make_directory()
     text = DEBIAN_FILE.read_text().replace("[databases]\n",
                                            f"[databases]\nshop = host=127.0.0.1 port={cluster.primary.port}\n", 1)

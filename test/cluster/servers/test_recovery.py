@@ -63,7 +63,7 @@ class Site:
         """Into the primary's data directory, where the extension looks for it."""
         script = self.primary.directory / name
         script.write_text(text if text.startswith("#!") else f"#!/bin/bash\n{text}\n")
-        shutil.chown(script, harness.OWNER, harness.OWNER)
+        shutil.chown(script, script.parent.owner(), script.parent.group())
         script.chmod(0o755)
 
     def install_samples(self) -> None:
@@ -71,7 +71,7 @@ class Site:
         if not SAMPLES.exists():
             raise Skip(f"no {SAMPLES}: Debian's package pgpool2 is installed without its documentation")
         archive = harness.make_directory()
-        changes = [(r"^PGHOME=.*$", f"PGHOME={self.cluster.programs.parent}"),
+        changes = [(r"^PGHOME=.*$", f"PGHOME={self.cluster.programs.parent}\nexport PGUSER=postgres"),
                    (r"^SSH_KEY_FILE=.*$", SSH),
                    (r"^REPLUSER=.*$", "REPLUSER=postgres")]
         if Pgpool.version() < (4, 6):  # later samples use no WAL archive
