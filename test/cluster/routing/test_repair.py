@@ -85,7 +85,7 @@ def test_a_query_is_repaired_and_remembered(cluster):
         assert gate.one(sql) == before + 3
         assert witness.look() == (2, 0)
         # All other reads go there as ever.
-        plain = Witness(cluster, "count(*)")
+        plain = Witness(cluster, "count(*) FROM big")  # the periodic catalog check counts rows, too
         assert client.query("SELECT count(*) FROM big").one == "300"
         assert plain.look() == (0, 1)
 
