@@ -151,6 +151,9 @@ foreach(name runtime ha core admin)
   pgtorii_compile_together(pgtorii_${name} core/runtime/precompiled.hpp)
 endforeach()
 pgtorii_compile_together(pgtorii_session core/session/precompiled.hpp)
+# In one translation unit, the stages would be inlined into serve_request() before its coroutine frame is laid out. The
+# frame would hold all their variables, and be too large for frame_store.
+set_source_files_properties(core/session/request_loop.cpp PROPERTIES UNITY_GROUP request_loop)
 # It opens the namespace "route", whose names others of the folder have too.
 set_source_files_properties(admin/route/route_verb.cpp PROPERTIES UNITY_GROUP route_verb)
 
