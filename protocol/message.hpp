@@ -3,6 +3,8 @@
 #include "core/base/result.hpp"
 #include "protocol/error.hpp"
 
+#include <boost/endian/conversion.hpp>
+
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -131,11 +133,9 @@ struct message_view {
 };
 
 /// Reads a big-endian integer; the caller has checked that the bytes are there.
-constexpr std::uint32_t read_uint32(const std::byte* at)
+inline std::uint32_t read_uint32(const std::byte* at)
 {
-    return std::to_integer<std::uint32_t>(at[0]) << 24 |
-           std::to_integer<std::uint32_t>(at[1]) << 16 |
-           std::to_integer<std::uint32_t>(at[2]) << 8 | std::to_integer<std::uint32_t>(at[3]);
+    return boost::endian::load_big_u32(reinterpret_cast<const unsigned char*>(at));
 }
 
 /// Reads a big-endian integer; the caller has checked that the bytes are there.
@@ -167,7 +167,7 @@ constexpr bool is_possible(const length_lookup& lengths, frame_header header)
 }
 
 /// The header at the head of `input`, unchecked; nullopt while fewer than five bytes are there.
-constexpr std::optional<frame_header> peek_header(std::span<const std::byte> input)
+inline std::optional<frame_header> peek_header(std::span<const std::byte> input)
 {
     if (input.size() < frame_header::size) return std::nullopt;
     return frame_header{static_cast<char>(input[0]), read_uint32(input.data() + 1)};

@@ -308,9 +308,8 @@ reason refusals(const question& asked)
 reason standbys(const question& asked)
 {
     const auto& view = asked.view;
-    const bool has_standby =
-        std::any_of(view.nodes.begin(), view.nodes.end(),
-                    [&](const auto& node) { return node.is_valid() && node.id != view.primary; });
+    const bool has_standby = std::ranges::any_of(
+        view.nodes, [&](const auto& node) { return node.is_valid() && node.id != view.primary; });
     return has_standby ? reason::read_balanced : reason::no_standby;
 }
 

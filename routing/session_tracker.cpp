@@ -374,7 +374,7 @@ session_traits session_tracker::traits() const
 
 bool has_session_effects(const query_facts& facts)
 {
-    return std::any_of(facts.statements.begin(), facts.statements.end(), [](const auto& each) {
+    return std::ranges::any_of(facts.statements, [](const auto& each) {
         switch (each.kind) {
         case sk::select:
         case sk::insert:

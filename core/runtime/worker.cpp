@@ -46,7 +46,7 @@ void worker::drain_ready()
     // Those that are ready now: who becomes ready meanwhile, by yielding for one, has its turn
     // after the next look at the sockets.
     ready_list now_ready;
-    now_ready.swap(ready_);
+    now_ready.splice(now_ready.end(), ready_);
     while (!now_ready.empty()) {
         auto& front = now_ready.front();
         now_ready.pop_front();

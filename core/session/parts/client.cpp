@@ -143,9 +143,8 @@ bool client::read_more(std::size_t wanted)
     return socket.is_readable() && read(wanted) && input.size() != before;
 }
 
-bool client::flush()
+bool client::write_output()
 {
-    if (output.is_empty() || is_gone) return !is_gone;
     if (!socket.is_writable()) return true;
     const auto sent = socket.write(output.bytes());
     if (sent.has_error()) {

@@ -155,7 +155,7 @@ public:
     /// Works like read(), but also returns false if no new bytes have arrived.
     bool read_more(std::size_t wanted);
     /// Sends pending output. Returns false if the client is gone.
-    [[gnu::noinline]] bool flush();
+    bool flush() { return !is_gone && (output.is_empty() || write_output()); }
     void send(std::span<const std::byte> bytes);
     /// Sends and clears the worker's reply buffer.
     void send_replies();
@@ -219,6 +219,8 @@ public:
 private:
     friend class scoped_timeout;
     friend class idle_time;
+
+    [[gnu::noinline]] bool write_output();
 
     struct application_names {
         std::string at_start;
