@@ -215,10 +215,10 @@ void check_recording(const std::vector<reply>& replies, std::uint8_t seed)
         answer.head(type, static_cast<std::uint32_t>(body.size() + 4)).raw(body);
         if (type == 'D' || type == 'C') rows += as_text(answer.bytes().subspan(begin));
         is_complete = is_complete || type == 'C';
-        is_plain = is_plain && std::string_view{"123TDCZ"}.find(type) != std::string_view::npos;
+        is_plain = is_plain && std::string_view{"123tTDCZ"}.find(type) != std::string_view::npos;
     }
     const auto recorded = [seed](bytes all) {
-        core::recording recording{"key", 0, 0, {}, all.size()};
+        core::recording recording{"key", 0, {}, all.size()};
         for (const auto piece : pieces_of(all, seed)) recording.add(piece);
         return recording.finish();
     };
