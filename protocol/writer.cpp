@@ -306,6 +306,14 @@ void message_buffer::put_value(std::optional<std::string_view> value)
     if (value) put_text(*value);
 }
 
+message_buffer& message_buffer::parameter_description(std::span<const std::uint32_t> types)
+{
+    const frame message(*this, 't');
+    put_uint16(checked_count(types.size()));
+    for (const auto type : types) put_uint32(type);
+    return *this;
+}
+
 message_buffer& message_buffer::parse_complete()
 {
     return bare('1');

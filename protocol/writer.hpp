@@ -65,6 +65,7 @@ public:
     /// nullopt is NULL.
     message_buffer& data_row(std::span<const std::optional<std::string_view>> values);
     message_buffer& data_row(std::span<const std::string> values);
+    message_buffer& parameter_description(std::span<const std::uint32_t> types);
     message_buffer& parse_complete();
     message_buffer& bind_complete();
     message_buffer& close_complete();

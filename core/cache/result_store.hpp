@@ -29,7 +29,7 @@ struct seen_table {
 
 /// The answer to a read, and what it was made from.
 struct cached_result {
-    /// RowDescription, after ParameterDescription for a statement; empty if not requested.
+    /// ParameterDescription and RowDescription, each if the server was asked for it.
     std::string description;
     std::string rows;  ///< DataRows and CommandComplete.
     std::vector<seen_table> made_from;

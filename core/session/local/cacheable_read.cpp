@@ -39,10 +39,8 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
             // What no server has read may be wrong.
             if (parsed || found.statement) return std::nullopt;
             parsed = item.statement.get();
-            // Only a server can tell the parameter types that its later executions need.
-            if (item.name_bytes > 0 &&
-                needs_internal_describe(item, client.unread().subspan(item.offset + item.total)))
-                return std::nullopt;
+            found.needs_types =
+                needs_internal_describe(item, client.unread().subspan(item.offset + item.total));
             break;
         case 'S': break;
         case 'B': {
@@ -114,14 +112,26 @@ bool is_read_committed(session_record& record, const lease& lease)
     });
 }
 
-/// Records the types that the client has been told, as if they had come from a server.
-void note_cached_types(const client& client, const lease& lease,
-                       const prepared_statement& statement, std::string_view description)
+/// Returns the part of a cached description that answers the client's Describe.
+std::string_view description_for(const cacheable_read& read, const cached_result& known)
 {
+    std::string_view messages = known.description;
+    const auto first = protocol::whole_message(std::as_bytes(std::span{messages}));
+    if (first && first->type == 't' && !read.describes_statement)
+        messages.remove_prefix(first->whole.size());
+    return messages;
+}
+
+/// Records the types of a cached description, as if they had come from a server.
+void note_cached_types(const client& client, const lease& lease, const cacheable_read& read,
+                       std::string_view description)
+{
+    const auto& statement = *read.statement;
     auto rest = std::as_bytes(std::span{description});
     while (const auto message = protocol::whole_message(rest)) {
         if (message->type == 't') learn_parameter_types(client, statement, message->body);
-        if (message->type == 'T' && !statement.name.empty() && lease.shares_links())
+        if (message->type == 'T' && read.wants_description && !statement.name.empty() &&
+            lease.shares_links())
             statement.shape = protocol::shape_of_row(message->body);
         rest = rest.subspan(message->whole.size());
     }
@@ -162,7 +172,7 @@ void add_answer(session_home& home, session_record& record, const unit_at_work& 
             out.bind_complete();
             record.prepared.note_reading(item.statement);
             break;
-        case 'D': add(known.description); break;
+        case 'D': add(description_for(read, known)); break;
         case 'E': add(known.rows); break;
         default: break;
         }
@@ -237,6 +247,7 @@ std::string_view key_of(const client& client, session_record& record, const cach
     }
     if (read.statement) {
         key.add(read.describes_statement ? "described" : "extended").add(read.arguments);
+        if (read.needs_types) key.add("with types");
         const auto& inferred = read.statement->inferred;
         for (const auto type : read.statement->declared_types) key.add(std::uint64_t{type});
         if (!read.is_parsed_now && inferred.are_known()) {
@@ -247,17 +258,28 @@ std::string_view key_of(const client& client, session_record& record, const cach
     return key.add(defaults).text();
 }
 
+void add_parameter_types(const unit_at_work& work, cached_result& result)
+{
+    if (work.items.empty() || result.description.starts_with('t')) return;
+    const auto& first = work.items.front();
+    if (first.type != 'P' || !first.statement || !first.statement->inferred.are_known()) return;
+    protocol::message_buffer message;
+    message.parameter_description(first.statement->inferred.oids());
+    result.description.insert(0, protocol::as_text(message.bytes()));
+}
+
 bool build_cached_reply(local_parts session, const cacheable_read& read, const cached_result& known)
 {
-    if (read.wants_description && known.description.empty()) return false;
+    if (read.wants_description && description_for(read, known).empty()) return false;
+    if (read.needs_types && !known.description.starts_with('t')) return false;
     auto& home = session.home();
     add_answer(home, session.record(), session.work(), read, known);
     session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
     record_without_server(session.client(), session.record(), session.work(), read.sql,
                           execution_kind::cache, rows_in(known.rows));
     if (!read.statement) end_unnamed(session.record(), session.work());
-    if (read.statement && read.wants_description)
-        note_cached_types(session.client(), session.lease(), *read.statement, known.description);
+    if (read.statement && (read.wants_description || read.needs_types))
+        note_cached_types(session.client(), session.lease(), read, known.description);
     settle_portals(session, read);
     if (!session.transaction().is_in_unit())
         home.replies.ready_for_query(session.transaction().status());

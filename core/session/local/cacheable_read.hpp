@@ -19,6 +19,7 @@ struct cacheable_read {
     bool wants_description = true;
     bool describes_statement = false;  ///< The description includes the parameter types.
     bool is_parsed_now = true;         ///< The request has the text, and not only a Bind.
+    bool needs_types = false;          ///< needs_internal_describe() is true of its Parse.
     bool has_named_portal = false;
 };
 
@@ -34,6 +35,9 @@ std::uint64_t defaults_at(const client& client, const lease& lease, int node);
 /// on this worker.
 std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
                         std::uint64_t defaults);
+/// Adds the types from an internal Describe to the result of the current request, so that a Parse
+/// that is answered from the cache learns them, too.
+void add_parameter_types(const unit_at_work& work, cached_result& result);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(local_parts session, const cacheable_read& read,
                         const cached_result& known);

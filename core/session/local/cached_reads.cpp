@@ -284,6 +284,7 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     // Somebody has written meanwhile: it would never be given out.
     auto result = recorded->finish();
     if (!result || !result->holds()) return;
+    add_parameter_types(work, *result);
     // The defaults of a new connection were unknown when the key was made.
     auto key = recorded->key();
     cache_key::replace_last(key, link.defaults);

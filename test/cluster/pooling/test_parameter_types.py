@@ -123,6 +123,21 @@ def test_the_cache_tells_equal_bytes_of_different_types_apart(cluster):
          {"described": (wire.describe_statement("s"),), "not described": (b"",)})
 
 
+def test_a_parse_that_the_cache_has_answered_keeps_the_types(cluster):
+    def story(stage: Stage, describing: bytes, replies: str) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        client, other = stage.client(), stage.client()
+        read = wire.bind(BINARY["int"]) + describing + wire.execute() + wire.SYNC
+        first = wire.parse("SELECT count(*) FROM p WHERE v = $1") + read
+        stage.caches(client, first)
+        assert ask(client, first).kinds == replies
+        run(other, "ALTER TABLE p ALTER v TYPE real")
+        expect(client, read, "1")
+
+    play(cluster, story, DIRECT | CACHED_TRANSACTIONS,
+         {"portal described": (wire.describe_portal(), "12TDCZ"), "not described": (b"", "12DCZ")})
+
+
 def test_thousands_of_parameters_keep_their_types(cluster):
     def story(stage: Stage, count: int) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
