@@ -144,6 +144,8 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
     unit_.writes = unit_.writes || writes;
     for (const auto& each : facts.statements) {
         if (each.changes_schema) unit_.changes_schema = true;
+        if (!each.counts_as_write && (each.kind == sk::set || is_set_by_select(each)))
+            has_chosen_tenant_ = true;
         note_end(each, writes);
         const auto* const work = work_of(each, context.prepared);
         if (work == nullptr || !work->is_read) unit_.is_read = false;
@@ -337,7 +339,7 @@ void session_tracker::ready(char status)
     } else {
         is_shareable_ = false;
         is_plain_ = is_read_only_ = false;
-        has_passing_table_ = false;
+        has_passing_table_ = has_chosen_tenant_ = false;
     }
     status_ = status;
     unit_.is_over = true;
@@ -348,7 +350,7 @@ void session_tracker::lost_transaction()
     settle_default(false);
     status_ = 'I';
     is_written_ = has_ddl_ = is_shareable_ = is_plain_ = is_in_block_ = false;
-    has_passing_table_ = is_read_only_ = false;
+    has_passing_table_ = has_chosen_tenant_ = is_read_only_ = false;
     isolation_ = isolation::unspecified;
     if (tables_) tables_->written.clear();
     unit_.is_over = true;

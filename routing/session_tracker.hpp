@@ -141,6 +141,8 @@ public:
     bool unit_changes_schema() const { return unit_.changes_schema || ended_ddl_; }
     /// What is sent now runs in a transaction that is known to be READ ONLY.
     bool is_read_only() const { return is_read_only_; }
+    /// Returns true if the transaction has run a setting that rules::may_balance_after() judges.
+    bool has_chosen_tenant() const { return has_chosen_tenant_; }
     /// The transaction that is open, or the unit at work, may have changed the schema.
     bool has_changed_schema() const { return has_ddl_ || (!unit_.is_over && unit_.changes_schema); }
 
@@ -181,6 +183,7 @@ private:
     // The transaction.
     bool has_passing_table_ = false;  // a temporary one, which ends with it
     bool is_written_ = false;
+    bool has_chosen_tenant_ = false;
     bool is_read_only_ = false;  // as of the last statement sent
     bool has_ddl_ = false;
     bool ended_ddl_ = false;  // the last ready() has ended a transaction with DDL

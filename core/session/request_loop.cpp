@@ -53,7 +53,7 @@ task<bool> serve_request(session_state& session, unit what)
     // Analyze and route.
     if (result.is_pending()) {
         const auto analyzed = analyze_request(session, what);
-        begin_routing(session.causal, *session.work);
+        begin_routing(session);
         route = route_request(session, what, analyzed);
         if (must_wait(session, route)) {
             route = co_await wait_to_route(session, what);

@@ -3,6 +3,7 @@
 #include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
 #include "ha/causal/causal_board.hpp"
+#include "routing/session_tracker.hpp"
 
 #include <cstdint>
 #include <memory>
@@ -25,11 +26,16 @@ public:
     std::uint64_t ticket() const { return ticket_; }
     /// Records that a possible write has ended on the primary.
     void note_touched();
-    /// In `global` mode, makes a read see all sessions' earlier writes. Called once for each
-    /// request, so that later writes cannot delay the read.
-    void take_ticket()
+    /// Makes a read see all sessions' earlier writes: in `global` mode, and after a setting that
+    /// would keep the read on the primary without causal reads. Not to be called again after a
+    /// wait, so that later writes cannot delay the read.
+    void take_ticket(const routing::session_tracker& tracker)
     {
-        if (client_.settings->causal_reads == config::causality::global) take_newest_ticket();
+        using enum config::causality;
+        const auto mode = client_.settings->causal_reads;
+        if (mode == global || (mode == session && tracker.has_chosen_tenant() &&
+                               !client_.settings->load_balance_after_set_config))
+            take_newest_ticket();
     }
     /// Returns true if a standby has replayed all that the session's reads must see.
     bool has_replayed(int node);

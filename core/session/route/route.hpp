@@ -10,11 +10,11 @@ namespace pgtorii::core {
 
 /// Starts the routing of a new request. Its later segments, and routing after a wait, go on from
 /// there.
-inline void begin_routing(causal_reads& causal, unit_at_work& work)
+inline void begin_routing(route_parts session)
 {
-    auto& way = work.way;
+    auto& way = session.work().way;
     way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
-    causal.take_ticket();
+    session.causal().take_ticket(session.record().tracker);
 }
 
 /// Shortens `what` to its first segment if no single node can serve all of it. The route is final

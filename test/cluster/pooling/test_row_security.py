@@ -77,6 +77,22 @@ def test_a_lagging_standby_loses_no_update_after_a_setting():
                 assert not pins(client)
 
 
+def test_the_reads_after_a_setting_see_the_writes_of_other_sessions():
+    setting = "SELECT set_config('app.uid', '7', true)"
+    read = "SELECT v FROM t"
+    pipeline = b"".join(wire.parse(sql) + wire.bind() + wire.execute() for sql in ("BEGIN", setting, read)) + wire.SYNC
+    with harness.Cluster(1) as cluster:
+        cluster.run("CREATE TABLE t AS SELECT 0 AS v")
+        cluster.standbys[0].pause_replay()
+        with Gate(cluster, causal_reads="session", causal_reads_timeout=0) as gate, gate.wire() as writer:
+            run(writer, "UPDATE t SET v = 1")
+            for *before, last in (("BEGIN", setting, read), ("BEGIN", "SET LOCAL app.uid = 7", read), (pipeline,)):
+                with gate.wire() as client:
+                    expect(client, read, "0")
+                    run(client, *before)
+                    assert ask(client, last).rows[-1] == ("1",), before
+
+
 def test_causal_reads_balance_the_reads_after_a_setting(cluster):
     with Gate(cluster, causal_reads="session", causal_reads_timeout="60s") as gate, gate.wire() as client:
         run(client, "BEGIN", (BOUND, "app.uid", "7", "t"), "SET LOCAL ROLE seller")
