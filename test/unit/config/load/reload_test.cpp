@@ -116,7 +116,7 @@ TEST_CASE("Backends are added, never moved or removed")
 TEST_CASE("Compiled patterns are shared by copies, and replaced by a reload")
 {
     const auto running = file("write_function_list = 'a.*'");
-    const auto copy = running;
+    const auto copy = running;  // NOLINT(performance-unnecessary-copy-initialization)
     CHECK(copy.write_function_list == running.write_function_list);
     const auto outcome = reload(running, file("write_function_list = 'b.*'"));
     CHECK_FALSE(outcome.values.write_function_list->matches("a1"));
