@@ -7,6 +7,7 @@ import select
 import harness
 import wire
 from gate import Gate
+from stage import expect, run
 
 STANDBYS = 1
 ONE_LINK = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
@@ -398,3 +399,13 @@ def test_a_session_knows_its_own_notifications(cluster):
             own.poll()
             (told,) = own.notifies
             assert told.payload == "theirs" and told.pid != own.info.backend_pid
+
+
+def test_a_replayed_date_style_keeps_no_part_of_an_earlier_one(cluster):
+    read = "SELECT date '2020-02-04'"
+    for mode in ("session", "transaction"):
+        with Gate(cluster, pool_mode=mode, disable_load_balance_on_write="off") as gate, gate.wire() as client:
+            run(client, "SET DateStyle = German", read, f"PREPARE s AS {read}")
+            run(client, "RESET DateStyle", "SET DateStyle = SQL")
+            expect(client, read, "02/04/2020")
+            expect(client, "EXECUTE s", "02/04/2020")
