@@ -7,6 +7,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/parts/statement_statistics.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
 
