@@ -24,7 +24,7 @@ WORKERS = 3
 GROWTH_MAX = 3 * 1024 * 1024  # bytes of resident memory; a kilobyte lost in each visit would be more within minutes
 HEAP_GROWTH_MAX = 256 * 1024  # bytes in use after all visits, and not after half of them: caches still fill then
 # Bounds of all that is remembered, which are reached within the first rounds: memory that grows on is lost memory.
-SMALL_CACHES = {"fact_cache_size": "16kB", "relcache_size": 4}
+SMALL_CACHES = {"fact_cache_size": "16kB", "relcache_size": 4, "query_stats_size": "64kB"}
 
 # Six links to a server, three of one pool, two of one database, one of one user.
 LINKS = 6
