@@ -136,7 +136,7 @@ public:
     const unit_route& route(const messages& sent)
     {
         const auto analyzed = analyze(sent);
-        begin_routing(session.causal, *session.work);
+        begin_routing(session);
         chosen = route_request(session, request, analyzed);
         REQUIRE_FALSE(must_wait(session, chosen));
         return chosen;
