@@ -79,6 +79,19 @@ def test_an_administrator_logs_in_and_changes_the_primary():
             assert not complaints, complaints
 
 
+def test_a_login_during_a_refresh_is_not_refused():
+    with harness.Cluster(0) as cluster, Gate(cluster, **web.ACCESS) as gate, browser() as page:
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        harness.wait_until(lambda: page.find_element(By.ID, "login").is_displayed(), "the login form is shown")
+        page.find_element(By.ID, "user").send_keys(pcp.USER)
+        page.find_element(By.ID, "password").send_keys(pcp.PASSWORD)
+        # In one script, so that the 401 for the refresh arrives after the form was submitted.
+        page.execute_script("refresh(); document.querySelector('#login button').click()")
+        denied = page.find_element(By.ID, "denied")
+        harness.wait_until(lambda: roles(page) or denied.text, "the login has succeeded or failed")
+        assert (roles(page), denied.text) == (["primary"], "")
+
+
 def test_it_fits_a_telephone():
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, browser(500, 800) as page:
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
