@@ -10,6 +10,7 @@
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_check.hpp"
+#include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/finish/finish.hpp"
@@ -207,6 +208,9 @@ task<bool> begin_work(session_state& session, bool& is_over)
     if (is_over) return {};
     if (session.doubts.of_names && !session.transaction.is_open() && !client.is_over()) [[unlikely]]
         return confirm_names(session);
+    if (session.record.prepared.has_undescribed() && !session.transaction.is_open() &&
+        !client.is_over()) [[unlikely]]
+        return describe_sql_statements(session);
     if (session.lease.listener()) [[unlikely]] {
         is_over = !deliver_notifications(client, session.lease);
         if (is_over) return {};

@@ -18,16 +18,21 @@ bool is_left_to_server(std::uint32_t type)
 
 }  // namespace
 
-bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_t> declared)
+bool has_parameter_beyond(std::string_view sql, std::size_t count)
 {
-    if (std::ranges::any_of(declared, is_left_to_server)) return true;
     // A "$1" in a literal or a comment counts, too. That only costs a Describe.
     for (auto at = sql.find('$'); at != std::string_view::npos; at = sql.find('$', at + 1)) {
         std::size_t number = 0;
         std::from_chars(sql.data() + at + 1, sql.data() + sql.size(), number);
-        if (number > declared.size()) return true;
+        if (number > count) return true;
     }
     return false;
+}
+
+bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_t> declared)
+{
+    return std::ranges::any_of(declared, is_left_to_server) ||
+           has_parameter_beyond(sql, declared.size());
 }
 
 void inferred_types::on_bind(std::span<const std::byte> formats,

@@ -8,6 +8,8 @@
 
 namespace pgtorii::core {
 
+/// Returns true if `sql` may have a parameter with a number above `count`.
+bool has_parameter_beyond(std::string_view sql, std::size_t count);
 /// Returns true if `sql` may have a parameter whose type the client has left to the server.
 bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_t> declared);
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/state/inferred_types.hpp"
+#include "core/state/prepare_command.hpp"
 #include "core/state/session_settings.hpp"
 #include "routing/statement_facts.hpp"
 
@@ -8,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -42,6 +44,10 @@ struct prepared_statement {
     {
         return inferred.are_required() ? inferred.oids() : declared_types;
     }
+    /// Returns true if a replay runs the PREPARE command. Only a Parse can declare types by OID.
+    bool is_replayed_as_sql() const { return is_sql && !inferred.are_required(); }
+    /// Returns the text for a replay by Parse.
+    std::string_view query() const { return is_sql ? read_prepare_command(text).query : text; }
     routing::query_facts_ptr facts;
     /// In the copy that a portal holds: what set_config() assigns with the bound parameters.
     std::vector<routing::assignment> bound_assignments;
@@ -226,6 +232,22 @@ public:
         by_name_->count(before, statement.get());
         by_name_->statements.set(statement);
     }
+    /// Adds a statement of PREPARE, whose reply does not include the parameter types.
+    void add_undescribed(const prepared_ptr& statement)
+    {
+        add(statement);
+        if (statement->infers_types) by_name_->undescribed.insert(statement->name);
+    }
+    bool has_undescribed() const { return by_name_ && !by_name_->undescribed.empty(); }
+    /// Returns the statements whose types a server has yet to be asked for, each only once.
+    std::vector<prepared_ptr> take_undescribed()
+    {
+        std::vector<prepared_ptr> taken;
+        if (!by_name_) return taken;
+        for (const auto& name : std::exchange(by_name_->undescribed, {}))
+            taken.push_back(find(name));
+        return taken;
+    }
     /// The server has read a text anew: `read` tells under what.
     void note_reading(const prepared_ptr& read)
     {
@@ -271,6 +293,7 @@ private:
 
     struct table {
         statements_by_name statements;
+        std::set<std::string> undescribed;  // names in `statements`
         std::size_t bytes = 0;
 
         table() = default;
@@ -293,6 +316,7 @@ private:
             const auto* const gone = statements.find(name);
             if (!gone) return;
             count(gone, nullptr);
+            undescribed.erase(name);
             statements.erase(name);
         }
     };

@@ -215,11 +215,12 @@ void note_prepared(const client& client, session_record& record, server_link& li
     made->name = name;
     made->text = text;
     made->is_sql = true;
+    made->infers_types = read_prepare_command(text).infers_types;
     made->facts = client.home.facts.find_or_analyze(text, client.text_rules);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
     link.statements[name] = {made->id, 0};
-    record.prepared.add(std::move(made));
+    record.prepared.add_undescribed(std::move(made));
 }
 
 void note_closed(session_record& record, const lease& lease, const prepared_statement& closed)

@@ -1,5 +1,6 @@
 #include "core/session/checkout/statement_preparation.hpp"
 
+#include "core/session/analyze/parameter_types.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/parts/connections.hpp"
@@ -73,10 +74,10 @@ void prepare_by_name(session_home& home, session_record& record, const transacti
     const auto detour = detour_for(record, transaction, link, wanted);
     if (is_guarded) run_within(home, link, "SAVEPOINT pgtorii", internal_tag);
     for (const auto& sql : detour.there) run_within(home, link, sql, internal_tag);
-    if (wanted.is_sql) {
+    if (wanted.is_replayed_as_sql()) {
         run_within(home, link, wanted.text, internal_tag);
     } else {
-        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types());
+        home.replies.parse(wanted.name, wanted.query(), wanted.parameter_types());
         link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     }
     for (const auto& sql : detour.back) run_within(home, link, sql, internal_tag);
@@ -154,6 +155,27 @@ task<bool> replay_statements(loss_parts session, server_link& link)
             co_await report_replay_failure(session);
             co_return false;
         }
+    }
+    co_return true;
+}
+
+task<bool> describe_sql_statements(check_parts session)
+{
+    const auto statements = session.record().prepared.take_undescribed();
+    // The connection that ran PREPARE is still held, and has the types that it chose.
+    for (const auto& statement : statements) {
+        const auto& links = session.lease().links;
+        const auto holder = std::ranges::find_if(links, [&statement](const auto& link) {
+            const auto there = link->statements.find(statement->name);
+            return !link->is_spoiled && there != link->statements.end() &&
+                   there->second.id == statement->id;
+        });
+        if (holder == links.end() || statement->inferred.are_known()) continue;
+        auto& link = **holder;
+        send_internal_describe(session.home(), session.work(), link, statement);
+        send_internal_sync(session.home(), link);
+        // If its table is gone, the error follows the ParameterDescription.
+        (void)co_await finish_internal(session, link);
     }
     co_return true;
 }

@@ -10,6 +10,9 @@ namespace pgtorii::core {
 /// Prepares the statements that a Query names and `link` lacks. Returns false if the one to run
 /// cannot be prepared (its table is gone); the client then has PostgreSQL's error.
 runtime::task<bool> replay_statements(loss_parts session, server_link& link);
+/// Learns the parameter types of the statements that PREPARE has created. Requires that no
+/// transaction is open, which an error of the Describe would abort. Always returns true.
+runtime::task<bool> describe_sql_statements(check_parts session);
 /// Returns true if the client relies on an earlier description of a result, unverified on `link`.
 bool must_check_result_type(analysis_parts session, const unit& what, server_link& link);
 /// Prepares and describes such statements. Returns false if that fails or a result type has

@@ -208,10 +208,10 @@ void replay_within(session_home& home, session_record& record, const transaction
     close_on_link(home, link, wanted.name);
     const auto detour = detour_for(record, transaction, link, wanted);
     for (const auto& each : detour.there) run_within(home, link, each, replay_tag);
-    if (wanted.is_sql) {
+    if (wanted.is_replayed_as_sql()) {
         run_within(home, link, wanted.text, replay_tag);
     } else {
-        home.replies.parse(wanted.name, wanted.text, wanted.parameter_types());
+        home.replies.parse(wanted.name, wanted.query(), wanted.parameter_types());
         link.ledger.expect(protocol::expected_kind::parse, replay_tag, true);
     }
     for (const auto& each : detour.back) run_within(home, link, each, replay_tag);

@@ -149,8 +149,9 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
-    const bool prepares = reply.kind == protocol::expected_kind::parse ||
-                          reply.kind == protocol::expected_kind::describe_statement;
+    const bool prepares =
+        reply.kind == protocol::expected_kind::parse ||
+        (reply.kind == protocol::expected_kind::describe_statement && !work.own.is_at_work);
     const bool is_brought =
         reply.tag == replay_tag || reply.tag == mark_tag || (prepares && reply.tag != internal_tag);
     if (is_ours && !is_brought) {

@@ -44,7 +44,31 @@ def test_a_replay_keeps_the_types(cluster):
         "unnamed": ("", described(INSERT, "")),
         "unnamed and not described": ("", wire.parse(INSERT) + wire.SYNC),
         "unnamed and executed at once": ("", wire.parse(INSERT) + execution("", BINARY["int"])),
+        "PREPARE": ("s", f"PREPARE s AS {INSERT}"),
+        "PREPARE with a result": ("s", f"PREPARE s AS {INSERT} RETURNING 1"),
+        "PREPARE with the type": ("s", f"PREPARE s (int) AS {INSERT}"),
+        "PREPARE with the type unknown": ("s", f"PREPARE s (unknown) AS {INSERT}"),
+        "PREPARE by the extended protocol": ("s", (f"PREPARE s AS {INSERT}",)),
+        "PREPARE among other statements": ("as", f'BEGIN; PREPARE t AS {INSERT}; PREPARE "as" AS {INSERT}; ROLLBACK'),
     })
+
+
+def test_a_client_does_not_notice_how_the_types_of_prepare_are_learned(cluster):
+    def story(stage: Stage) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v; CREATE TABLE dropped (v int)")
+        client, other = stage.client(), stage.client()
+        run(client, "BEGIN", "PREPARE s AS SELECT count(*) FROM p WHERE v = $1", "TRUNCATE dropped",
+            "PREPARE gone AS SELECT v FROM dropped WHERE v = $1", "DROP TABLE dropped",
+            "PREPARE t AS SELECT $1::int", "DEALLOCATE t", "COMMIT")
+        assert ask(client, "SELECT 1").kinds == "TDCZ"
+        run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
+        expect(client, "EXECUTE s (1999)", "1")
+        expect(client, execution("s", BINARY["int"]), "1")
+        run(other, "DEALLOCATE ALL")
+        expect(client, "EXECUTE s (1999)", "1")
+        expect(client, "EXECUTE gone (1)", "42P01")
+
+    play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS | ONE_CONNECTION)
 
 
 def test_equal_texts_with_different_types_stay_apart(cluster):
