@@ -101,7 +101,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
     case statement_kind::listen: makes_state = tag == "LISTEN"; break;  // UNLISTEN leaves nothing
     case statement_kind::load: makes_state = true; break;
     case statement_kind::prepare:
-        note_prepared(session.client(), record, link, facts.name, text);
+        // A Bind and Execute of the prepared statement have the same facts, but another tag.
+        if (tag == "PREPARE") note_prepared(session.client(), record, link, facts.name, text);
         break;
     case statement_kind::execute:
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)

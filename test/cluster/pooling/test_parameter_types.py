@@ -100,15 +100,18 @@ def test_the_types_follow_a_statement_to_another_server(cluster):
 
 
 def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
-    def story(stage: Stage, padding: str) -> None:
+    insert = "INSERT INTO p VALUES ($1, $2)"
+
+    def story(stage: Stage, padding: str, preparation: bytes | str = wire.parse(insert, "s") + wire.SYNC) -> None:
         stage.define("CREATE TABLE p (v int, t text)")
         client, other = stage.client(), stage.client()
-        run(client, wire.parse("INSERT INTO p VALUES ($1, $2)", "s") + wire.SYNC)
+        run(client, preparation)
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
         run(client, execution("s", "1999", ""), execution("s", BINARY["int"], padding))
         assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
 
-    play(cluster, story, DIRECT | ONE_CONNECTION, {"buffered": ("",), "streamed": ("x" * 2_000_000,)})
+    play(cluster, story, DIRECT | ONE_CONNECTION,
+         {"buffered": ("",), "streamed": ("x" * 2_000_000,), "PREPARE": ("", f"PREPARE s AS {insert}")})
 
 
 def test_text_values_do_not_keep_the_types_of_a_lagging_standby(cluster):
