@@ -22,6 +22,7 @@ namespace {
 struct date_style {
     std::string output;
     std::string order;
+    bool names_default = false;  // which stands for the parts that are not named
 };
 
 date_style date_style_of(std::string_view set)
@@ -31,21 +32,28 @@ date_style date_style_of(std::string_view set)
                                                      "euro", "european", "noneuro", "noneuropean"};
     date_style found;
     std::string word;
+    bool implies_dmy = false;
     const auto take = [&] {
         if (std::ranges::find(outputs, word) != outputs.end()) found.output = word;
         if (std::ranges::find(orders, word) != orders.end()) found.order = word;
-        if (word == "german" && found.order.empty()) found.order = "dmy";
+        if (word == "german" || word == "default") implies_dmy = word == "german";
+        if (word == "default") found.names_default = true;
         word.clear();
     };
-    for (const char each : set) {
-        const char lower = static_cast<char>(each | 0x20);
-        if (lower >= 'a' && lower <= 'z') {
-            word.push_back(lower);
-        } else {
-            take();
+    routing::lexer tokens{set};
+    for (auto token = tokens.next(); token.kind != routing::token_kind::end;
+         token = tokens.next()) {
+        for (const char each : token.text) {
+            const char lower = lower_case(each);
+            if (lower >= 'a' && lower <= 'z') {
+                word.push_back(lower);
+            } else {
+                take();
+            }
         }
+        take();
     }
-    take();
+    if (implies_dmy && found.order.empty()) found.order = "dmy";
     return found;
 }
 
@@ -145,7 +153,8 @@ void session_settings::note_change(setting_change kind, const std::string& name,
 std::string session_settings::date_style_with_rest(std::string_view text, bool is_local) const
 {
     auto style = date_style_of(text);
-    if (style.output.empty() && style.order.empty()) return std::string{text};  // DEFAULT
+    if (style.names_default || (style.output.empty() && style.order.empty()))
+        return std::string{text};
     const auto rest = date_style_of(statement_now("datestyle"));
     if (style.output.empty()) style.output = rest.output;
     if (style.order.empty()) style.order = rest.order;

@@ -409,3 +409,16 @@ def test_a_replayed_date_style_keeps_no_part_of_an_earlier_one(cluster):
             run(client, "RESET DateStyle", "SET DateStyle = SQL")
             expect(client, read, "02/04/2020")
             expect(client, "EXECUTE s", "02/04/2020")
+
+
+def test_a_date_style_is_the_same_on_every_server(cluster):
+    read = "SELECT current_setting('DateStyle'), inet_server_port()"
+    cases = (("'SQL, default'",), ("'default, DMY'",), ("'German, default'", "SQL"), ("'default, German'", "SQL"),
+             ("ISO /* default */",), ("ISO /* us-east-1 */",))
+    with Gate(cluster, disable_load_balance_on_write="off") as gate:
+        for values in cases:
+            settings = [f"SET DateStyle = {each}" for each in ("Postgres, YMD", *values)]
+            with gate.wire() as client, wire.Wire(cluster.standbys[0].port) as direct:
+                run(client, *settings)
+                run(direct.log_in(user="postgres", database="postgres"), *settings)
+                assert client.query(read).rows == direct.query(read).rows, values
