@@ -48,6 +48,7 @@ struct causal_watch::server {
 causal_watch::causal_watch(boost::asio::io_context& control, const settings_ptr& settings,
                            causal_board& board, std::function<void()> on_sample)
     : home_(control.get_executor()),
+      board_(board),
       sampler_(board),
       on_sample_(std::move(on_sample)),
       tasks_(home_)
@@ -62,6 +63,18 @@ void causal_watch::configure(const settings_ptr& settings)
     sampler_.configure(*settings);
     is_on_ = settings->causal_reads != config::causality::off || settings->memory_cache_enabled;
     configs_ = cluster_config_of(*settings).nodes;
+    has_causal_reads_ =
+        settings->causal_reads != config::causality::off &&
+        settings->backend_clustering_mode == config::clustering_mode::streaming_replication;
+    cover_earlier_writes();
+}
+
+/// Writes from before the start, or from while causal reads were off, have no tickets. One ticket
+/// stands for them all. It waits for a primary, because no standby could serve it until then.
+void causal_watch::cover_earlier_writes()
+{
+    const bool is_due = has_causal_reads_ && has_seen_primary_;
+    if (!std::exchange(covers_earlier_writes_, is_due) && is_due) board_.request();
 }
 
 void causal_watch::reconfigure(const settings_ptr& settings)
@@ -75,6 +88,8 @@ void causal_watch::on_view(const cluster_view& view)
 {
     sampler_.on_view(view);
     nodes_ = view.nodes;
+    has_seen_primary_ |= view.primary >= 0;
+    cover_earlier_writes();
     add_servers();
     if (sampler_.take_news()) on_sample_();
     on_wake();

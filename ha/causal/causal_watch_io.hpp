@@ -68,16 +68,21 @@ private:
     void take_unasked(server& at);
     void add_servers();
     void configure(const settings_ptr& settings);
+    void cover_earlier_writes();
     void back_off(const server& at, const position_question& asked, const std::string& refusal);
     void disconnect(server& at);
     void take_in(server& at);
     void tell(server& at, error_code failure);
 
     runtime::executor home_;
+    causal_board& board_;
     causal_sampler sampler_;
     std::function<void()> on_sample_;
     runtime::tls_context_ptr tls_;
     bool is_on_ = false;
+    bool has_causal_reads_ = false;
+    bool has_seen_primary_ = false;
+    bool covers_earlier_writes_ = false;
     std::vector<node_config> configs_;
     std::vector<node_view> nodes_;  // as last told
     std::vector<server_ptr> servers_;

@@ -258,6 +258,23 @@ def test_a_write_whose_client_has_left_counts_in_global_mode(cluster):
             assert read_by_query(reader, number) == "1", how
 
 
+def test_the_writes_before_a_restart_or_a_reload_count_in_global_mode(cluster):
+    with Gate(cluster, causal_reads="global", causal_reads_timeout=10) as gate, paused(*cluster.standbys):
+        def restart():
+            gate.stop()
+            gate.start()
+
+        for mode, change in (("global", restart), ("off", lambda: gate.reload(causal_reads="global"))):
+            restart()
+            gate.reload(causal_reads=mode)
+            number = next(_numbers)
+            with gate.wire() as writer:
+                by_query(writer, number)
+            change()
+            with gate.wire() as reader:
+                assert read_by_query(reader, number) == "1", mode
+
+
 def test_a_write_that_fails_costs_nothing_but_is_not_trusted(cluster):
     """The statement that fails may have committed before it failed (COMMIT in a text)."""
     with Gate(cluster, causal_reads="session", causal_reads_timeout=10) as gate, gate.wire() as client, \
