@@ -474,7 +474,8 @@ def test_defaults_are_those_of_the_connection(cluster):
 def test_new_connections_bring_new_defaults(cluster):
     read = "SELECT name FROM item WHERE id = 1"
     for mode in ("session", "transaction"):
-        with Gate(cluster, **CACHED, **USERS | {"pool_mode": mode}) as gate:
+        # With room in the pool, a client may get a new connection while another worker keeps the old one idle.
+        with Gate(cluster, **CACHED, **USERS | {"pool_mode": mode}, num_init_children=1) as gate:
             with client_of(gate, user="bob") as client:
                 before = warm(client, read).one
             with other_search_path(cluster):
