@@ -72,6 +72,8 @@ public:
 
     /// The newest ticket; a sample begun after this call satisfies all up to it.
     std::uint64_t requested() const { return requested_.load(); }
+    /// Adds a ticket as request() does, without waking the sampler.
+    void add_ticket() { requested_.fetch_add(1); }
     /// A sample of the primary: tickets up to `covered` are satisfied by `known`.
     void publish_floor(std::uint64_t covered, const floor& known);
     /// All floors are unknown until the next one is published: there is another primary.

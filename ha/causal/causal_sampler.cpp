@@ -48,6 +48,12 @@ void causal_sampler::on_view(const cluster_view& view)
     }
 }
 
+void causal_sampler::add_deferred_ticket()
+{
+    board_.add_ticket();
+    ++requested_;  // read_requests() still notices the tickets of sessions
+}
+
 void causal_sampler::step(clock::time_point now)
 {
     for (;;) {

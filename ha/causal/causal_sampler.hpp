@@ -51,6 +51,8 @@ public:
     void configure(const config::settings& settings);
     /// The cluster has changed. To be told before any session is.
     void on_view(const cluster_view& view);
+    /// Adds a ticket that starts no sampling until a session needs it.
+    void add_deferred_ticket();
 
     /// Looks whether it is still needed, and falls asleep if not. Before due() and begin().
     void step(clock::time_point now);

@@ -63,9 +63,9 @@ void causal_watch::configure(const settings_ptr& settings)
     sampler_.configure(*settings);
     is_on_ = settings->causal_reads != config::causality::off || settings->memory_cache_enabled;
     configs_ = cluster_config_of(*settings).nodes;
-    has_causal_reads_ =
-        settings->causal_reads != config::causality::off &&
-        settings->backend_clustering_mode == config::clustering_mode::streaming_replication;
+    mode_ = settings->backend_clustering_mode == config::clustering_mode::streaming_replication
+                ? settings->causal_reads
+                : config::causality::off;
     cover_earlier_writes();
 }
 
@@ -73,8 +73,14 @@ void causal_watch::configure(const settings_ptr& settings)
 /// stands for them all. It waits for a primary, because no standby could serve it until then.
 void causal_watch::cover_earlier_writes()
 {
-    const bool is_due = has_causal_reads_ && has_seen_primary_;
-    if (!std::exchange(covers_earlier_writes_, is_due) && is_due) board_.request();
+    if (!has_seen_primary_ || std::exchange(covered_mode_, mode_) == mode_) return;
+    switch (mode_) {
+    case config::causality::off: break;
+    // Only reads after set_config() need the ticket, and many applications have none.
+    case config::causality::session: sampler_.add_deferred_ticket(); break;
+    // Every read needs it. Sampling at once keeps the standbys usable if the primary fails.
+    case config::causality::global: board_.request(); break;
+    }
 }
 
 void causal_watch::reconfigure(const settings_ptr& settings)

@@ -80,9 +80,9 @@ private:
     std::function<void()> on_sample_;
     runtime::tls_context_ptr tls_;
     bool is_on_ = false;
-    bool has_causal_reads_ = false;
     bool has_seen_primary_ = false;
-    bool covers_earlier_writes_ = false;
+    config::causality mode_ = config::causality::off;
+    config::causality covered_mode_ = config::causality::off;  // see cover_earlier_writes()
     std::vector<node_config> configs_;
     std::vector<node_view> nodes_;  // as last told
     std::vector<server_ptr> servers_;

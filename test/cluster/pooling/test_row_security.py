@@ -91,6 +91,12 @@ def test_the_reads_after_a_setting_see_the_writes_of_other_sessions():
                     expect(client, read, "0")
                     run(client, *before)
                     assert ask(client, last).rows[-1] == ("1",), before
+            gate.stop()
+            gate.start()
+            with gate.wire() as client:
+                expect(client, read, "0")
+                run(client, "BEGIN", setting)
+                expect(client, read, "1")
 
 
 def test_causal_reads_balance_the_reads_after_a_setting(cluster):

@@ -85,6 +85,30 @@ TEST_CASE("The sampler sleeps until somebody asks, and is woken once")
     CHECK(at.board.last_ticket() == 3);
 }
 
+TEST_CASE("A deferred ticket is sampled only when a session needs it")
+{
+    bench at;
+    at.sampler.add_deferred_ticket();
+    const auto ticket = at.board.last_ticket();
+    CHECK(ticket != 0);
+    CHECK(at.wake_count == 0);
+    CHECK_FALSE(at.turn_of(0));
+    CHECK_FALSE(at.board.floor_for(ticket));
+    at.board.want();
+    at.answer(0, {.lsn = 100, .timeline = 1});
+    CHECK(at.board.floor_for(ticket) == position{.lsn = 100, .timeline = 1});
+}
+
+TEST_CASE("A deferred ticket does not hide the ticket of a session")
+{
+    bench at;
+    const auto ticket = at.board.request();
+    at.sampler.add_deferred_ticket();
+    at.answer(0, {.lsn = 100, .timeline = 1});
+    CHECK(at.board.floor_for(ticket));
+    CHECK(at.board.floor_for(at.board.last_ticket()));
+}
+
 TEST_CASE("A ticket is met by a question that began after it, and by no other")
 {
     bench at;
