@@ -12,6 +12,8 @@ configure() {
 }
 
 # compile NAME TARGET...: builds in build/NAME, and shows the progress.
+# The compiler is faster with transparent huge pages, which many systems provide only if malloc asks for them.
 compile() {
-    NINJA_STATUS='[%f/%t, %e s] ' cmake --build "build/$1" --target "${@:2}" -j "$(nproc)"
+    GLIBC_TUNABLES=${GLIBC_TUNABLES:-glibc.malloc.hugetlb=1} NINJA_STATUS='[%f/%t, %e s] ' \
+        cmake --build "build/$1" --target "${@:2}" -j "$(nproc)"
 }
