@@ -145,7 +145,7 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
     for (const auto& each : facts.statements) {
         if (each.changes_schema) unit_.changes_schema = true;
         if (!each.counts_as_write && (each.kind == sk::set || is_set_by_select(each)))
-            has_chosen_tenant_ = true;
+            has_chosen_tenant_ = unit_.chooses_tenant = true;
         note_end(each, writes);
         const auto* const work = work_of(each, context.prepared);
         if (work == nullptr || !work->is_read) unit_.is_read = false;
@@ -330,6 +330,7 @@ void session_tracker::ready(char status)
         }
         is_written_ = false;
         has_ddl_ = false;
+        has_chosen_tenant_ = unit_.chooses_tenant;
     }
     if (is_open) {
         if (!is_in_block_) is_shareable_ = false;  // begun by what nobody has told of

@@ -159,6 +159,7 @@ private:
         bool may_commit = false;
         bool is_open = false;
         bool changes_schema = false;
+        bool chooses_tenant = false;
         bool pins = false;       // an EXECUTE in it may leave session state
         bool has_ended = false;  // a transaction, in this unit
         bool has_failed = false;

@@ -108,11 +108,15 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
         (is_primary_in_doubt(session.lease(), session.doubts()) &&
          (work.way.has_audited ||
           !may_check_primary(session.record(), session.transaction(), session.lease())));
+    // A set_config() that did not count as a write does so once a reload has removed the reason.
+    const auto& settings = *session.client().settings;
+    const bool keeps_primary =
+        (settings.causal_reads == config::causality::off) & !settings.load_balance_after_set_config;
+    known.transaction_written |= keeps_primary & session.record().tracker.has_chosen_tenant();
     known.password_unknown = session.lease().is_exclusive;
     known.is_extended = is_extended;
-    known.in_pipeline =
-        is_extended && work.way.is_pipeline &&
-        session.client().settings->pin_unknown_functions != config::unknown_function_policy::trust;
+    known.in_pipeline = is_extended && work.way.is_pipeline &&
+                        settings.pin_unknown_functions != config::unknown_function_policy::trust;
     known.prepared = prepared.get();
     known.catalog = catalog_of(session, facts, prepared);
     known.balanced_node = work.way.reader_node;

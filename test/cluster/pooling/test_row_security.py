@@ -99,6 +99,18 @@ def test_the_reads_after_a_setting_see_the_writes_of_other_sessions():
                 expect(client, read, "1")
 
 
+def test_a_reload_that_ends_the_balancing_after_a_setting_applies_to_open_transactions(cluster):
+    for name, value in (("causal_reads", "session"), ("load_balance_after_set_config", "on")):
+        with Gate(cluster, **{name: value}) as gate, gate.wire() as first, gate.wire() as second:
+            run(first, "BEGIN", (BOUND, "app.uid", "7", "t"))
+            run(second, "BEGIN", "SET LOCAL app.uid = 7")
+            gate.reload(**{name: "off"})
+            for client in (first, second):
+                expect(client, f"SELECT {PORT}", str(cluster.primary.port))
+                run(client, "COMMIT", "BEGIN")
+                expect(client, f"SELECT {PORT}", str(cluster.standbys[0].port))
+
+
 def test_causal_reads_balance_the_reads_after_a_setting(cluster):
     with Gate(cluster, causal_reads="session", causal_reads_timeout="60s") as gate, gate.wire() as client:
         run(client, "BEGIN", (BOUND, "app.uid", "7", "t"), "SET LOCAL ROLE seller")
