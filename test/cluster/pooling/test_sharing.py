@@ -1131,7 +1131,7 @@ def test_a_session_that_gets_no_link_keeps_no_turn(cluster):
             assert client.query("SELECT 1").one == "1"
             assert other.query("SELECT 1").one == "1"
             cluster.primary.run("ALTER ROLE leaving NOLOGIN")
-            cluster.primary.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'leaving'")
+            cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'leaving'")
             assert client.query("SELECT 1").error["C"] == "28000"
             assert other.query("SELECT 1").one == "1"
         cluster.primary.run("DROP ROLE leaving")

@@ -407,8 +407,8 @@ def test_a_statement_read_anew_is_read_so_on_any_connection(cluster):
 
     def end_all():
         for server in cluster.servers:
-            server.count_backends("pg_terminate_backend(pid)")
-            harness.wait_until(lambda own=server: own.count_backends() == 0, "they have ended")
+            server.terminate("SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend'"
+                             " AND application_name <> 'harness'")
 
     with wire.Wire(cluster.primary.port).log_in(user="postgres", database="postgres") as direct:
         expected = days(direct)
