@@ -1,6 +1,7 @@
 #include "core/state/session_settings.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/state/date_style.hpp"
 #include "core/state/setting_kinds.hpp"
 #include "routing/builtin_names.hpp"
 #include "routing/lexer.hpp"
@@ -8,7 +9,6 @@
 #include "routing/text_outline.hpp"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 namespace pgtorii::core {
@@ -17,45 +17,6 @@ using routing::setting_change;
 using routing::statement_kind;
 
 namespace {
-
-/// DateStyle has two parts, of which a SET may name one: the other stays.
-struct date_style {
-    std::string output;
-    std::string order;
-    bool names_default = false;  // which stands for the parts that are not named
-};
-
-date_style date_style_of(std::string_view set)
-{
-    constexpr std::array<std::string_view, 4> outputs{"iso", "sql", "postgres", "german"};
-    constexpr std::array<std::string_view, 8> orders{"dmy",  "mdy",      "ymd",     "us",
-                                                     "euro", "european", "noneuro", "noneuropean"};
-    date_style found;
-    std::string word;
-    bool implies_dmy = false;
-    const auto take = [&] {
-        if (std::ranges::find(outputs, word) != outputs.end()) found.output = word;
-        if (std::ranges::find(orders, word) != orders.end()) found.order = word;
-        if (word == "german" || word == "default") implies_dmy = word == "german";
-        if (word == "default") found.names_default = true;
-        word.clear();
-    };
-    routing::lexer tokens{set};
-    for (auto token = tokens.next(); token.kind != routing::token_kind::end;
-         token = tokens.next()) {
-        for (const char each : token.text) {
-            const char lower = lower_case(each);
-            if (lower >= 'a' && lower <= 'z') {
-                word.push_back(lower);
-            } else {
-                take();
-            }
-        }
-        take();
-    }
-    if (implies_dmy && found.order.empty()) found.order = "dmy";
-    return found;
-}
 
 /// Its bytes depend on the client's encoding.
 bool is_ascii(std::string_view text)
@@ -138,8 +99,12 @@ void session_settings::note_change(setting_change kind, const std::string& name,
     // A local setting is replayed only within its transaction, in order.
     change made{is_local ? setting_change::set_local : kind, name, std::string{text},
                 is_local ? nullptr : origin_of(name)};
-    if (name == "datestyle" && kind != setting_change::reset)
-        made.sql = date_style_with_rest(text, is_local);
+    if (name == "datestyle" && kind != setting_change::reset) {
+        if (auto complete = complete_date_style(text, statement_now(name), is_local))
+            made.sql = std::move(*complete);
+        else
+            is_certain_ = false;
+    }
     if (in_transaction && kind != setting_change::discard_all) {
         if (kind == setting_change::reset_all || is_of_texts(name))
             text_settings_are_known_ = false;
@@ -147,20 +112,6 @@ void session_settings::note_change(setting_change kind, const std::string& name,
         return;
     }
     apply(made);
-}
-
-/// The SET of a DateStyle, with the part that it leaves as the session has set it before.
-std::string session_settings::date_style_with_rest(std::string_view text, bool is_local) const
-{
-    auto style = date_style_of(text);
-    if (style.names_default || (style.output.empty() && style.order.empty()))
-        return std::string{text};
-    const auto rest = date_style_of(statement_now("datestyle"));
-    if (style.output.empty()) style.output = rest.output;
-    if (style.order.empty()) style.order = rest.order;
-    if (style.output.empty() || style.order.empty()) return std::string{text};
-    return std::string{is_local ? "SET LOCAL" : "SET"} + " DateStyle TO " + style.output + ", " +
-           style.order;
 }
 
 const session_settings::record& session_settings::kept() const

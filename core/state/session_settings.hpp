@@ -156,7 +156,6 @@ private:
     const record& kept() const;
     bool record_has_uncommitted() const;
     std::string statement_now(const std::string& name) const;
-    std::string date_style_with_rest(std::string_view text, bool is_local) const;
     origin_ptr origin_of(std::string_view name) const;
     static void go(std::vector<setting>& way, origin& at, const origin& to);
     record& changeable();

@@ -52,10 +52,6 @@ constexpr auto everybodys = std::to_array<std::string_view>({"bytea_output",
                                                              "work_mem"});
 static_assert(std::ranges::is_sorted(everybodys));
 
-/// A recorded SET of it may name one of its two parts. The other must then have its default, so a
-/// server that may have another value resets it first.
-constexpr const char* partly_settable = "datestyle";
-
 /// SET [SESSION | LOCAL] ... as SET LOCAL ...
 std::string as_local(std::string_view set)
 {
@@ -95,9 +91,6 @@ std::vector<std::string> session_settings::statements_after(std::uint64_t versio
     std::ranges::sort(missing, {}, [](const entry* each) { return each->version; });
     std::vector<std::string> statements;
     if (discarded_at_ > version) statements.emplace_back("DISCARD ALL");
-    const auto style = kept().entries.find(partly_settable);
-    if (version > 0 && style != kept().entries.end() && style->second.version > version)
-        statements.push_back("RESET " + style->first);
     for (const auto* each : missing) statements.push_back(each->sql);
     return statements;
 }
@@ -276,8 +269,7 @@ std::vector<std::string> session_settings::statements_between(const text_setting
     const auto& left = from ? *from : none;
     const auto& wanted = to ? *to : none;
     for (const auto& [name, sql] : left) {
-        const auto next = wanted.find(name);
-        if (next != wanted.end() && (name != partly_settable || next->second == sql)) continue;
+        if (wanted.contains(name)) continue;
         statements.push_back(is_local ? "SET LOCAL " + name + " TO DEFAULT" : "RESET " + name);
     }
     for (const auto& [name, sql] : wanted) {

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import random
 import select
 
 import harness
@@ -422,3 +423,24 @@ def test_a_date_style_is_the_same_on_every_server(cluster):
                 run(client, *settings)
                 run(direct.log_in(user="postgres", database="postgres"), *settings)
                 assert client.query(read).rows == direct.query(read).rows, values
+
+
+def test_any_sequence_of_date_styles_is_the_same_on_every_server(cluster):
+    read = "SELECT current_setting('DateStyle')"
+    values = ("''", "' '", "SQL", "German", "PostgreSQL", "'ISO, DMY'", "YMD", "Europe", "US", "'German, default'",
+              "DEFAULT")
+    changes = ["RESET DateStyle", "SELECT set_config('DateStyle', '', false)",
+               *(f"SET {scope} DateStyle = {value}" for scope in ("", "LOCAL") for value in values)]
+    chance = random.Random(1)
+    scripts = [["SET DateStyle = 'ISO, DMY'", change] for change in (*changes, r"SET DateStyle = E'\x53QL'")]
+    scripts.append(["SET DateStyle = German", read, "BEGIN", "RESET DateStyle", "SET DateStyle = SQL"])
+    for _ in range(60):
+        before, within, after = (chance.choices([*changes, read], k=3) for _ in range(3))
+        scripts.append([*before, read, "BEGIN", *within, read, chance.choice(("COMMIT", "ROLLBACK")), *after])
+    for mode in ("session", "transaction"):
+        with Gate(cluster, pool_mode=mode, disable_load_balance_on_write="off") as gate:
+            for script in scripts:
+                with gate.wire() as client, wire.Wire(cluster.primary.port) as direct:
+                    direct.log_in(user="postgres", database="postgres")
+                    for sql in (*script, read):
+                        assert client.query(sql).rows == direct.query(sql).rows, (mode, script)
