@@ -25,6 +25,9 @@ CACHED_TRANSACTIONS = {"transaction pooling with cache": {"pool_mode": "transact
 PINNING = {"transaction pooling with pins": {"pool_mode": "transaction", "pin_unknown_functions": "pin"}}
 CACHED = CACHED_SESSIONS | CACHED_TRANSACTIONS
 UNCACHED = SESSIONS | TRANSACTIONS
+# For tests that count connections or cache hits: a periodic catalog check may open a connection of its own, and a
+# statement that overlaps one may invalidate results.
+NO_CATALOG_CHECKS = {"catalog_check_interval": "1h"}
 
 PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "

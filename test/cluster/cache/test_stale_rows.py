@@ -366,7 +366,7 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
         run(client, "INSERT INTO other VALUES (1)")
         assert stage.is_hit(client, READ)
         expect(client, READ, "2")
-    play(cluster, story, stages.CACHED_SESSIONS, load_balance_mode="off")
+    play(cluster, story, stages.CACHED_SESSIONS, load_balance_mode="off", **stages.NO_CATALOG_CHECKS)
 
 
 def test_a_result_in_memcached_is_not_of_a_catalog_that_its_reader_never_saw(cluster):

@@ -101,7 +101,7 @@ def test_unknown_code_in_read_only_keeps_results_from_postgresql_16(cluster):
                 run(caller, request)
         assert stage.is_hit(reader, READ) == (cluster.major >= 16)
 
-    play(cluster, story, CACHED)
+    play(cluster, story, CACHED, **stages.NO_CATALOG_CHECKS)
 
 
 def test_a_write_invalidates_results_when_read_only_has_ended(cluster):

@@ -4,8 +4,8 @@ import harness
 import stage as stages
 import wire
 from gate import Gate
-from stage import (CACHED_TRANSACTIONS, DIRECT, ON_PRIMARY, SESSIONS, TENANTS, TRANSACTIONS, UNCACHED, Stage, ask,
-                   expect, play, run)
+from stage import (CACHED_TRANSACTIONS, DIRECT, NO_CATALOG_CHECKS, ON_PRIMARY, SESSIONS, TENANTS, TRANSACTIONS,
+                   UNCACHED, Stage, ask, expect, play, run)
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -16,8 +16,6 @@ ALTER TABLE orders ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON orders USING (tenant = current_setting('app.uid', true));
 """
 SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "query_wait_timeout": 10}
-# For tests that count connections: a periodic catalog check that overlaps a lookup may open one of its own.
-NO_CATALOG_CHECKS = {"catalog_check_interval": "1h"}
 BOUND = "SELECT set_config($1, $2, $3)"
 UID = "SELECT coalesce(current_setting('app.uid', true), 'null')"
 PORT = "current_setting('port')"

@@ -121,7 +121,7 @@ def test_newer_built_in_functions_end_no_results_of_other_tables(cluster):
                 costly.append(f"{hits} hits after {sql}")
         assert not costly, costly
 
-    play(cluster, story, CACHED)
+    play(cluster, story, CACHED, **stages.NO_CATALOG_CHECKS)
 
 
 def test_system_user_is_not_cached(cluster):
