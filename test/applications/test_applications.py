@@ -158,7 +158,7 @@ def test_postgraphile_on_direct_connections(cluster):
 
 
 def test_postgraphile_in_session_pooling(cluster):
-    check(cluster, POSTGRAPHILE, SESSION_POOLING)
+    check(cluster, POSTGRAPHILE, SESSION_POOLING | {"load_balance_after_set_config": "on"})
 
 
 def test_postgraphile_in_transaction_pooling(cluster):
