@@ -447,6 +447,7 @@ def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
             writer.target, reader.target = first, second
             ports = {name: harness.hold_port() for name in ("port", "rest_port", "pcp_port")}
             changes = "".join(f"{name} = {port}\n" for name, port in ports.items())
+            changes += "catalog_wait_timeout = '60s'\n"  # after it, a read rightly goes to the primary
             entry = Entry({"pgpool.conf": f"{text}\nbackend_ssl_mode = disable\n{changes}"
                                           "backend_hostname0 = '127.0.0.1'\nbackend_hostname1 = '127.0.0.1'\n"
                                           f"backend_port0 = {writer.port}\nbackend_port1 = {reader.port}\n"},
