@@ -22,19 +22,19 @@ bool is_control(char c)
 /// Like append_visible, for what stands inside a line prefix: it never has a second line.
 void append_in_line(std::string& out, std::string_view text)
 {
+    std::size_t appended = 0;  // bytes of `text`
     for (std::size_t i = 0; i < text.size(); ++i) {
         const auto byte = static_cast<unsigned char>(text[i]);
         // The C1 controls, U+0080 to U+009F in UTF-8: U+009B begins a terminal's escape sequence.
         const bool is_c1 = byte == 0xc2 && i + 1 < text.size() &&
                            (static_cast<unsigned char>(text[i + 1]) & 0xe0) == 0x80;
-        if (is_c1) {
-            out += fmt::format("\\xc2\\x{:02x}", static_cast<unsigned char>(text[++i]));
-        } else if (is_control(text[i])) {
-            out += fmt::format("\\x{:02x}", byte);
-        } else {
-            out += text[i];
-        }
+        if (!is_c1 && !is_control(text[i])) continue;
+        out += text.substr(appended, i - appended);
+        out += fmt::format("\\x{:02x}", byte);
+        if (is_c1) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(text[++i]));
+        appended = i + 1;
     }
+    out += text.substr(appended);
 }
 
 std::string escape_text(char escape, const origin& from, const line_prefix::moment& when)

@@ -169,6 +169,7 @@ TEST_CASE("A client's text can forge neither a line nor a terminal escape")
     CHECK(visible("\xc2\x9b"
                   "31m") == "\\xc2\\x9b31m");
     CHECK(visible("h\xc3\xa9llo \xc2\xa0 \xe6\x97\xa5") == "h\xc3\xa9llo \xc2\xa0 \xe6\x97\xa5");
+    CHECK(visible("one\rtwo\xc2\x9b\xc2\x80six\x7f") == "one\\x0dtwo\\xc2\\x9b\\xc2\\x80six\\x7f");
     CHECK(visible("ends in \xc2") == "ends in \xc2");
     // A name inside the prefix stays on its line.
     CHECK(expand("%a %u", {.application = "x\ny\tz", .user = "\x1b"}) == "x\\x0ay\\x09z \\x1b");
