@@ -2,10 +2,10 @@
 // little; the median of several rounds. `routing_bench`, no arguments.
 #include "config/parameters/pattern_list.hpp"
 #include "config/parameters/redirect_list.hpp"
-#include "routing/fact_cache.hpp"
-#include "routing/literal_key.hpp"
-#include "routing/rules.hpp"
-#include "routing/session_tracker.hpp"
+#include "routing/rules/rules.hpp"
+#include "routing/rules/session_tracker.hpp"
+#include "routing/sql/fact_cache.hpp"
+#include "routing/sql/literal_key.hpp"
 
 #include <fmt/core.h>
 #include <pg_query.h>

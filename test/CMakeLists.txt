@@ -34,7 +34,7 @@ set(PGTORII_TEST_ENVIRONMENT
 
 # They read tables that stand beside them. The others know no path, so that all clones share what ccache keeps.
 set_source_files_properties(unit/admin/manual_test.cpp unit/config/parameters/parameter_test.cpp
-  unit/routing/fact_cache_test.cpp unit/routing/routing_cases_test.cpp
+  unit/routing/sql/fact_cache_test.cpp unit/routing/rules/routing_cases_test.cpp
   PROPERTIES COMPILE_DEFINITIONS PGTORII_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
 function(pgtorii_unit_test folder)

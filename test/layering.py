@@ -19,7 +19,8 @@ SESSION = [*stack("core/session", "worker parts startup read analyze route cache
                                   "relay finish"), "core/session"]
 CORE = [*stack("core", "state login links notify catalog cache"), *SESSION, "core/cluster", "core"]
 ADMIN = [*stack("admin", "server show metrics pcp rest cli pcp_client route check init rejoin"), "admin"]
-BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, "routing"]
+ROUTING = stack("routing", "sql catalog effects rules")
+BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, *ROUTING]
 # Each group, and what it may include besides core/base. Within a group a folder may include those before it.
 GROUPS = [
     (["core/base"], []),
@@ -27,7 +28,7 @@ GROUPS = [
     (["protocol"], []),
     (["core/runtime"], CONFIG),
     (HA, [*CONFIG, "protocol", "core/runtime"]),
-    (["routing"], [*CONFIG, "protocol"]),
+    (ROUTING, [*CONFIG, "protocol"]),
     (CORE, BELOW_CORE),
     (ADMIN, [*BELOW_CORE, *CORE]),
 ]
@@ -39,7 +40,7 @@ EXCEPTIONS = {("core/main.cpp", folder) for folder in ADMIN}
 WHOLE_SESSION = re.compile(r"core/session/(client_session|request_loop|relay/relay|finish/finish|"
                            r"parts/session_(state|view))\.")
 ROUTING_MAY = "ha/view/cluster_view.hpp"  # data only
-IO_FREE = (*CONFIG, "protocol", "routing")
+IO_FREE = (*CONFIG, "protocol", *ROUTING)
 IO_HEADERS = re.compile(r"<(boost/asio|boost/beast|spdlog|openssl/ssl|sys/socket|sys/epoll)")
 
 
@@ -80,7 +81,7 @@ def problems():
             if found:
                 there = folder_of(found[1])
                 is_fine = (there in ALLOWED[here] | {here, "core/base"} or (name, there) in EXCEPTIONS or
-                           (here == "routing" and found[1] == ROUTING_MAY))
+                           (here == "routing/rules" and found[1] == ROUTING_MAY))
                 if not (ROOT / found[1]).exists():
                     yield f"{name}:{number}: no such header: {found[1]}"
                 elif not is_fine:

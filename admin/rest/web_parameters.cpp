@@ -7,9 +7,9 @@
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/show.hpp"
 #include "core/login_files.hpp"
-#include "routing/analyze.hpp"
-#include "routing/decision.hpp"
-#include "routing/rules.hpp"
+#include "routing/rules/decision.hpp"
+#include "routing/rules/rules.hpp"
+#include "routing/sql/analyze.hpp"
 
 #include <boost/json/array.hpp>
 

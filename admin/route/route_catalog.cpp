@@ -2,10 +2,10 @@
 
 #include "admin/route/route_input.hpp"
 #include "core/base/ascii.hpp"
-#include "routing/analyze.hpp"
-#include "routing/builtin_functions.hpp"
-#include "routing/lexer.hpp"
-#include "routing/text_outline.hpp"
+#include "routing/sql/analyze.hpp"
+#include "routing/sql/builtin_functions.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/text_outline.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "routing/catalog_facts.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/catalog/catalog_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <cstddef>
 #include <cstdint>

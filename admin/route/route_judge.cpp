@@ -1,7 +1,7 @@
 #include "admin/route/route_judge.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "routing/choose_node.hpp"
+#include "routing/rules/choose_node.hpp"
 
 #include <fmt/format.h>
 

@@ -6,10 +6,10 @@
 #include "core/session/worker/session_home.hpp"
 #include "core/state/own_settings.hpp"
 #include "ha/view/cluster_view.hpp"
-#include "routing/decision.hpp"
-#include "routing/fact_cache.hpp"
-#include "routing/rules.hpp"
-#include "routing/session_tracker.hpp"
+#include "routing/rules/decision.hpp"
+#include "routing/rules/rules.hpp"
+#include "routing/rules/session_tracker.hpp"
+#include "routing/sql/fact_cache.hpp"
 
 #include <list>
 #include <map>

@@ -2,7 +2,7 @@
 
 #include "admin/route/route_catalog.hpp"
 #include "admin/route/route_input.hpp"
-#include "routing/decision.hpp"
+#include "routing/rules/decision.hpp"
 
 #include <optional>
 #include <span>

@@ -2,7 +2,7 @@
 
 #include "config/text/text.hpp"
 #include "core/base/counted.hpp"
-#include "routing/literal_key.hpp"
+#include "routing/sql/literal_key.hpp"
 
 #include <fmt/format.h>
 

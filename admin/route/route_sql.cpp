@@ -1,7 +1,7 @@
 #include "admin/route/route_input.hpp"
 #include "core/base/ascii.hpp"
-#include "routing/lexer.hpp"
-#include "routing/text_outline.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/text_outline.hpp"
 
 #include <algorithm>
 #include <array>

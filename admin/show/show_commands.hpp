@@ -12,7 +12,7 @@
 #include "ha/view/failover_history.hpp"
 #include "ha/watchdog/watchdog_report.hpp"
 #include "protocol/pg_error.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <optional>
 #include <span>

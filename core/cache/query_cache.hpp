@@ -5,7 +5,7 @@
 #include "core/cache/admission.hpp"
 #include "core/cache/result_store.hpp"
 #include "core/cache/table_versions.hpp"
-#include "routing/caching.hpp"
+#include "routing/rules/caching.hpp"
 
 #include <array>
 #include <chrono>

@@ -5,7 +5,7 @@
 #include "core/runtime/event_set.hpp"
 #include "core/runtime/task.hpp"
 #include "protocol/message.hpp"
-#include "routing/relation_cache.hpp"
+#include "routing/catalog/relation_cache.hpp"
 
 #include <cstdint>
 #include <functional>

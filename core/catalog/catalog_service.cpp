@@ -2,9 +2,9 @@
 
 #include "core/base/ascii.hpp"
 #include "protocol/startup.hpp"
-#include "routing/catalog_stamp.hpp"
-#include "routing/choose_node.hpp"
-#include "routing/function_study.hpp"
+#include "routing/catalog/catalog_stamp.hpp"
+#include "routing/catalog/function_study.hpp"
+#include "routing/rules/choose_node.hpp"
 
 #include <fmt/format.h>
 

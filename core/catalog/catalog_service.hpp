@@ -4,9 +4,9 @@
 #include "core/catalog/catalog_lookup.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/state/session_settings.hpp"
-#include "routing/catalog_facts.hpp"
-#include "routing/catalog_question.hpp"
-#include "routing/relation_cache.hpp"
+#include "routing/catalog/catalog_facts.hpp"
+#include "routing/catalog/catalog_question.hpp"
+#include "routing/catalog/relation_cache.hpp"
 
 #include <cstdint>
 #include <functional>

@@ -1,6 +1,6 @@
 #include "core/catalog/database_catalog.hpp"
 
-#include "routing/catalog_stamp.hpp"
+#include "routing/catalog/catalog_stamp.hpp"
 
 #include <algorithm>
 #include <functional>

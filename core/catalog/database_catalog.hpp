@@ -16,7 +16,8 @@ namespace pgtorii::core {
 ///
 /// Invariants:
 /// - Facts and cached results are used only while is_confirmed(), and only of this `generation`.
-/// - The stamp (routing/catalog_stamp.hpp) was taken before any fact of this generation was.
+/// - The stamp (routing/catalog/catalog_stamp.hpp) was taken before any fact of this generation
+/// was.
 class database_catalog : public catalog_signs {
 public:
     /// Of the last stamp. Unlike `generation` it is the same in every pgtorii.

@@ -13,7 +13,7 @@
 #include "core/state/session_settings.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "protocol/reply_ledger.hpp"
-#include "routing/verdict.hpp"
+#include "routing/effects/verdict.hpp"
 
 #include <cstdint>
 #include <memory>

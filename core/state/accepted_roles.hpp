@@ -1,6 +1,6 @@
 #pragma once
 
-#include "routing/mixed_hash.hpp"
+#include "routing/sql/mixed_hash.hpp"
 
 #include <cstdint>
 #include <functional>

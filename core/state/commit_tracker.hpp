@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/state/commit_rule.hpp"
-#include "routing/statement_facts.hpp"
-#include "routing/verdict.hpp"
+#include "routing/effects/verdict.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <cstdint>
 #include <optional>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/state/session_key.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <memory>
 #include <span>

@@ -1,7 +1,7 @@
 #include "core/state/date_style.hpp"
 
 #include "core/base/ascii.hpp"
-#include "routing/lexer.hpp"
+#include "routing/sql/lexer.hpp"
 
 #include <algorithm>
 #include <initializer_list>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <array>
 #include <atomic>

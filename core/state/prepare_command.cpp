@@ -1,7 +1,7 @@
 #include "core/state/prepare_command.hpp"
 
 #include "core/state/inferred_types.hpp"
-#include "routing/lexer.hpp"
+#include "routing/sql/lexer.hpp"
 
 namespace pgtorii::core {
 

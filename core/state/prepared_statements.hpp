@@ -3,7 +3,7 @@
 #include "core/state/inferred_types.hpp"
 #include "core/state/prepare_command.hpp"
 #include "core/state/session_settings.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <atomic>
 #include <cstddef>

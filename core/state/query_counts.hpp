@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
-#include "routing/decision.hpp"
+#include "routing/rules/decision.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,6 +1,6 @@
 #include "core/state/query_table.hpp"
 
-#include "routing/fact_table.hpp"
+#include "routing/sql/fact_table.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -1,6 +1,6 @@
 #include "core/state/read_history.hpp"
 
-#include "routing/lexer.hpp"
+#include "routing/sql/lexer.hpp"
 
 #include <algorithm>
 #include <iterator>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "routing/statement_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <string>
 #include <string_view>

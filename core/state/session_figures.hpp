@@ -4,7 +4,7 @@
 #include "core/state/census.hpp"
 #include "core/state/commit_rule.hpp"
 #include "core/state/node_counters.hpp"
-#include "routing/decision.hpp"
+#include "routing/rules/decision.hpp"
 
 #include <array>
 #include <cstddef>

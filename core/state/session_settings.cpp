@@ -3,10 +3,10 @@
 #include "core/base/ascii.hpp"
 #include "core/state/date_style.hpp"
 #include "core/state/setting_kinds.hpp"
-#include "routing/builtin_names.hpp"
-#include "routing/lexer.hpp"
-#include "routing/set_config.hpp"
-#include "routing/text_outline.hpp"
+#include "routing/sql/builtin_names.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/set_config.hpp"
+#include "routing/sql/text_outline.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/state/settings_check.hpp"
-#include "routing/relation_cache.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/catalog/relation_cache.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "routing/rules.hpp"
+#include "routing/rules/rules.hpp"
 
 #include <memory>
 

@@ -3,7 +3,7 @@
 #include "core/base/clock.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/query_table.hpp"
-#include "routing/statement_facts.hpp"
+#include "routing/sql/statement_facts.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -11,9 +11,9 @@
 #include "core/state/statement_timer.hpp"
 #include "core/state/unit_names.hpp"
 #include "protocol/pg_error.hpp"
-#include "routing/decision.hpp"
-#include "routing/statement_facts.hpp"
-#include "routing/statement_scan.hpp"
+#include "routing/rules/decision.hpp"
+#include "routing/sql/statement_facts.hpp"
+#include "routing/sql/statement_scan.hpp"
 
 #include <cstdint>
 #include <memory>

@@ -4,8 +4,8 @@
 
 #include "protocol/byte_reader.hpp"
 #include "protocol/writer.hpp"
-#include "routing/catalog_question.hpp"
-#include "routing/function_study.hpp"
+#include "routing/catalog/catalog_question.hpp"
+#include "routing/catalog/function_study.hpp"
 #include "test/fuzz/pieces.hpp"
 
 #include <algorithm>

@@ -1,9 +1,9 @@
-#include "routing/decision.hpp"
-#include "routing/fact_cache.hpp"
-#include "routing/normalize.hpp"
-#include "routing/rules.hpp"
-#include "routing/session_tracker.hpp"
-#include "test/unit/routing/facts_dump.hpp"
+#include "routing/rules/decision.hpp"
+#include "routing/rules/rules.hpp"
+#include "routing/rules/session_tracker.hpp"
+#include "routing/sql/fact_cache.hpp"
+#include "routing/sql/normalize.hpp"
+#include "test/unit/routing/sql/facts_dump.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -16,7 +16,7 @@ import wire
 from gate import Gate
 
 HERE = Path(__file__).parent
-TABLE = HERE.parent / "unit" / "routing" / "routing-cases.tsv"
+TABLE = HERE.parent / "unit" / "routing" / "rules" / "routing-cases.tsv"
 FIXTURE = HERE / "routing-cases-fixture.sql"
 PRIMARY, STANDBY = 0, 1
 PAUSE = "SELECT pg_wal_replay_pause()"

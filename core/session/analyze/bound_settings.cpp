@@ -1,8 +1,8 @@
 #include "core/session/analyze/bound_settings.hpp"
 
 #include "protocol/client_messages.hpp"
-#include "routing/lexer.hpp"
-#include "routing/set_config.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/set_config.hpp"
 
 #include <algorithm>
 #include <memory>

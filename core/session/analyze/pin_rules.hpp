@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
-#include "routing/verdict.hpp"
+#include "routing/effects/verdict.hpp"
 
 #include <span>
 

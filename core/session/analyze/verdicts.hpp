@@ -2,8 +2,8 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
-#include "routing/catalog_stamp.hpp"
-#include "routing/verdict.hpp"
+#include "routing/catalog/catalog_stamp.hpp"
+#include "routing/effects/verdict.hpp"
 
 namespace pgtorii::core {
 

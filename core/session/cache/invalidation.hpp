@@ -3,7 +3,7 @@
 #include "core/cache/shared_results.hpp"
 #include "core/session/parts/stage_parts.hpp"
 #include "core/session/worker/session_home.hpp"
-#include "routing/verdict.hpp"
+#include "routing/effects/verdict.hpp"
 
 namespace pgtorii::core {
 

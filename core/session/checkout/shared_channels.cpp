@@ -4,7 +4,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
-#include "routing/verdict.hpp"
+#include "routing/effects/verdict.hpp"
 
 #include <fmt/format.h>
 

@@ -9,7 +9,7 @@
 #include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/replies/transaction_replay.hpp"
-#include "routing/builtin_names.hpp"
+#include "routing/sql/builtin_names.hpp"
 
 #include <charconv>
 #include <cstdint>

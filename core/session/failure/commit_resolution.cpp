@@ -5,7 +5,7 @@
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/primary_identity.hpp"
 #include "core/session/replies/replies.hpp"
-#include "routing/lexer.hpp"
+#include "routing/sql/lexer.hpp"
 
 #include <fmt/format.h>
 

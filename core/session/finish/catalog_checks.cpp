@@ -4,7 +4,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "routing/catalog_stamp.hpp"
+#include "routing/catalog/catalog_stamp.hpp"
 
 #include <utility>
 

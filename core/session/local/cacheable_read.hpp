@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
-#include "routing/caching.hpp"
+#include "routing/rules/caching.hpp"
 
 #include <cstdint>
 #include <optional>

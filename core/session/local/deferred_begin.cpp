@@ -10,7 +10,7 @@
 #include "core/session/route/router.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
-#include "routing/lexer.hpp"
+#include "routing/sql/lexer.hpp"
 
 #include <algorithm>
 #include <optional>

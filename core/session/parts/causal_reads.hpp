@@ -3,7 +3,7 @@
 #include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
 #include "ha/causal/causal_board.hpp"
-#include "routing/session_tracker.hpp"
+#include "routing/rules/session_tracker.hpp"
 
 #include <cstdint>
 #include <memory>

@@ -19,7 +19,7 @@
 #include "core/state/session_limits.hpp"
 #include "protocol/message.hpp"
 #include "protocol/pg_error.hpp"
-#include "routing/fact_cache.hpp"
+#include "routing/sql/fact_cache.hpp"
 
 #include <array>
 #include <cstdint>

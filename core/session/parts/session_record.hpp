@@ -3,7 +3,7 @@
 #include "core/state/custom_names.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/session_settings.hpp"
-#include "routing/session_tracker.hpp"
+#include "routing/rules/session_tracker.hpp"
 
 #include <memory>
 

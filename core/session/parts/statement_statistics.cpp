@@ -4,8 +4,8 @@
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
-#include "routing/lexer.hpp"
-#include "routing/normalize.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/normalize.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/always_assert.hpp"
-#include "routing/session_tracker.hpp"
+#include "routing/rules/session_tracker.hpp"
 
 #include <algorithm>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #include "core/session/replies/transaction_replay.hpp"
 
 #include "core/session/replies/internal_query.hpp"
-#include "routing/catalog_stamp.hpp"
+#include "routing/catalog/catalog_stamp.hpp"
 
 #include <string>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "core/session/route/remembered_writes.hpp"
 
-#include "routing/literal_key.hpp"
+#include "routing/sql/literal_key.hpp"
 
 namespace pgtorii::core {
 

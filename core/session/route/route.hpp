@@ -4,7 +4,7 @@
 #include "core/session/route/extended_router.hpp"
 #include "core/session/route/router.hpp"
 
-// The third stage: chooses the node of a request. The rules are in routing/decide.cpp.
+// The third stage: chooses the node of a request. The rules are in routing/rules/decide.cpp.
 
 namespace pgtorii::core {
 

@@ -4,7 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/route/remembered_writes.hpp"
-#include "routing/choose_node.hpp"
+#include "routing/rules/choose_node.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -3,8 +3,8 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "protocol/byte_reader.hpp"
-#include "routing/decision.hpp"
-#include "routing/lexer.hpp"
+#include "routing/rules/decision.hpp"
+#include "routing/sql/lexer.hpp"
 
 namespace pgtorii::core {
 

@@ -11,9 +11,9 @@
 #include "core/state/pin_board.hpp"
 #include "core/state/primary_runs.hpp"
 #include "ha/causal/causal_board.hpp"
-#include "routing/repair_memory.hpp"
-#include "routing/rules.hpp"
-#include "routing/written_table_clock.hpp"
+#include "routing/rules/repair_memory.hpp"
+#include "routing/rules/rules.hpp"
+#include "routing/rules/written_table_clock.hpp"
 
 #include <atomic>
 #include <cstdint>

@@ -19,8 +19,8 @@
 #include "ha/view/cluster_view.hpp"
 #include "protocol/pg_error.hpp"
 #include "protocol/writer.hpp"
-#include "routing/catalog_facts.hpp"
-#include "routing/fact_cache.hpp"
+#include "routing/catalog/catalog_facts.hpp"
+#include "routing/sql/fact_cache.hpp"
 
 #include <array>
 #include <atomic>

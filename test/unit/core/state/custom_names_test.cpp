@@ -1,5 +1,5 @@
 #include "core/state/custom_names.hpp"
-#include "routing/analyze.hpp"
+#include "routing/sql/analyze.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,0 +1,171 @@
+#include "routing/rules/caching.hpp"
+
+#include "core/base/always_assert.hpp"
+#include "core/base/ascii.hpp"
+#include "routing/effects/verdict.hpp"
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::routing {
+
+namespace {
+
+struct refusal_row {
+    cache_refusal why;
+    std::string_view name;
+    std::string_view text;
+};
+
+constexpr refusal_row refusal_rows[] = {
+    {cache_refusal::none, "none", "its result may be cached"},
+    {cache_refusal::not_a_read, "not_a_read", "it is not a single read-only SELECT"},
+    {cache_refusal::forbidden, "forbidden", "a comment forbids it"},
+    {cache_refusal::unsafe_table, "unsafe_table",
+     "a table is in cache_unsafe_memqcache_table_list"},
+    {cache_refusal::changing, "changing",
+     "the result depends on the time, the user, or a function that is not IMMUTABLE"},
+    {cache_refusal::row_lock, "row_lock", "the query locks rows"},
+    {cache_refusal::system_catalog, "system_catalog", "the query reads a system catalog"},
+    {cache_refusal::temporary_table, "temporary_table", "the query reads a temporary table"},
+    {cache_refusal::unlogged_table, "unlogged_table", "the query reads an unlogged table"},
+    {cache_refusal::foreign_table, "foreign_table", "the query reads a foreign table"},
+    {cache_refusal::row_security, "row_security", "a table has row security"},
+    {cache_refusal::catalog_unknown, "catalog_unknown",
+     "the names in the query have not been looked up in the catalog"},
+    {cache_refusal::session_state, "session_state",
+     "the session has state that is not fully tracked"},
+    {cache_refusal::in_transaction, "in_transaction",
+     "the transaction has written, or its isolation level may be above READ COMMITTED"},
+    {cache_refusal::partial, "partial", "the request has a row limit or several queries"},
+    {cache_refusal::being_written, "being_written", "one of its tables is being written"},
+    {cache_refusal::not_replayed, "not_replayed",
+     "the standby may not have replayed the last writes"},
+    {cache_refusal::too_large, "too_large", "the result is larger than memqcache_maxcache"},
+    {cache_refusal::unreachable, "unreachable", "memcached does not respond"},
+};
+
+constexpr bool are_refusals_in_order()
+{
+    for (std::size_t i = 0; i < std::size(refusal_rows); ++i) {
+        if (refusal_rows[i].why != static_cast<cache_refusal>(i)) return false;
+    }
+    return std::size(refusal_rows) == cache_refusal_count;
+}
+static_assert(are_refusals_in_order());
+
+bool are_alike(char one, char other)
+{
+    return lower_case(one) == lower_case(other);
+}
+
+bool starts_alike(std::string_view text, std::string_view with)
+{
+    return text.size() >= with.size() &&
+           std::equal(with.begin(), with.end(), text.begin(), are_alike);
+}
+
+bool is_letter_at(std::string_view text, std::size_t at)
+{
+    return at < text.size() && lower_case(text[at]) >= 'a' && lower_case(text[at]) <= 'z';
+}
+
+/// Returns true if the byte before `at` is a letter of the same word for certain. A letter may
+/// instead end an escape sequence (E'\tnow') or the length of a parameter.
+bool continues_word(std::string_view text, std::size_t at)
+{
+    if (at == 0 || !is_letter_at(text, at - 1)) return false;
+    const auto escape_bytes = std::min(at, std::string_view{"\\U0000000a"}.size());
+    if (text.substr(at - escape_bytes, escape_bytes).find('\\') != std::string_view::npos)
+        return false;
+    constexpr std::size_t length_bytes = 4;
+    if (at < length_bytes) return true;
+    std::size_t length = 0;
+    for (const char each : text.substr(at - length_bytes, length_bytes))
+        length = length << 8U | static_cast<unsigned char>(each);
+    return length > text.size() - at;
+}
+
+/// By its name as written or as it resolves, with its schema or without.
+bool lists_any(const config::pattern_list* list, const statement_facts& read,
+               const catalog_facts* catalog)
+{
+    if (!list || list->empty()) return false;
+    const auto is_listed = [list](std::string_view table) {
+        const auto dot = table.find('.');
+        return list->matches(table) ||
+               (dot != std::string_view::npos && list->matches(table.substr(dot + 1)));
+    };
+    return std::ranges::any_of(read.relations, is_listed) ||
+           (catalog && std::ranges::any_of(catalog->tables, is_listed));
+}
+
+}  // namespace
+
+std::string_view text_of(cache_refusal why)
+{
+    return refusal_rows[static_cast<std::size_t>(why)].text;
+}
+
+std::string_view name_of(cache_refusal why)
+{
+    return refusal_rows[static_cast<std::size_t>(why)].name;
+}
+
+cache_wish wish_of(std::string_view sql)
+{
+    if (!sql.starts_with("/*")) return cache_wish::none;
+    if (starts_alike(sql, "/*FORCE QUERY CACHE*/")) return cache_wish::force;
+    return starts_alike(sql, "/*NO QUERY CACHE*/") ? cache_wish::forbid : cache_wish::none;
+}
+
+bool may_name_moment(std::string_view text)
+{
+    constexpr std::array<std::string_view, 4> words{"now", "today", "tomorrow", "yesterday"};
+    for (std::size_t at = 0; at < text.size(); ++at) {
+        const char first = lower_case(text[at]);
+        if (first != 'n' && first != 't' && first != 'y') continue;
+        const bool is_one = std::ranges::any_of(words, [text, at](std::string_view word) {
+            return starts_alike(text.substr(at), word) && !is_letter_at(text, at + word.size());
+        });
+        if (is_one && !continues_word(text, at)) return true;
+    }
+    return false;
+}
+
+cache_refusal judge_caching(const query_facts& text, std::string_view sql,
+                            const catalog_facts* catalog, const cache_lists& lists)
+{
+    const auto& read = text.first();
+    const bool is_read = !text.is_multi() && text.is_parsed &&
+                         read.kind == statement_kind::select && !read.has_into &&
+                         !read.has_modifying_with && !read.calls_writing_function &&
+                         !read.runs_texts && !is_set_by_select(read);
+    if (!is_read) return cache_refusal::not_a_read;
+    if (read.has_row_lock) return cache_refusal::row_lock;
+    const auto wish = wish_of(sql);
+    if (wish == cache_wish::forbid) return cache_refusal::forbidden;
+    if (read.reads_temp_schema) return cache_refusal::temporary_table;
+    if (!catalog || !catalog->tables_are_all) return cache_refusal::catalog_unknown;
+    // What only one session sees is never another's, whoever asks for it.
+    if (catalog->reads_temporary_table) return cache_refusal::temporary_table;
+    const auto found = verdict_of(read, catalog);
+    if (found.doubt == doubt::unresolved_name) return cache_refusal::catalog_unknown;
+    if (catalog->calls_volatile_function || found.runs_code) return cache_refusal::not_a_read;
+    if (catalog->locks_rows) return cache_refusal::row_lock;
+    if (catalog->hides_rows) return cache_refusal::row_security;
+    if (wish == cache_wish::force) return cache_refusal::none;
+    if (lists_any(lists.unsafe, read, catalog)) return cache_refusal::unsafe_table;
+    if (read.reads_system_catalog || catalog->reads_system_catalog)
+        return cache_refusal::system_catalog;
+    if (catalog->reads_foreign_table) return cache_refusal::foreign_table;
+    const bool has_literal = sql.find_first_of("'$") != std::string_view::npos;
+    if (read.tells_moment || read.asks_of_server || catalog->asks_of_server ||
+        catalog->may_answer_otherwise || (has_literal && may_name_moment(sql)))
+        return cache_refusal::changing;
+    if (catalog->reads_unlogged_table && !lists_any(lists.safe, read, catalog))
+        return cache_refusal::unlogged_table;
+    return cache_refusal::none;
+}
+
+}  // namespace pgtorii::routing

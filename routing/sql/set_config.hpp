@@ -1,0 +1,47 @@
+#pragma once
+
+// Translates calls of set_config() into the SET, SET LOCAL or RESET that they are.
+
+#include "routing/sql/statement_facts.hpp"
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::routing {
+
+/// For one statement. The parser does not see every item of a longer list (repetition.hpp).
+inline constexpr std::size_t assignment_count_max = 100;
+
+/// A parameter of a Bind message.
+struct bound_value {
+    std::optional<std::string_view> bytes;  ///< Nullopt: NULL.
+    bool is_binary = false;
+    std::uint32_t type = 0;  ///< As declared in Parse; zero: left to the server.
+};
+
+/// Returns true if the call is certain to last only until the end of its transaction.
+bool is_local(const set_config_call& call, std::span<const bound_value> parameters = {});
+
+/// Returns what the calls assign, in order. Returns nothing if any of them is not certain.
+std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
+                                       std::span<const bound_value> parameters = {});
+
+/// Returns the custom settings that the calls name by parameters, in lower case.
+std::vector<std::string> bound_custom_names(std::span<const set_config_call> calls,
+                                            std::span<const bound_value> parameters);
+
+/// Returns a statement of `assignment::sql` or a SET LOCAL in the form that outlasts a transaction.
+std::string as_lasting(std::string_view set);
+
+/// Returns the call of set_config() for the `name` and `sql` of an assignment.
+std::string as_call(std::string_view name, std::string_view sql);
+
+/// Completes the facts of the text `sql`: statements that assign constants become settings, and a
+/// statement with parameters gets query_facts::if_assigned and if_local.
+void resolve_set_config(std::string_view sql, query_facts& facts);
+
+}  // namespace pgtorii::routing

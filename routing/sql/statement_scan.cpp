@@ -1,0 +1,159 @@
+#include "routing/sql/statement_scan.hpp"
+
+#include "routing/sql/lexer.hpp"
+
+namespace pgtorii::routing {
+
+namespace {
+
+constexpr std::size_t first_word_bytes_max = 16;
+constexpr std::size_t tag_bytes_max = 256;
+
+}  // namespace
+
+void statement_scan::read(std::string_view part)
+{
+    for (std::size_t i = 0; i < part.size() && !is_over_; ++i) {
+        // Data stands in strings: most of it is passed over at once.
+        if (place_ == place::string && !is_escaped_) {
+            const char stops[] = {quote_, '\0', '\\'};
+            const std::string_view wanted(stops, has_escapes_ ? 3 : 2);
+            i = part.find_first_of(wanted, i);
+            if (i == std::string_view::npos) return;
+        }
+        take(part[i]);
+    }
+}
+
+void statement_scan::take(char c)
+{
+    if (c == '\0') {
+        is_over_ = true;
+        return;
+    }
+    switch (place_) {
+    case place::code: return take_code(c);
+    case place::string:
+        if (is_escaped_) {
+            is_escaped_ = false;
+        } else if (c == quote_) {
+            place_ = place::string_quote;
+        } else {
+            is_escaped_ = has_escapes_ && c == '\\';
+        }
+        return;
+    case place::string_quote:
+        place_ = c == quote_ ? place::string : place::code;
+        if (place_ == place::code) take_code(c);
+        return;
+    case place::tag: return take_tag(c);
+    case place::dollar_string:
+        // A dollar sign stands at both ends of a tag and nowhere else in it.
+        tag_matched_ = c == tag_[tag_matched_] ? tag_matched_ + 1 : c == '$' ? 1 : 0;
+        if (tag_matched_ == tag_.size()) place_ = place::code;
+        return;
+    case place::line_comment:
+        if (c == '\n' || c == '\r') place_ = place::code;
+        return;
+    case place::block_comment: return take_block_comment(c);
+    }
+}
+
+void statement_scan::take_code(char c)
+{
+    if (const char before = pending_; before != '\0') {
+        pending_ = '\0';
+        if (before == '-' && c == '-') {
+            place_ = place::line_comment;
+            return;
+        }
+        if (before == '/' && c == '*') {
+            place_ = place::block_comment;
+            comment_depth_ = 1;
+            last_ = ' ';
+            return;
+        }
+        note_token();
+    }
+    const bool is_in_word = word_size_ > 0 && is_word_part(c);
+    if (is_in_word || is_word_start(c)) return note_word(c);
+    if (c == '\'' || c == '"') begin_string(c);
+    is_in_first_word_ = false;
+    word_size_ = 0;
+    if (c == '-' || c == '/') {
+        pending_ = c;
+    } else if (c == ';') {
+        is_between_ = has_statement_;
+    } else if (!is_blank(c)) {
+        note_token();
+    }
+    if (c == '$') {
+        place_ = place::tag;
+        tag_ = c;
+    }
+}
+
+void statement_scan::begin_string(char quote)
+{
+    place_ = place::string;
+    quote_ = quote;
+    // The continuation of E'..' has escapes too.
+    const bool has_prefix = word_size_ == 1 && (last_ == 'e' || last_ == 'E');
+    has_escapes_ = quote == '\'' && (has_prefix || has_escapes_);
+}
+
+void statement_scan::take_tag(char c)
+{
+    const bool is_named = tag_.size() > 1;
+    if (c == '$' || is_word_start(c) || (is_named && is_digit(c))) {
+        tag_ += c;
+        if (c == '$') {
+            place_ = place::dollar_string;
+            tag_matched_ = 0;
+        }
+        // What can't be kept can't be judged.
+        is_multi_ = is_multi_ || tag_.size() > tag_bytes_max;
+        return;
+    }
+    // A dollar sign, and a word behind it.
+    place_ = place::code;
+    word_size_ = tag_.size() - 1;
+    last_ = tag_.back();
+    take_code(c);
+}
+
+void statement_scan::take_block_comment(char c)
+{
+    const bool is_start = last_ == '/' && c == '*';
+    const bool is_end = last_ == '*' && c == '/';
+    last_ = is_start || is_end ? ' ' : c;
+    if (is_start) ++comment_depth_;
+    if (is_end && --comment_depth_ == 0) place_ = place::code;
+}
+
+void statement_scan::note_word(char c)
+{
+    if (word_size_ == 0) {
+        is_in_first_word_ = !has_statement_;
+        note_token();
+    }
+    if (is_in_first_word_ && first_word_.size() < first_word_bytes_max) first_word_ += c;
+    ++word_size_;
+    last_ = c;
+}
+
+void statement_scan::note_token()
+{
+    if (place_ != place::string) has_escapes_ = false;
+    is_multi_ = is_multi_ || is_between_;
+    has_statement_ = true;
+}
+
+bool statement_scan::is_single() const
+{
+    const bool is_open =
+        place_ == place::string || place_ == place::dollar_string || place_ == place::block_comment;
+    return !is_open && !is_multi_ && !(pending_ != '\0' && is_between_);
+}
+
+}  // namespace pgtorii::routing

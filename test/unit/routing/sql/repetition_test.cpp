@@ -1,0 +1,149 @@
+#include "routing/sql/analyze.hpp"
+#include "routing/sql/repetition.hpp"
+#include "test/unit/routing/sql/facts_dump.hpp"
+#include "test/unit/routing/sql/repeated.hpp"
+
+#include "test/unit/rounds.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <array>
+#include <random>
+#include <string>
+#include <vector>
+
+using namespace pgtorii::routing;
+using pgtorii::test::repeated;
+
+namespace {
+
+/// Without blanks at the ends of what is left.
+std::string shortened(std::string sql)
+{
+    const auto size = sql.size();
+    blank_repetitions(sql);
+    REQUIRE(sql.size() == size);
+    std::string left;
+    for (const char c : sql) {
+        if (c != ' ' || (!left.empty() && left.back() != ' ')) left += c;
+    }
+    return left;
+}
+
+/// Facts by which a text is judged: each name once.
+std::string judged(query_facts facts)
+{
+    for (auto& each : facts.statements) {
+        for (auto* const names : {&each.relations, &each.functions, &each.operators,
+                                  &each.cast_types, &each.targets, &each.executed}) {
+            std::ranges::sort(*names);
+            const auto [first, last] = std::ranges::unique(*names);
+            names->erase(first, last);
+        }
+    }
+    return dump(facts);
+}
+
+}  // namespace
+
+TEST_CASE("A long text is parsed without what it repeats")
+{
+    for (const auto* unit : {", 7", ", 'it''s'", ", -7.5", ", $1", ", NULL", ", E'\\n'"}) {
+        INFO(unit);
+        const auto text = "SELECT * FROM t WHERE a IN (1" + repeated(unit, 5'000) + ") FOR SHARE";
+        const auto left = shortened(text);
+        CHECK(left.size() < 2'000);
+        CHECK(left.ends_with(") FOR SHARE"));
+        CHECK(analyze(text, {})->is_parsed);
+        CHECK(analyze(text, {})->first().has_row_lock);
+    }
+    for (const auto* unit : {"(1, 'a', now(), '{}'::jsonb, NULL), ", "(DEFAULT, ARRAY[1, 2]), "}) {
+        INFO(unit);
+        const auto text = "INSERT INTO t VALUES " + repeated(unit, 1'500) + "(f())";
+        CHECK(shortened(text).size() < 6'000);
+        const auto facts = analyze(text, {});
+        CHECK(facts->first().kind == statement_kind::insert);
+        CHECK(facts->first().functions.back() == "f");
+    }
+    const auto update = "UPDATE t SET a = CASE" + repeated(" WHEN (b = 1) THEN 'x'", 2'000) +
+                        " ELSE g() END WHERE b = 1" + repeated(" OR b = 2", 2'000);
+    CHECK(shortened(update).size() < 5'000);
+    CHECK(analyze(update, {})->first().functions == std::vector<std::string>{"g"});
+}
+
+TEST_CASE("Nothing is lost that differs in more than constants")
+{
+    const auto many = repeated("1, ", 3'000);
+    for (const std::string last : {"f()", "(SELECT a FROM u)", "nextval('s')", "a @+@ b"}) {
+        for (const auto& text : {"SELECT 1 IN (" + many + last + ", 1)",
+                                 "SELECT 1 WHERE 1 IN (" + many + "1) OR " + last + " OR true"}) {
+            CHECK(shortened(text).find(last) != std::string::npos);
+        }
+    }
+    SECTION("nor what another statement has named")
+    {
+        const auto facts = analyze(repeated("SELECT 1 FROM a, b, c; ", 300), {});
+        REQUIRE(facts->statements.size() == 300);
+        for (const auto& each : facts->statements) CHECK(each.relations.size() == 3);
+    }
+    SECTION("short lists stay, since functions take their arguments by number")
+    {
+        const auto call = "set_config('a.b', 'c', false)";
+        CHECK(shortened(std::string{"SELECT "} + call) == std::string{"SELECT "} + call);
+        const auto list = "SELECT 1 IN (" + repeated("1, ", 98) + "1)";
+        CHECK(shortened(list) == list);
+    }
+}
+
+TEST_CASE("The facts of a long text are those of the whole")
+{
+    // The twin parses everything.
+    analyze_limits all;
+    all.tokens_max = all.tokens_whole = 1'000'000;
+    analyzer whole(all);
+    analyzer shorter({});
+    const std::vector<std::string> items{
+        "1",
+        "'a'",
+        "NULL",
+        "-1",
+        "f(1)",
+        "f(2, 3)",
+        "a",
+        "b + 1",
+        "(1, 2)",
+        "(1, f())",
+        "ARRAY[1]",
+        "CASE WHEN a = 1 THEN 2 WHEN a = 3 THEN 4 ELSE 5 END",
+        "'x'::mood",
+        "(SELECT 1 FROM u)",
+        "a OR 1 = 2 OR 1 = 3",
+        "x BETWEEN 1 AND 2",
+        "g(VARIADIC ARRAY[1, 2])",
+        "\"t\".\"a\"",
+        "(SELECT max(a) FROM v WHERE b = 1 OR b = 2 ORDER BY 1, 2)",
+        "$tag$ , $tag$",
+        "a /* , */"};
+    std::mt19937 random(7);
+    const auto upto = [&random](std::size_t limit) { return random() % limit; };
+    for (int round = 0; round < pgtorii::test::rounds(300); ++round) {
+        const char* const separator = std::array{" OR ", " AND ", ", ", ", "}[upto(4)];
+        // Few kinds of items, so that they repeat.
+        const auto first = upto(items.size());
+        const auto kinds = 1 + upto(4);
+        std::string list = items[first];
+        for (auto left = 300 + upto(300); left > 0; --left) {
+            list += separator + items[(first + upto(kinds)) % items.size()];
+        }
+        const std::vector<std::string> texts{
+            "SELECT " + list, "SELECT 1 FROM t WHERE a IN (" + list + ") AND h()",
+            "INSERT INTO t VALUES (" + list + "), (" + list + ") ON CONFLICT DO NOTHING",
+            "SELECT k((" + list + ")); UPDATE w SET a = 1"};
+        const auto& text = texts[upto(texts.size())];
+        INFO("round " << round << ": " << text.substr(0, 300));
+        const auto expected = whole.analyze(text);
+        REQUIRE(expected.is_parsed);
+        REQUIRE(judged(shorter.analyze(text)) == judged(expected));
+    }
+}

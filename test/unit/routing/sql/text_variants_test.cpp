@@ -1,0 +1,231 @@
+// Texts that differ in comments and IN lists share their facts, and those equal fresh facts.
+
+#include "routing/sql/fact_cache.hpp"
+#include "routing/sql/statement_scan.hpp"
+#include "routing/sql/text_shape.hpp"
+#include "test/unit/routing/sql/facts_dump.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <initializer_list>
+#include <random>
+#include <string>
+#include <string_view>
+
+using namespace pgtorii::routing;
+
+namespace {
+
+/// Fills in a form: # is the inside of a comment, @ a list, ~ a list with casts, ? a parameter.
+/// With `is_hostile`, comments and lists also get parts that change the meaning of the text.
+class variant_maker {
+public:
+    variant_maker(unsigned seed, bool is_hostile) : random_(seed), is_hostile_(is_hostile) {}
+
+    std::string fill(std::string_view form)
+    {
+        parameters_ = 0;
+        std::string text;
+        for (const char c : form) {
+            switch (c) {
+            case '#': text += comment(); break;
+            case '@': text += list(false); break;
+            case '~': text += list(true); break;
+            case '?': text += parameter(); break;
+            default: text += c;
+            }
+        }
+        return text;
+    }
+
+private:
+    std::string pick(std::initializer_list<std::string_view> parts)
+    {
+        return std::string{parts.begin()[random_() % parts.size()]};
+    }
+    bool deviates() { return is_hostile_ && random_() % 8 == 0; }
+    std::string parameter() { return "$" + std::to_string(++parameters_); }
+
+    std::string comment()
+    {
+        std::string text;
+        for (auto count = random_() % 5; count > 0; --count) {
+            text += deviates() ? pick({"*/",
+                                       "/*",
+                                       "*",
+                                       "/",
+                                       "\n",
+                                       "\r",
+                                       "\x06",
+                                       {"\0", 1},
+                                       "*/; DELETE FROM u /*",
+                                       "\n FOR UPDATE --",
+                                       "*/ + f() /*"})
+                               : pick({"a", "17", "'", "\"", "\\", "$$", ";", "--", "\xE4", "float",
+                                       " /* b */ ", " * ", " / ", " IN (1)"});
+        }
+        return text;
+    }
+
+    std::string item(bool has_cast)
+    {
+        if (deviates()) {
+            return pick({"", "f(1)", "-$1", "-'a'", "-1::mood", "1::other", "'t'::regclass", "a.b",
+                         "SELECT 1 FROM u", "1 2", "1\v", "'a\\'", "1) OR g(2", "1a", "--1",
+                         "1::"});
+        }
+        if (!has_cast && random_() % 6 == 0) return "-5";
+        const auto value = random_() % 2 == 0
+                               ? parameter()
+                               : pick({"0", "42", "1.5e3", "99999999999", "''", "'a'', /* )'"});
+        return has_cast ? value + "::mood" : value;
+    }
+
+    std::string list(bool has_cast)
+    {
+        auto text = item(has_cast);
+        for (auto count = random_() % 50 == 0 ? 600 : random_() % 5; count > 0; --count) {
+            text += pick({",", ", ", " ,\n"});
+            text += item(has_cast);
+        }
+        return text;
+    }
+
+    std::mt19937 random_;
+    bool is_hostile_;
+    int parameters_ = 0;
+};
+
+constexpr std::string_view forms_parsed_once[] = {
+    "SELECT a.aid FROM accounts a WHERE a.aid = 7 LIMIT 21 /*#*/;",
+    "/*#*/ SELECT a FROM t WHERE b NOT/*#*/IN (@) --#",
+    " --#\nSELECT a FROM t WHERE b = ? AND c in(@) AND d IN ( ~ ) LIMIT ?",
+    "SELECT position('a' IN (@)), s.in(@), 1-/*#*/2, 3*/*#*/4",
+    "INSERT INTO t VALUES (?, 'a') /*#*/",
+    "UPDATE t SET a = ? WHERE b IN (@) AND c = ? /*#*/",
+    "DELETE FROM t WHERE a IN (~) --#",
+    "CALL p('a') /*#*/",
+    "BEGIN /*#*/",
+    "/*#*/COMMIT",
+    "/*#*/",
+    "SET LOCAL a.b = 'c' /*#*/",
+    "SELECT set_config(?, ?, true), nextval('s') /*#*/",
+    "SELECT E'\\'/*', $$--$$, \"\xC3\xA4\"::float /*#*/ FROM t",
+    "SELECT current_setting('in_hot' --#\n'_standby')",
+    "PREPARE p AS /*#*/ SELECT 1",
+    "no SQL /*#*/",
+};
+
+constexpr std::string_view forms_parsed_again[] = {
+    "BEGIN /*#*/; SET a = 1 --#\n; SELECT 2",
+    "SELECT 1 IN (@); SET a = 1",
+    "SELECT 1 IN (@), set_config('a.b', ?, true) /*#*/",
+    "EXPLAIN (ROUTE) SELECT 1 /*#*/",
+    "SET a.b = '/*#*/'",
+    "SELECT 1 FROM \"/*#*/\"",
+    "SELECT set_config('a.b', $q$/*#*/$q$, false)",
+    "SELECT set_config('a.b', E'c'\n'\\' /*#*/', false)",
+    "SELECT nullif(@), min(~) FROM t JOIN (@) u ON true",
+};
+
+struct checked_cache {
+    explicit checked_cache(const analyze_limits& bounds = {}) : cache({}, bounds, 1), direct(bounds)
+    {
+    }
+
+    query_facts_ptr find(const std::string& sql)
+    {
+        INFO(sql.substr(0, 500));
+        auto facts = cache.find_or_analyze(sql, {});
+        REQUIRE(dump(*facts) == dump(direct.analyze(sql)));
+        return facts;
+    }
+
+    fact_cache cache;
+    analyzer direct;
+};
+
+}  // namespace
+
+TEST_CASE("Another comment or IN list costs no parse and no memory")
+{
+    constexpr unsigned seed = 20'261'227;
+    variant_maker maker(seed, false);
+    checked_cache known;
+    for (const auto form : forms_parsed_once) {
+        INFO("seed " << seed << ", " << form);
+        const auto first = known.find(maker.fill(form));
+        CHECK(first->is_parsed == !form.starts_with("no SQL"));
+        const auto bytes = known.cache.bytes();
+        // The catalog cache knows a text by the address of its facts.
+        for (int i = 0; i < 100; ++i) REQUIRE(known.find(maker.fill(form)) == first);
+        CHECK(known.cache.bytes() == bytes);
+    }
+    const auto several = known.find("BEGIN /* 1 */; SET a = 1");
+    CHECK(known.find("BEGIN /* 2 */; SET a = 1") == several);
+}
+
+TEST_CASE("No comment or list gives a text the facts of another")
+{
+    const unsigned seed = 20'261'228 + Catch::rngSeed();
+    INFO("seed " << seed);
+    variant_maker maker(seed, true);
+    checked_cache known;
+    for (int i = 0; i < 300; ++i) {
+        for (const auto form : forms_parsed_once) known.find(maker.fill(form));
+        for (const auto form : forms_parsed_again) known.find(maker.fill(form));
+    }
+    CHECK(known.cache.counts().key_hits > 2'000);
+    CHECK(known.cache.counts().misses > 1'000);
+}
+
+TEST_CASE("Similar texts with different facts are kept apart")
+{
+    checked_cache known;
+    for (const char* sql :
+         {"SELECT 1-/**/\n2", "SELECT 1---\n2", "SELECT current_setting('a' --\n'b')",
+          "SELECT current_setting('in_hot' --\n'_standby')", "SELECT 'a' INTO t",
+          "SELECT 'pg_temp' INTO t", "CALL p('a')", "CALL p('SET a.b = 1')", "BEGIN /**/",
+          "BEGIN \x06", "BEGIN /*a*/"}) {
+        for (int i = 0; i < 3; ++i) known.find(sql);  // parsed, from the table, by its shape
+    }
+    const auto first = known.find("SELECT 1 IN ($1), set_config($2, $3, true)");
+    CHECK(known.find("SELECT 1 IN ($1), set_config($3, $2, true)") != first);
+}
+
+TEST_CASE("A comment or list that takes a text over a bound leaves it unparsed")
+{
+    const auto check = [](const analyze_limits& bounds, const std::string& within,
+                          const std::string& beyond) {
+        checked_cache known(bounds);
+        for (int i = 0; i < 2; ++i) CHECK(known.find(within)->is_parsed);
+        CHECK_FALSE(known.find(beyond)->is_parsed);
+    };
+    const auto list_of = [](int count) {
+        std::string sql = "SELECT current_setting('a.b') IN (0";
+        for (int i = 1; i < count; ++i) sql += "," + std::to_string(i);
+        return sql + ")";
+    };
+    check({.bytes_max = 20}, "SELECT 1 /**/", "SELECT 1 /* a longer comment */");
+    check({.height_max = outline("SELECT 1 IN (1)", {}).height}, "SELECT 1 IN (1)",
+          "SELECT 1 IN (-1)");
+    check({.tokens_max = 50}, list_of(1), list_of(50));
+    check({}, list_of(1), list_of(11'000));
+}
+
+TEST_CASE("Comments do not move a text among the recent shapes")
+{
+    CHECK(shape_place("BEGIN /* 1 */") == shape_place("BEGIN /* 234 */"));
+    CHECK(shape_place("ROLLBACK -- 1") == shape_place("ROLLBACK -- 234"));
+    CHECK(shape_place("/* 1 */ BEGIN") == shape_place("/* 234 */ BEGIN"));
+    CHECK(shape_place("/* 1 */ BEGIN") != shape_place("/* 1 */ COMMIT"));
+}
+
+TEST_CASE("The continuation of an escape string hides no statement")
+{
+    const std::string sql = "SELECT E'a' -- b\n'\\' /* '; DELETE FROM t -- */ '";
+    CHECK(analyze(sql, {})->statements.size() == 2);
+    statement_scan scan;
+    scan.read("SELECT E'a' -- b\n'\\''; DELETE FROM t -- '");
+    CHECK_FALSE(scan.is_single());
+}
