@@ -8,7 +8,7 @@ import re
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -72,14 +72,17 @@ class Usage:
 
     cpu_seconds: float = 0.0
     wake_ups: int = 0
+    server_cpu_seconds: float = 0.0  # of the servers, also without a proxy
 
     @classmethod
-    def of(cls, root: int | None) -> "Usage":
+    def of(cls, root: int | None, postmasters: Iterable[int] = ()) -> "Usage":
         """Up to now."""
-        return cls(cpu_seconds(root), wake_ups(root)) if root else cls()
+        at_servers = sum(map(cpu_seconds, postmasters))
+        return cls(cpu_seconds(root), wake_ups(root), at_servers) if root else cls(server_cpu_seconds=at_servers)
 
     def __sub__(self, earlier: "Usage") -> "Usage":
-        return Usage(self.cpu_seconds - earlier.cpu_seconds, self.wake_ups - earlier.wake_ups)
+        return Usage(self.cpu_seconds - earlier.cpu_seconds, self.wake_ups - earlier.wake_ups,
+                     self.server_cpu_seconds - earlier.server_cpu_seconds)
 
 
 def memory_bytes(root: int) -> int:
@@ -96,6 +99,12 @@ def memory_bytes(root: int) -> int:
         total += sum(int(line.split()[1]) for line in rollup.splitlines()
                      if line.startswith(("Pss_Anon:", "Pss_Shmem:")))
     return total * 1024
+
+
+def peak_resident_bytes(pid: int) -> int:
+    """The highest RSS so far of one process, without its descendants; 0 if it has ended."""
+    found = re.search(r"^VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(), re.M)
+    return int(found[1]) * 1024 if found else 0
 
 
 class TraceRefused(Exception):

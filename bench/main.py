@@ -131,7 +131,7 @@ class Bench:
             proxy.start()
         try:
             return workload.run(workloads.Bout(proxy.port, workloads.SCRIPTS, self.plan.is_quick,
-                                               lambda: accounting.Usage.of(proxy.pid)))
+                                               lambda: accounting.Usage.of(proxy.pid, servers.pids(self.cluster))))
         except RUN_ERRORS as error:
             self.failed(workload.key, proxy.kind, error)
             return None
@@ -139,7 +139,7 @@ class Bench:
     def record(self, workload: workloads.Workload, proxy: targets.Proxy, number: int,
                sample: workloads.Sample) -> None:
         """Adds a timed run to the results."""
-        measures = {"rate": sample.rate}
+        measures = {"rate": sample.rate, "server_cpu_us": sample.used.server_cpu_seconds * 1e6 / sample.work}
         measures |= {f"{name}_ms": value for name, value in sample.milliseconds.items()}
         if proxy.pid:
             measures["cpu_us"] = sample.used.cpu_seconds * 1e6 / sample.work
@@ -272,7 +272,8 @@ class Bench:
 def parse(arguments: list[str]) -> argparse.Namespace:
     """The command line."""
     every = [row.key for row in (*workloads.WORKLOADS, *workloads.IDLE)]
-    parser = argparse.ArgumentParser(prog="bench/run", description=__doc__)
+    parser = argparse.ArgumentParser(prog="bench/run", description=__doc__,
+                                     epilog="For the servers' load on large schemas: bench/run --server-load --help")
     parser.add_argument("--quick", action="store_true",
                         help="fewer rounds, less bulk data and fewer idle clients")
     parser.add_argument("--only", metavar="NAME,...", default=workloads.DEFAULT,

@@ -86,7 +86,7 @@ def _amount(value: float | None) -> str:
     return f"{value:.1f}" if abs(value) >= 10 else f"{value:.2f}"
 
 
-def _markdown(rows: list[list[str]]) -> list[str]:
+def markdown(rows: list[list[str]]) -> list[str]:
     """Aligned columns, text to the left in the first two and the last; empty ones are left out."""
     kept = [index for index in range(len(rows[0])) if any(row[index] for row in rows[1:])]
     rows = [[row[index] for index in kept] for row in rows]
@@ -143,6 +143,7 @@ WORK_COLUMNS = (
     Column("p50 ms", "p50_ms"), Column("p99 ms", "p99_ms"), Column("p99", "p99_ms", True),
     Column("max ms", "max_ms"), Column("worst client ms", "worst_client_ms"),
     Column("CPU µs/{unit}", "cpu_us"), Column("CPU", "cpu_us", True),
+    Column("server µs/{unit}", "server_cpu_us"), Column("server CPU", "server_cpu_us", True),
     *SERVER_COLUMNS,
     Column("instructions/{unit}", "instructions"), Column("instr.", "instructions", True),
     Column("wake-ups/{unit}", "wake_ups"),
@@ -178,7 +179,7 @@ def summary(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
                      for workload in workloads if (workload.key, kind.key) in results.samples
                      and (workload.key, kind.key) not in results.failures]
     title = "### summary: ratios to PgBouncer in the same pool mode; of resolve_commits, to pgtorii without it"
-    return "\n".join([title, "", *_markdown(rows)]) if len(rows) > 1 else ""
+    return "\n".join([title, "", *markdown(rows)]) if len(rows) > 1 else ""
 
 
 def table(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
@@ -196,7 +197,7 @@ def table(results: Results, workloads: list[Row], kinds: list[Kind]) -> str:
         rows = [["target", "ratios to",
                  *(column.title.format(unit=short) for column in columns), CALLS_TITLE]]
         rows += [_row(results, columns, workload, kind) for kind in tested]
-        lines += _markdown(rows)
+        lines += markdown(rows)
     lines += ["", summary(results, workloads, kinds)]
     return "\n".join(lines).strip()
 

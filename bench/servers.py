@@ -67,6 +67,11 @@ def make_cluster(scale: int, standbys: int = 1) -> harness.Cluster:
     return cluster
 
 
+def pids(cluster: harness.Cluster) -> list[int]:
+    """The postmasters."""
+    return [server.process.pid for server in cluster.servers if server.process]
+
+
 def stop_cluster(cluster: harness.Cluster) -> None:
     """Ends the servers at once, but by their own hand: a killed one leaves shared memory behind."""
     for server in reversed(cluster.servers):

@@ -217,12 +217,19 @@ KINDS = (
 DEFAULT = "pgbouncer-transaction,pgbouncer-control,pgtorii-one-server-transaction,pgtorii-one-server-resolve"
 
 
+def with_many_pools(workers: int) -> Kind:
+    """pgtorii with transaction pooling, and room for connections to many databases."""
+    return Kind("pgtorii-many-pools", "pgtorii", lambda site: _pgtorii(site, workers, "transaction", "max_pool = 8\n"),
+                TRANSACTION_REFERENCE, shares_links=True)
+
+
 class Proxy:
     """A running program of one kind, or the primary itself for the kind without one."""
 
     def __init__(self, kind: Kind, cluster: harness.Cluster, size: Size, program: Path | None,
-                 wrapper: list[str] | None = None, pgbouncer: Path = PGBOUNCER):
-        """Starts it, under the command `wrapper` if one is given."""
+                 wrapper: list[str] | None = None, pgbouncer: Path = PGBOUNCER,
+                 server_ports: list[int] | None = None):
+        """Starts it, under the command `wrapper` if one is given. `server_ports` replace the cluster's."""
         self.kind = kind
         self.size = size
         self.process: subprocess.Popen[bytes] | None = None
@@ -231,7 +238,7 @@ class Proxy:
             return
         self.port = harness.hold_port()
         directory = harness.make_directory()
-        server_ports = [server.port for server in cluster.servers]
+        server_ports = server_ports or [server.port for server in cluster.servers]
         site = Site(directory, self.port, server_ports, size, program, pgbouncer)
         self.log = harness.LogFile(directory / "output.log")
         self._command = [*(wrapper or []), *kind.command(site)]

@@ -85,18 +85,11 @@ class Pgbench:
     def run(self, bout: Bout) -> Sample:
         """Runs for a time; opening the sessions is part of what the proxy has used."""
         before = bout.usage()
-        said = _run_pgbench([*self.command(bout.port, bout.scripts), "-T", str(SECONDS_PER_RUN)],
-                            SECONDS_PER_RUN + 60)
+        said = run_pgbench([*self.command(bout.port, bout.scripts), "-T", str(SECONDS_PER_RUN)],
+                           SECONDS_PER_RUN + 60)
         used = bout.usage() - before
-
-        def number(pattern: str) -> float:
-            found = re.search(pattern, said)
-            if not found:  # pgbench leaves the rate out then
-                raise RuntimeError("no transaction ended in time")
-            return float(found[1])
-
-        return Sample(number(r"actually processed: (\d+)"), number(r"\btps = ([\d.]+)"), used,
-                      {"latency": number(r"latency average = ([\d.]+)")})
+        return Sample(figure(said, "actually processed: "), figure(said, "tps = "), used,
+                      {"latency": figure(said, "latency average = ")})
 
     def count_calls(self, port: int, scripts: Path, counting: Counting) -> dict[str, float]:
         """System calls of a transaction: two runs are counted, and their difference is taken."""
@@ -112,15 +105,23 @@ class Pgbench:
 
     def run_fixed(self, port: int, scripts: Path, per_client: int) -> None:
         """Runs `per_client` transactions of each client."""
-        _run_pgbench([*self.command(port, scripts), "-t", str(per_client)], 300)
+        run_pgbench([*self.command(port, scripts), "-t", str(per_client)], 300)
 
 
-def _run_pgbench(command: list[str], timeout: float) -> str:
+def run_pgbench(command: list[str], timeout: float) -> str:
     """What it writes to standard output."""
     done = subprocess.run(command, capture_output=True, text=True, timeout=timeout)
     if done.returncode:
         raise RuntimeError(_complaint(done.stderr))
     return done.stdout
+
+
+def figure(said: str, label: str) -> float:
+    """The number after the first `label` in pgbench's output."""
+    found = re.search(re.escape(label) + r"([\d.]+)", said)
+    if not found:  # pgbench leaves the rate out then
+        raise RuntimeError("no transaction ended in time")
+    return float(found[1])
 
 
 def _complaint(text: str) -> str:
