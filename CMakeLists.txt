@@ -144,6 +144,8 @@ file(READ admin/rest/openapi.json api_document)
 configure_file(admin/rest/embedded_files.cpp.in ${CMAKE_BINARY_DIR}/embedded_files.cpp @ONLY)
 target_sources(pgtorii_admin PRIVATE ${CMAKE_BINARY_DIR}/embedded_files.cpp)
 
+include(routing/catalog/queries.cmake)
+
 foreach(name config protocol routing)
   pgtorii_compile_together(pgtorii_${name} core/base/precompiled.hpp)
 endforeach()

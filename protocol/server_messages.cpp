@@ -36,6 +36,8 @@ void store_field(error_fields& fields, char code, std::string_view value)
     case 'D': fields.detail = value; break;
     case 'H': fields.hint = value; break;
     case 'R': fields.routine = value; break;
+    case 'P': fields.position = value; break;
+    case 'W': fields.context = value; break;
     default:
         break;  // Position, source line ...: protocol-error-fields says to ignore what one doesn't
                 // know.

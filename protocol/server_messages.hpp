@@ -25,6 +25,8 @@ struct error_fields {
     std::optional<std::string_view> detail;              ///< D
     std::optional<std::string_view> hint;                ///< H
     std::optional<std::string_view> routine;             ///< R: of the server's source
+    std::optional<std::string_view> position;            ///< P
+    std::optional<std::string_view> context;             ///< W
     std::span<const std::byte> all;  ///< The message's body, with the fields that have no name here
 
     /// V, else S, else nothing.

@@ -128,6 +128,8 @@ class Tidy:
         """What is found in these files of one library, and in the headers that they include."""
         # Folders of a unity build have no commands of their own. Catch2 3 needs our replacement for catch.hpp.
         default = [*self._flags["core"], f"-idirafter{ROOT}/test/unit/catch2_v3"]
+        if names[0].startswith("routing/"):  # needs the headers of libpg_query
+            default = next((flags for folder, flags in self._flags.items() if "pgtorii_routing." in folder), default)
         flags = self._flags.get(str(Path(names[0]).parent), default)
         with tempfile.NamedTemporaryFile("w", suffix=".cpp") as text:
             text.writelines(f'#include "{ROOT / name}"\n' for name in names)

@@ -3,6 +3,7 @@
 #include "admin/cli/server_challenge.hpp"
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
+#include "core/base/sql_text.hpp"
 #include "core/cache/memcached_replies.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/task_group.hpp"
@@ -57,7 +58,7 @@ std::string directory_question(std::string_view query, std::string_view user)
     auto text = std::string{config::trimmed(query)};
     while (text.ends_with(';') || text.ends_with(' ')) text.pop_back();
     for (auto at = text.find("$1"); at != std::string::npos; at = text.find("$1", at)) {
-        const auto value = ha::sql_text(user);
+        const auto value = quote_literal(user);
         text.replace(at, 2, value);
         at += value.size();
     }
@@ -250,7 +251,7 @@ private:
             const auto scripts = fmt::format(
                 "SELECT {} OR (pg_catalog.pg_stat_file({}, true)).size IS NOT NULL,"
                 " (pg_catalog.pg_stat_file('pgpool_remote_start', true)).size IS NOT NULL",
-                script.empty(), ha::sql_text(script));
+                script.empty(), quote_literal(script));
             co_await visit.ask(scripts);
             told.has_first_stage = truth_in(visit, 0);
             told.has_remote_start = truth_in(visit, 1);
@@ -356,7 +357,7 @@ private:
         const auto question =
             fmt::format("SELECT pg_catalog.md5(rolpassword) FROM pg_catalog.pg_authid WHERE"
                         " rolname = {}",
-                        ha::sql_text(user));
+                        quote_literal(user));
         const auto there = co_await visit.ask(question);
         // Without a row or a password in it nobody logs in, either.
         if (visit.cause().empty()) is_same = "md5" + there == *hash;

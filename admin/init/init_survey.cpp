@@ -4,6 +4,7 @@
 #include "admin/cli/blocking.hpp"
 #include "admin/cli/server_challenge.hpp"
 #include "config/text/text.hpp"
+#include "core/base/sql_text.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/sql_connection_io.hpp"
@@ -301,7 +302,7 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
     const server_access servers{where};
     servers.ask(cluster.servers.front().where, sql);
     const auto has_role = fmt::format("SELECT 'yes' FROM pg_catalog.pg_roles WHERE rolname = {}",
-                                      ha::sql_text(cluster.role));
+                                      quote_literal(cluster.role));
     const auto until = clock::now() + server_limit;
     try {
         for (const auto& each : cluster.servers) {

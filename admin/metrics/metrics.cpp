@@ -130,6 +130,18 @@ void add_routes(metrics_page& page, const core::operations& gate)
     for (const auto& [outcome, name] :
          {std::pair{committed, "committed"}, {rolled_back, "rolled_back"}, {unknown, "unknown"}})
         page.add({{"outcome", name}}, gate.cluster()->figures().commit_count(outcome));
+    const auto add_purposes = [&](auto value_of) {
+        for (std::size_t i = 0; i < core::query_purpose_names.size(); ++i)
+            page.add(
+                {{"purpose", core::query_purpose_names.at(i)}},
+                value_of(gate.cluster()->internal_queries(static_cast<core::query_purpose>(i))));
+    };
+    page.begin("pgtorii_internal_queries_total", "counter",
+               "Round trips of pgtorii's own queries on pooled connections, by purpose.");
+    add_purposes([](const core::internal_counts& each) { return each.round_trips; });
+    page.begin("pgtorii_internal_query_seconds_total", "counter",
+               "Time spent waiting for pgtorii's own queries, by purpose.");
+    add_purposes([](const core::internal_counts& each) { return each.time.count(); });
 }
 
 void add_states(metrics_page& page, const core::operations& gate,

@@ -3,6 +3,7 @@
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/standby_settings.hpp"
 #include "config/text/text.hpp"
+#include "core/base/sql_text.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <fmt/format.h>
@@ -62,7 +63,7 @@ primary_facts parse_facts(std::string_view output)
 std::string slot_row(const std::string& name)
 {
     return "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
-           ha::sql_text(name);
+           quote_literal(name);
 }
 
 }  // namespace
@@ -135,7 +136,7 @@ bool primary_server::is_slot_in_use(const std::string& name, const std::string& 
     return query(fmt::format("SELECT slot_type <> 'physical' OR application_name <> {}::name"
                              " FROM pg_replication_slots LEFT JOIN pg_stat_replication"
                              " ON pid = active_pid WHERE slot_name = {}",
-                             ha::sql_text(own_name), ha::sql_text(name))) == "t";
+                             quote_literal(own_name), quote_literal(name))) == "t";
 }
 
 void primary_server::check_replication(ha::conninfo_options standby) const
@@ -175,7 +176,7 @@ void primary_server::provide_slot(const std::string& name)
 {
     if (name.empty() || has_slot(name)) return;
     query("SELECT pg_drop_replication_slot(slot_name) " + slot_row(name));
-    const auto quoted = ha::sql_text(name);
+    const auto quoted = quote_literal(name);
     if (wal_holder_) {
         // A new slot would not retain the WAL before the latest checkpoint.
         const auto copy = fmt::format("SELECT pg_copy_physical_replication_slot('{}', {}, false)",

@@ -119,8 +119,8 @@ constexpr parameter relation_cache_and_misc_rows[] = {
                                           "Node that catalog lookups are sent to.")
         .at_reload(),
     row<&settings::relcache_size>("relcache_size", "256",
-                                  "Multiplied by num_init_children, the maximum number of names in "
-                                  "the catalog cache of each database."),
+                                  "Size of the catalog cache of each database, in units of 128 kB. "
+                                  "Values below 8 count as 8."),
     row<&settings::work_dir>("work_dir", "/var/log/postgresql",
                              "Directory for the pgpool_status file.")
         .from("4.7"),
@@ -249,16 +249,25 @@ constexpr parameter pgtorii_rows[] = {
         .at_reload()
         .ours(),
     row<&settings::analyze_bytes_max>("analyze_bytes_max", "64kB",
-                                      "Maximum length of a statement that is parsed. Longer "
-                                      "statements are sent to the primary unchanged.")
+                                      "Maximum length of a statement that can be load balanced or "
+                                      "cached. Longer statements are sent to the primary.")
         .in(unit::bytes)
         .range(1024, 16777216)
+        .at_reload()
+        .ours(),
+    row<&settings::long_statement_size_max>(
+        "long_statement_size_max", "4MB",
+        "Maximum length of a statement that is buffered to find its effects, if greater than "
+        "analyze_bytes_max. Longer statements are streamed, and have unknown effects.")
+        .in(unit::bytes)
+        .range(0, 16777216)
         .at_reload()
         .ours(),
     row<&settings::fact_cache_size>(
         "fact_cache_size", "8MB",
         "Size of each worker thread's cache of statement analysis results. Related caches for "
-        "prepared statements and session state checks use up to five eighths of this amount in "
+        "prepared statements, catalog facts and session state checks use up to 1.25 times this "
+        "amount in "
         "addition.")
         .in(unit::bytes)
         .ours(),

@@ -408,7 +408,8 @@ struct settings {
     int worker_threads{};                          ///< Zero: one for each core.
     std::chrono::seconds
         query_wait_timeout{};          ///< Longest wait of a client for a server connection.
-    std::int64_t analyze_bytes_max{};  ///< Longer texts are not parsed.
+    std::int64_t analyze_bytes_max{};  ///< Longer texts go to the primary.
+    std::int64_t long_statement_size_max{};
     std::int64_t
         fact_cache_size{};  ///< Of each worker, for facts of statements; others take a share of it.
     int max_client_connections{};  ///< Zero: as many as there are file descriptors.

@@ -93,18 +93,38 @@ cache_report report_of(const query_cache* cache)
 
 void pending_writes::add(table_versions::pointer written)
 {
-    if (std::ranges::find(written_, written) == written_.end())
-        written_.push_back(std::move(written));
+    const auto known = std::ranges::find(written_, written, &write::version);
+    if (known == written_.end())
+        written_.push_back({std::move(written), false});
+    else
+        known->keeps_results = false;
+}
+
+void pending_writes::suspend(table_versions::pointer version)
+{
+    if (std::ranges::find(written_, version, &write::version) == written_.end())
+        written_.push_back({std::move(version), true});
+}
+
+void pending_writes::cancel()
+{
+    for (auto& each : written_) each.keeps_results = true;
 }
 
 void pending_writes::begin()
 {
-    for (; begun_count_ < written_.size(); ++begun_count_) written_[begun_count_]->begin_write();
+    for (; begun_count_ < written_.size(); ++begun_count_)
+        written_[begun_count_].version->begin_write();
 }
 
 void pending_writes::end(std::uint64_t ticket)
 {
-    for (std::size_t i = 0; i < begun_count_; ++i) written_[i]->end_write(ticket);
+    for (std::size_t i = 0; i < begun_count_; ++i) {
+        if (written_[i].keeps_results)
+            written_[i].version->cancel_write();
+        else
+            written_[i].version->end_write(ticket);
+    }
     begun_count_ = 0;
     written_.clear();
     for (auto& each : std::exchange(announced_, {}))

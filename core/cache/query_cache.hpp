@@ -109,6 +109,10 @@ public:
     pending_writes& operator=(const pending_writes&) = delete;
 
     void add(table_versions::pointer written);
+    /// Works like add(), but the results are valid again after end(), unless add() is called too.
+    void suspend(table_versions::pointer version);
+    /// Turns every add() into suspend(), because nothing has run.
+    void cancel();
     /// What is about to be sent may commit.
     void begin();
     /// It has, or may have, or is rolled back. `ticket`: see table_version.
@@ -122,7 +126,11 @@ public:
     bool is_announced(const std::string& table) const;
 
 private:
-    std::vector<table_versions::pointer> written_;
+    struct write {
+        table_versions::pointer version;
+        bool keeps_results;
+    };
+    std::vector<write> written_;
     std::size_t begun_count_ = 0;  // of them, at the head
     struct announcement {
         shared_results* where;

@@ -34,6 +34,8 @@ public:
         raise_ticket(ticket);
         state_.fetch_add(one_write - 1);
     }
+    /// Ends a write that has changed no row.
+    void cancel_write() { state_.fetch_sub(1); }
     /// Another pgtorii has written it: `word` stands for what memcached says of it.
     bool is_new_elsewhere(std::uint64_t word) { return elsewhere_.exchange(word) != word; }
     void note_written_elsewhere(std::uint64_t ticket) { raise_ticket(ticket); }

@@ -22,12 +22,17 @@ public:
         return found;
     }
 
-    void doubt_all(const database_catalog* except = nullptr)
+    void doubt_all()
     {
         const std::lock_guard guard{mutex_};
-        for (const auto& [database, catalog] : catalogs_) {
-            if (catalog.get() != except) catalog->doubt();
-        }
+        for (const auto& [database, catalog] : catalogs_) catalog->doubt();
+    }
+
+    /// Roles may have changed, which all databases share.
+    void reread_roles()
+    {
+        const std::lock_guard guard{mutex_};
+        for (const auto& [database, catalog] : catalogs_) catalog->reread_roles();
     }
 
 private:

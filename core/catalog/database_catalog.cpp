@@ -1,12 +1,107 @@
 #include "core/catalog/database_catalog.hpp"
 
-#include "routing/catalog/catalog_stamp.hpp"
-
-#include <algorithm>
-#include <functional>
 #include <utility>
 
 namespace pgtorii::core {
+
+using routing::ddl_scope;
+
+routing::resolution database_catalog::resolve(const routing::catalog_namespace& space,
+                                              const routing::query_facts& text,
+                                              routing::revision floor)
+{
+    std::unique_lock guard{mutex_};
+    auto found = routing::resolve_text(store_, floor, space.key, text);
+    guard.unlock();
+    if (!found.custom_settings.empty() || found.facts.computes_setting_name)
+        settings.add_analyzed(found.custom_settings, found.facts.computes_setting_name);
+    return found;
+}
+
+bool database_catalog::has_changed_since(routing::revision since, routing::name_mask names) const
+{
+    if (!has_changed_since(since)) return false;
+    const std::lock_guard guard{mutex_};
+    return std::max(all_changed_at_, store_.last_ddl_on(names)) > since;
+}
+
+routing::revision database_catalog::invalidate(ddl_scope scope, bool is_ddl)
+{
+    const auto now = ++revision_;
+    store_.invalidate(scope, now, is_ddl);
+    stale_miss_count_ = 0;
+    return now;
+}
+
+void database_catalog::changed(ddl_scope scope, routing::name_mask names)
+{
+    const std::lock_guard guard{mutex_};
+    if (names == 0)
+        store_.invalidate_environment(++revision_);
+    else if (scope > ddl_scope::functions || names == routing::all_names)
+        invalidate(scope, true);
+    else
+        ++revision_;
+    if (names == routing::all_names)
+        all_changed_at_ = revision_;
+    else
+        store_.invalidate(names, revision_);
+    stale_miss_count_ = 0;
+    altered_at_ = changed_at_ = revision_.load();
+    ++generation;
+    change_time_ = clock::now();
+}
+
+void database_catalog::suspect(ddl_scope scope)
+{
+    if (scope >= ddl_scope::functions) settings.expire(std::chrono::seconds{1});
+    const std::lock_guard guard{mutex_};
+    altered_at_ = changed_at_ = all_changed_at_ = invalidate(scope);
+}
+
+ddl_scope database_catalog::changes_in(const routing::effect_check& said) const
+{
+    const std::lock_guard guard{mutex_};
+    return said.changes_since(counters_);
+}
+
+void database_catalog::keep_counters(const routing::effect_check::counters& counters)
+{
+    const std::lock_guard guard{mutex_};
+    if (!counters.front().empty()) counters_ = counters;
+}
+
+void database_catalog::reread(ddl_scope scope)
+{
+    const std::lock_guard guard{mutex_};
+    if (scope != ddl_scope::none) invalidate(scope);
+}
+
+void database_catalog::reread_roles()
+{
+    const std::lock_guard guard{mutex_};
+    store_.invalidate_environment(++revision_);
+}
+
+void database_catalog::doubt()
+{
+    const std::lock_guard guard{mutex_};
+    doubted_at_ = invalidate(ddl_scope::database);
+}
+
+void database_catalog::note_shared_version(std::string_view version)
+{
+    const std::lock_guard guard{mutex_};
+    if (version == shared_version_) return;
+    shared_version_ = version;
+    doubted_at_ = invalidate(ddl_scope::database);
+}
+
+void database_catalog::rely_on()
+{
+    // Until now no session has reported anything.
+    if (!is_relied_on_.exchange(true)) doubt();
+}
 
 bool database_catalog::claim_check(clock::time_point now)
 {
@@ -16,83 +111,99 @@ bool database_catalog::claim_check(clock::time_point now)
     return true;
 }
 
-database_catalog::check database_catalog::begin_check(clock::time_point now) const
+void database_catalog::confirm(const check& by)
 {
-    const std::lock_guard guard{mutex_};
-    return {.epoch = epoch_, .began = now};
+    snapshot_ = standby_read_time_ < by.began ? by.snapshot : std::string{};
+    confirmed_until_ = by.began + 2 * by.interval;
+    due_at_ = by.began + by.interval;
 }
 
-database_catalog::finding database_catalog::end_check(const check& asked, std::string stamp,
-                                                      clock::duration interval)
+void database_catalog::begin_check(check& made)
 {
     const std::lock_guard guard{mutex_};
-    const bool is_recent = asked.epoch == epoch_;
-    if (!is_recent && !stamp_) return finding::outdated;
-    auto found = finding::first;
-    if (stamp_) found = stamp == *stamp_ && !stamp.empty() ? finding::same : finding::changed;
-    if (found == finding::changed) ++generation;
-    if (stamp_ && !routing::has_same_objects(stamp, *stamp_)) changed_at_ = clock::now();
-    stamp_hash = std::hash<std::string>{}(stamp);
-    folds_settings = routing::tells_of_folded_settings(stamp);
-    stamp_ = std::move(stamp);
-    if (!is_recent) return found;
-    confirmed_until_ = std::max(confirmed_until_.load(), asked.began + 2 * interval);
-    due_at_ = confirmed_until_.load() - interval;
-    return found;
+    // The workers resolve their texts again, which shows the entries that are in use.
+    const auto now = ++revision_;
+    if (made.snapshot.empty() || made.snapshot != snapshot_) made.since = now;
+    if (made.began - paths_read_from_ >= made.path_lifetime) {
+        store_.invalidate_paths(now);
+        paths_read_from_ = made.began;
+    }
+    made.keys = store_.begin_check(made.since);
+    if (is_confirmed(clock::now())) return;
+    if (made.since != 0) doubted_at_ = invalidate(ddl_scope::database);
+    confirm(made);
 }
 
-bool database_catalog::is_unchanged_since(clock::time_point since, std::string_view stamp) const
+void database_catalog::end_check(const check& done)
 {
     const std::lock_guard guard{mutex_};
-    return changed_at_ < since && (!stamp_ || routing::has_same_objects(stamp, *stamp_));
+    store_.invalidate(ddl_scope::database, done.since);
+    ++revision_;
+    checked_from_ = done.began;
+    confirm(done);
 }
 
-bool database_catalog::has_counters(std::string_view counters) const
+clock::time_point database_catalog::last_check() const
 {
     const std::lock_guard guard{mutex_};
-    return !counters.empty() && counters == counters_;
+    return checked_from_;
 }
 
-void database_catalog::keep_counters(std::string counters)
+bool database_catalog::is_unchanged_since(clock::time_point since) const
 {
     const std::lock_guard guard{mutex_};
-    if (!counters.empty()) counters_ = std::move(counters);
+    return change_time_ < since;
 }
 
-void database_catalog::expire()
-{
-    ++epoch_;
-    confirmed_until_ = clock::time_point::min();
-    due_at_ = clock::time_point::min();
-}
-
-void database_catalog::doubt()
+routing::entry_ptr database_catalog::peek(const routing::entry_key& key) const
 {
     const std::lock_guard guard{mutex_};
-    expire();
+    return store_.peek(key);
 }
 
-void database_catalog::changed()
+void database_catalog::add_stale(std::vector<routing::entry_key>& keys)
 {
     const std::lock_guard guard{mutex_};
-    expire();
-    stamp_.reset();
+    if (std::ranges::none_of(keys,
+                             [this](const auto& each) { return store_.peek(each) != nullptr; }))
+        return;
+    // A migration misses a few after each statement, and never needs the rest.
+    constexpr std::array<std::size_t, 5> counts{0, 0, 0, 64, 256};
+    store_.add_stale(counts.at(std::min(stale_miss_count_++, counts.size() - 1)), keys);
+}
+
+routing::catalog_store::change database_catalog::put(entry_list entries, routing::revision read_at,
+                                                     bool is_from_primary,
+                                                     const std::function<void()>& before_use)
+{
+    using change = routing::catalog_store::change;
+    const std::lock_guard guard{mutex_};
+    auto worst = change::none;
+    for (auto& [key, entry] : entries)
+        worst = std::max(worst, store_.put(key, std::move(entry), read_at));
+    if (!is_from_primary) {
+        snapshot_.clear();
+        standby_read_time_ = clock::now();
+    }
+    if (worst != change::none) before_use();
+    if (worst >= change::version) altered_at_ = ++revision_;
+    if (worst == change::unexpected) {
+        changed_at_ = all_changed_at_ = revision_.load();
+        ++generation;
+        change_time_ = clock::now();
+        settings.expire(std::chrono::seconds{1});
+    }
+    return worst;
+}
+
+bool database_catalog::trim(std::size_t bytes_max)
+{
+    const std::lock_guard guard{mutex_};
+    if (!store_.trim(bytes_max)) return false;
+    ++revision_;
     ++generation;
-    changed_at_ = clock::now();
-}
-
-void database_catalog::note_shared_version(std::string_view version)
-{
-    const std::lock_guard guard{mutex_};
-    if (version == shared_version_) return;
-    shared_version_ = version;
-    expire();
-}
-
-void database_catalog::rely_on()
-{
-    // Until now nobody has reported anything.
-    if (!is_relied_on_.exchange(true)) doubt();
+    change_time_ = clock::now();
+    return true;
 }
 
 }  // namespace pgtorii::core

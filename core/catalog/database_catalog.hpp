@@ -1,84 +1,146 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "core/catalog/custom_settings.hpp"
+#include "core/catalog/lookup_queue.hpp"
 #include "core/state/catalog_signs.hpp"
+#include "routing/catalog/effect_check.hpp"
+#include "routing/effects/reachable_code.hpp"
 
+#include <algorithm>
 #include <atomic>
-#include <cstdint>
+#include <functional>
 #include <mutex>
-#include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace pgtorii::core {
 
-/// Whether what this process knows of one database's catalog still holds. Any thread.
+/// What this process knows of one database's catalog, and whether it still holds. Any thread.
 ///
 /// Invariants:
-/// - Facts and cached results are used only while is_confirmed(), and only of this `generation`.
-/// - The stamp (routing/catalog/catalog_stamp.hpp) was taken before any fact of this generation
-/// was.
+/// - Facts and cached results are used only while is_confirmed().
+/// - A request notes revision() when it begins. Its facts reflect every change known by then. A
+///   later change overtakes it, which has_changed_since() tells at the end of its transaction.
 class database_catalog : public catalog_signs {
 public:
-    /// Of the last stamp. Unlike `generation` it is the same in every pgtorii.
-    std::atomic<std::uint64_t> stamp_hash{0};
-
+    lookup_queue lookups;
+    custom_settings settings;
     /// An administrator has revoked set_config(), so checks can't limit their waits for locks.
     std::atomic<bool> refuses_set_config{false};
 
-    /// The stamp should be compared again, or must be.
+    routing::revision revision() const { return revision_.load(std::memory_order_acquire); }
+    /// Returns the oldest revision whose facts a request that began at `begun` may use.
+    routing::revision floor_for(routing::revision begun) const
+    {
+        return std::max(begun, doubted_at_.load(std::memory_order_acquire));
+    }
+    /// Returns true if a definition may have changed after this revision.
+    bool has_changed_since(routing::revision since) const { return changed_at_ > since; }
+    bool has_changed_since(routing::revision since, routing::name_mask names) const;
+    /// Returns the last revision at which the version of any object may have changed.
+    routing::revision altered_at() const { return altered_at_; }
+
+    routing::resolution resolve(const routing::catalog_namespace& space,
+                                const routing::query_facts& text, routing::revision floor);
+
+    // Reports of changes.
+
+    /// DDL has been committed, or may have been.
+    void changed(routing::ddl_scope scope, routing::name_mask names);
+    /// A write has ended while DDL may have been committed, but not yet reported.
+    void note_concurrent_write(routing::name_mask names) { concurrent_writes_ |= names; }
+    /// Returns true, once, if such a write has used one of these names.
+    bool take_concurrent_writes(routing::name_mask names)
+    {
+        return (concurrent_writes_.fetch_and(~names) & names) != 0;
+    }
+    /// Code may have run DDL.
+    void suspect(routing::ddl_scope scope);
+    /// Returns what the connection that ran this check may have changed.
+    routing::ddl_scope changes_in(const routing::effect_check& said) const;
+    /// Records counters whose changes have been reported.
+    void keep_counters(const routing::effect_check::counters& counters);
+    /// Has entries read again before their next use, without overtaking any request.
+    void reread(routing::ddl_scope scope = routing::ddl_scope::database);
+    void reread_roles();
+    /// Works like reread(), for a change that may precede the requests under way.
+    void doubt();
+    /// `version`: what memcached says of all databases. Another one means DDL through any pgtorii.
+    void note_shared_version(std::string_view version);
+
+    /// Some session's safety or routing depends on its facts, so every session has to report what
+    /// may change it. Otherwise no server is queried for that.
+    bool is_relied_on() const { return is_relied_on_.load(std::memory_order_relaxed); }
+    void rely_on();
+
+    // The catalog check finds changes that bypass this process: it reads the entries in use again.
+
     bool is_due(clock::time_point now) const
     {
         return now >= due_at_.load(std::memory_order_acquire);
     }
     bool is_confirmed(clock::time_point now) const { return now < confirmed_until_.load(); }
-    /// True for one of those who find it due while it is confirmed, and again after a second.
+    /// Returns true for one of the callers that find a check due, and again after a second.
     bool claim_check(clock::time_point now);
 
-    /// A question for the stamp, before it is sent.
     struct check {
-        std::uint64_t epoch;
         clock::time_point began;
+        clock::duration interval;
+        std::string snapshot;  ///< See queries/snapshot.sql.
+        clock::duration path_lifetime = std::chrono::minutes{1};
+        routing::revision since = 0;             ///< Older entries are stale when it ends.
+        std::vector<routing::entry_key> keys{};  ///< To be read, from the back.
     };
-    check begin_check(clock::time_point now) const;
-    /// `outdated`: a change has become known since the check began.
-    enum class finding : std::uint8_t { outdated, first, same, changed };
-    /// Its answer. It confirms the catalog for two `interval`s, and is due again after one. An
-    /// empty stamp, of a server that refuses to tell, equals none.
-    finding end_check(const check& asked, std::string stamp, clock::duration interval);
+    /// Completes `made`. If the catalog was not confirmed, entries are stale at once, and it is.
+    void begin_check(check& made);
+    /// Confirms the catalog for two intervals. The next check is due after one.
+    void end_check(const check& done);
+    /// Returns when the last complete check began.
+    clock::time_point last_check() const;
+    /// Returns true if no change of a definition has become known since then.
+    bool is_unchanged_since(clock::time_point since) const;
 
-    /// Returns true if all facts that were used since `since` belong to this current `stamp`.
-    bool is_unchanged_since(clock::time_point since, std::string_view stamp) const;
+    // For the catalog_reader.
 
-    /// See routing::aftermath. Counters are kept once a stamp that was taken after them is
-    /// compared.
-    bool has_counters(std::string_view counters) const;
-    void keep_counters(std::string counters);
-
-    /// It may have changed: nothing is used until the stamp has been compared.
-    void doubt();
-    /// It has changed.
-    void changed();
-    /// `version`: what memcached says of all databases. Another one means DDL through any pgtorii.
-    void note_shared_version(std::string_view version);
-
-    /// Some session's safety or routing depends on its facts, so every session has to report what
-    /// may change it. Otherwise nobody asks the server anything for that.
-    bool is_relied_on() const { return is_relied_on_.load(std::memory_order_relaxed); }
-    void rely_on();
+    routing::entry_ptr peek(const routing::entry_key& key) const;
+    /// Adds stale entries that are likely to be needed soon: the more, the more have been missed.
+    void add_stale(std::vector<routing::entry_key>& keys);
+    using entry_list = std::vector<std::pair<routing::entry_key, routing::entry_ptr>>;
+    /// Stores entries, and returns the most serious change. If there is one, `before_use` runs
+    /// before any session can see them.
+    routing::catalog_store::change put(entry_list entries, routing::revision read_at,
+                                       bool is_from_primary,
+                                       const std::function<void()>& before_use);
+    /// Returns true if cached results must be invalidated; see catalog_store::trim().
+    bool trim(std::size_t bytes_max);
 
 private:
-    void expire();
+    // The caller holds the mutex.
+    routing::revision invalidate(routing::ddl_scope scope, bool is_ddl = false);
+    void confirm(const check& by);
 
+    std::atomic<routing::revision> revision_{1};
+    std::atomic<routing::revision> doubted_at_{1};
+    std::atomic<routing::revision> changed_at_{0};
+    std::atomic<routing::revision> altered_at_{0};
     std::atomic<clock::time_point> due_at_{clock::time_point::min()};
     std::atomic<clock::time_point> confirmed_until_{clock::time_point::min()};
+    std::atomic<routing::name_mask> concurrent_writes_{0};
     std::atomic<bool> is_relied_on_{false};
-    mutable std::mutex mutex_;
-    std::uint64_t epoch_ = 0;  // checks that began in an earlier one confirm nothing
-    std::optional<std::string> stamp_;
-    std::string counters_;
+
+    alignas(64) mutable std::mutex mutex_;
+    routing::catalog_store store_;
+    routing::revision all_changed_at_ = 0;  // the last change that may concern any name
+    std::size_t stale_miss_count_ = 0;      // since the last invalidation
+    std::string snapshot_;                  // was taken before every fresh entry was read
+    routing::effect_check::counters counters_;
     std::string shared_version_;
-    clock::time_point changed_at_ = clock::time_point::min();  // when a change became known
+    clock::time_point paths_read_from_ = clock::now();
+    clock::time_point checked_from_ = clock::time_point::min();
+    clock::time_point change_time_ = clock::time_point::min();
+    clock::time_point standby_read_time_ = clock::time_point::min();
 };
 
 }  // namespace pgtorii::core

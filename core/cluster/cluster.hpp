@@ -86,6 +86,10 @@ public:
     std::vector<pool_load> pool_loads() const override { return pool_.loads(clock::now(), true); }
     const figures_board& figures() const override { return process_.services.figures; }
     std::vector<node_counts> counters() const override { return status_.counters.snapshot(); }
+    internal_counts internal_queries(query_purpose why) const override
+    {
+        return status_.counters.internal(why);
+    }
     link_counts count_links() const override { return pool_.count_links(); }
     query_cache* cache() const override { return cache_.get(); }
     std::vector<pin_board::pin> pins() const override { return status_.pins.all(); }

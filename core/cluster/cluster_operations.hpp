@@ -39,6 +39,7 @@ public:
     virtual const figures_board& figures() const = 0;
     /// Counts of statements sent to servers, indexed by node id.
     virtual std::vector<node_counts> counters() const = 0;
+    virtual internal_counts internal_queries(query_purpose why) const = 0;
     virtual link_counts count_links() const = 0;
     /// Lists the pools that have server connections or waiting clients. Asks no worker.
     virtual std::vector<pool_load> pool_loads() const = 0;

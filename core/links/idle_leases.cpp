@@ -92,6 +92,17 @@ link_list idle_leases::take(const pool& of, const wish& what)
     }
 }
 
+link_list idle_leases::take_last_of(const pool& of, session_key session)
+{
+    const auto found = by_pool_.find(&of);
+    if (found == by_pool_.end()) return {};
+    for (const auto each : std::views::reverse(found->second)) {
+        if (each->kept_for == session_key{} && each->links.front()->last_holder == session)
+            return take(each);
+    }
+    return {};
+}
+
 bool idle_leases::has(const pool& of) const
 {
     const auto found = by_pool_.find(&of);
@@ -176,11 +187,12 @@ void idle_leases::release_all(clock::time_point now)
     forget_unused();
 }
 
-void idle_leases::release_pool(const pool& of)
+void idle_leases::release_until_parked(const pool& of, int node)
 {
     const auto found = by_pool_.find(&of);
     if (found == by_pool_.end()) return;
     for (const auto each : std::vector{found->second}) {
+        if (owner_.has_parked(of, node)) return;
         if (each->kept_for == session_key{}) release(each);
     }
 }

@@ -50,14 +50,16 @@ public:
 
     /// The one that is kept for this session, likewise.
     link_list take_kept(const pool& of, session_key session);
+    /// Likewise, the one that this session has used last, unless another has since.
+    link_list take_last_of(const pool& of, session_key session);
     /// This session doesn't come back for it.
     void end_keeping(const pool& of, session_key session);
 
     /// Gives back the longest unused one. False: there is none.
     bool release_oldest(clock::time_point now);
     void release_all(clock::time_point now);
-    /// Those of one pool: somebody needs a parked link of it.
-    void release_pool(const pool& of);
+    /// Releases leases of a pool, the oldest first, until it has a parked link to `node`.
+    void release_until_parked(const pool& of, int node);
     /// Those that nobody has wanted since `then`.
     void release_unused_since(clock::time_point then);
     /// Closes the links for which `is_wrong`, and gives back turns that are left without one.

@@ -176,6 +176,12 @@ std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, 
     return made;
 }
 
+bool link_pool::is_over_limit(int node)
+{
+    const std::lock_guard guard{mutex_};
+    return link_counts_[node] > link_limit_of(node);
+}
+
 void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up)
 {
     link->park();

@@ -231,6 +231,8 @@ public:
     std::unique_ptr<server_link> take(pool& from, int node, const custom_names* known = nullptr,
                                       bool* has_passed_over = nullptr);
     bool has_parked(const pool& of, int node) const;
+    /// Returns true if the extra turns have opened more connections to `node` than may stay.
+    bool is_over_limit(int node);
     /// Returns server_link::defaults of the newest idle connection to `node`.
     std::uint64_t parked_defaults(const pool& of, int node) const;
     /// A new, unconnected link, counted from now on. Needs a turn. A parked link of another pool

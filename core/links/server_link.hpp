@@ -15,6 +15,7 @@
 #include "protocol/reply_ledger.hpp"
 #include "routing/effects/verdict.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -100,6 +101,8 @@ public:
     /// No audit finds a custom setting whose name it can't guess: another session gets a reset.
     bool may_hide_settings = false;
     bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
+    std::uint64_t effect_mark = 0;  ///< See routing::effect_check.
+
     /// Called when it is first shared. `catalog` outlives the link.
     void watch_catalog(const catalog_signs& catalog)
     {
@@ -115,7 +118,7 @@ public:
         const std::uint64_t now = catalog_->generation;
         return std::exchange(seen_generation_, now) != now;
     }
-    bool folds_settings() const { return catalog_ && catalog_->folds_settings; }
+
     /// Its cached plans may hold what another session has set, if only for one transaction.
     bool has_foreign_plans = false;
     /// Its cached plans are not fit for another session than the last holder: doubts::of_literals.
@@ -217,8 +220,10 @@ public:
     /// Nothing of any session is on it: it is as after its login.
     bool is_fresh() const
     {
-        return settings_version == 0 && !settings && statements.empty() &&
-               last_holder == session_key{};
+        return settings_version == 0 && !settings && last_holder == session_key{} &&
+               std::ranges::all_of(statements, [](const auto& each) {
+                   return each.second.id == catalog_statement;
+               });
     }
     /// DISCARD PLANS has run on it.
     void note_plans_discarded();

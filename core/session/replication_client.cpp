@@ -3,12 +3,49 @@
 #include "core/session/replication_client.hpp"
 
 #include "core/session/worker/session_home.hpp"
+#include "protocol/startup.hpp"
+
+#include <algorithm>
+#include <vector>
 
 namespace pgtorii::core {
 
 using runtime::task;
 
 namespace {
+
+/// A connection with replication=database also runs SQL. Each of its commands counts as unknown.
+class command_watch {
+public:
+    explicit command_watch(const client& who) : who_(who)
+    {
+        for (const auto& [name, value] : protocol::startup_settings(who.pool->key))
+            runs_sql_ |= name == "replication" && value == "database";
+    }
+
+    /// Takes the server's next bytes, before the client gets them.
+    void read(std::span<const std::byte> bytes)
+    {
+        while (runs_sql_ && bytes.size() > body_bytes_) {
+            header_.push_back(bytes[body_bytes_]);
+            bytes = bytes.subspan(std::exchange(body_bytes_, 0) + 1);
+            const auto header = protocol::peek_header(header_);
+            if (!header) continue;
+            header_.clear();
+            body_bytes_ = header->body_size();
+            if (header->type != 'Z') continue;
+            who_.cluster().suspect_catalog(who_.catalog());
+            who_.cluster().invalidate_results(who_.database());
+        }
+        body_bytes_ -= std::min(body_bytes_, bytes.size());
+    }
+
+private:
+    const client& who_;
+    bool runs_sql_ = false;
+    std::vector<std::byte> header_;
+    std::size_t body_bytes_ = 0;  // still to come
+};
 
 /// Whether something has gone there, and there may be more.
 bool pass_to_server(client& who, server_link& link)
@@ -22,13 +59,14 @@ bool pass_to_server(client& who, server_link& link)
 }
 
 /// False: the server has ended the connection, and the client has all of its words.
-bool pass_to_client(client& who, server_link& link)
+bool pass_to_client(client& who, server_link& link, command_watch& commands)
 {
     for (int round = 0; who.output.is_empty() && link.transport.is_readable(); ++round) {
         const auto scratch = who.home.loop.scratch();
         const auto got = link.transport.read(scratch);
         if (got.has_error()) return false;
         if (*got == 0) return true;
+        commands.read(scratch.first(*got));
         who.send(scratch.first(*got));
         if (round == 16) {  // others of this worker have their turn
             who.events.yield(event_link_in);
@@ -45,6 +83,7 @@ bool pass_to_client(client& who, server_link& link)
 task<> serve_replication(client& who, lease& links)
 {
     auto& link = *links.links.front();
+    command_watch commands{who};
     link.is_spoiled = true;
     link.is_message_cut = true;  // the last word, if there is one, is the client's
     while (!who.is_over() && !who.is_finishing && !links.is_dead(link)) {
@@ -52,7 +91,7 @@ task<> serve_replication(client& who, lease& links)
             links.cancel_now(link);
         if (!link.flush() || !who.flush()) break;
         const bool has_sent = pass_to_server(who, link);
-        const bool is_open = pass_to_client(who, link);
+        const bool is_open = pass_to_client(who, link, commands);
         if (!is_open) break;
         if (has_sent) who.events.yield(event_client_in);  // others of this worker have their turn
         who.note(co_await who.wait());

@@ -146,6 +146,7 @@ bool is_finished(inspect_parts session)
 task<bool> check_state(check_parts session)
 {
     co_await check_session_state(session);
+    session.work().own.prefetched.clear();
     co_return true;
 }
 
@@ -217,6 +218,10 @@ task<bool> begin_work(session_state& session, bool& is_over)
         review_listener_pin(session);
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
     }
+    // Its answer has come with that of the effect check.
+    if (session.doubts.of_links && !session.work->own.prefetched.empty() && !client.is_over() &&
+        is_state_check_due(session)) [[unlikely]]
+        return check_state(session);
     if (is_finished(session)) [[unlikely]] {
         client.is_ending = true;
         is_over = is_session_over(session);  // sends the FATAL error

@@ -11,9 +11,17 @@ std::size_t whole_bytes_max(const config::settings& limits)
                     2 * runtime::worker::buffer_bytes);
 }
 
+std::size_t statement_bytes_max(const config::settings& limits)
+{
+    return static_cast<std::size_t>(
+        std::max(limits.analyze_bytes_max, limits.long_statement_size_max));
+}
+
 std::size_t client_stream::wanted_bytes(std::size_t present, const config::settings& limits)
 {
-    return std::min(std::max(2 * present, runtime::worker::buffer_bytes), whole_bytes_max(limits));
+    auto limit = whole_bytes_max(limits);
+    if (present >= limit) limit += statement_bytes_max(limits);  // for a long Parse
+    return std::min(std::max(2 * present, runtime::worker::buffer_bytes), limit);
 }
 
 client_stream::step client_stream::next(std::span<const std::byte> present,
@@ -41,7 +49,7 @@ client_stream::step client_stream::next(std::span<const std::byte> present,
     case 'Q': {
         if (present.size() >= total)
             return {.what = serve, .found = {.type = unit::kind::query, .bytes = total}};
-        const auto whole_max = static_cast<std::size_t>(limits.analyze_bytes_max) + 6;
+        const auto whole_max = statement_bytes_max(limits) + 6;
         const auto wanted = total > whole_max ? std::min(total, head_bytes_max) : total;
         if (present.size() < wanted) return {.what = wait, .bytes = wanted};
         return {.what = serve,
@@ -85,6 +93,9 @@ unit client_stream::next_extended(std::span<const std::byte> present,
     const bool is_pausing = std::exchange(is_pausing_, false);
     std::size_t at = std::exchange(scanned_, 0U);
     bool is_broken = false;
+    // One long Parse does not count against the limit. The next scan has to find it again.
+    std::size_t long_bytes = 0;
+    std::size_t long_at = 0;
     while (const auto header = protocol::peek_header(present.subspan(at))) {
         is_broken = is_refused(*header);  // found again, and told, when its turn comes
         if (is_broken) break;
@@ -94,6 +105,11 @@ unit client_stream::next_extended(std::span<const std::byte> present,
         if (is_coming) break;
         if (!is_of_extended(header->type))
             return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
+        if (header->total() > whole_max && header->type == 'P' && long_bytes == 0 &&
+            header->total() <= static_cast<std::size_t>(limits.long_statement_size_max)) {
+            long_bytes = header->total();
+            long_at = at;
+        }
         if (present.size() - at < header->total()) break;
         at += header->total();
         if (header->type != 'S' && header->type != 'F' && header->type != 'H') continue;
@@ -104,9 +120,9 @@ unit client_stream::next_extended(std::span<const std::byte> present,
     }
     if (is_pausing && at > 0 && at == present.size())
         return {.type = unit::kind::extended, .bytes = at, .has_end = false};
-    if (is_broken || present.size() >= whole_max)
+    if (is_broken || present.size() >= whole_max + long_bytes)
         return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
-    scanned_ = static_cast<std::uint32_t>(at);
+    scanned_ = static_cast<std::uint32_t>(long_bytes > 0 ? long_at : at);
     return {};
 }
 

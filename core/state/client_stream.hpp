@@ -28,6 +28,8 @@ struct unit {
 /// Messages up to this size are kept until their unit is complete. Never below a worker's buffer,
 /// so that the small kinds are always seen whole.
 std::size_t whole_bytes_max(const config::settings& limits);
+/// The length up to which a Query or Parse is buffered whole.
+std::size_t statement_bytes_max(const config::settings& limits);
 
 /// How much of a message that is too long to be kept is looked at: its names, and the beginning of
 /// its text for the log.

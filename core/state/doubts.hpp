@@ -1,5 +1,7 @@
 #pragma once
 
+#include "routing/sql/statement_facts.hpp"
+
 #include <cstdint>
 
 namespace pgtorii::core {
@@ -7,14 +9,21 @@ namespace pgtorii::core {
 /// What statements with an unknown verdict have left open in a session, until a server is asked.
 /// What may be left on a connection is in server_link::doubt.
 struct doubts {
-    /// Of the catalog, when a verdict of this transaction first relied on it.
-    std::uint32_t generation = 0;
+    /// The revision of the catalog on which a verdict of this transaction first relied, or zero.
+    std::uint64_t revision = 0;
+    routing::name_mask used_names = 0;     ///< By such verdicts.
+    routing::name_mask changed_names = 0;  ///< By the DDL of the transaction.
     /// Of what memcached said of all databases then.
     std::uint32_t shared_version = 0;
-    bool has_generation = false;
+    /// What the DDL of the transaction concerns.
+    routing::ddl_scope ddl = routing::ddl_scope::none;
+    /// The transaction may have defined code that names a custom setting.
+    bool of_setting_names = false;
     bool has_shared_version = false;
     /// The transaction may have changed the catalog.
     bool of_catalog = false;
+    /// So may code that another session has changed during the transaction.
+    bool is_overtaken = false;
     /// search_path or the role may differ from what the record of settings says.
     bool of_namespace = false;
     /// A link may be in doubt.
@@ -42,7 +51,7 @@ struct doubts {
     /// The catalog's facts may not describe the session's next statement.
     bool void_facts() const { return of_catalog || of_namespace; }
     /// The end of the transaction has something to look at.
-    bool are_open() const { return void_facts() || has_generation || of_end; }
+    bool are_open() const { return void_facts() || revision != 0 || of_end || of_setting_names; }
 };
 
 }  // namespace pgtorii::core

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -37,6 +38,21 @@ struct node_counts {
     std::uint64_t of(error_severity which) const { return errors[static_cast<std::size_t>(which)]; }
 };
 
+/// Why pgtorii sends a query of its own on a pool's connection.
+enum class query_purpose : std::uint8_t {
+    catalog_lookup,
+    catalog_check,
+    state_check,
+    session_setup
+};
+inline constexpr std::array<std::string_view, 4> query_purpose_names{
+    "catalog_lookup", "catalog_check", "state_check", "session_setup"};
+
+struct internal_counts {
+    std::uint64_t round_trips = 0;
+    std::chrono::duration<double> time{};
+};
+
 /// The counters of all nodes, one object for the process. Any thread; relaxed, so the numbers of a
 /// snapshot need not be of one moment. A node id that can't exist is not counted.
 class node_counters {
@@ -55,6 +71,20 @@ public:
     void count_error(int node, std::string_view severity)
     {
         if (const auto which = error_severity_of(severity)) count_error(node, *which);
+    }
+
+    /// Counts one round trip of internal queries.
+    void count_internal(query_purpose why, std::chrono::nanoseconds length)
+    {
+        auto& [count, nanoseconds] = internal_.at(static_cast<std::size_t>(why));
+        add(count);
+        nanoseconds.fetch_add(static_cast<std::uint64_t>(length.count()),
+                              std::memory_order_relaxed);
+    }
+    internal_counts internal(query_purpose why) const
+    {
+        const auto& [count, nanoseconds] = internal_.at(static_cast<std::size_t>(why));
+        return {count.load(), std::chrono::nanoseconds{nanoseconds.load()}};
     }
 
     /// The counts of all nodes that can exist; the index is the node id.
@@ -87,6 +117,7 @@ private:
     }
 
     std::array<node, node_count_max> nodes_;
+    std::array<std::pair<counter, counter>, query_purpose_names.size()> internal_{};
 };
 
 }  // namespace pgtorii::core

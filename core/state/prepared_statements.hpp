@@ -100,6 +100,9 @@ inline constexpr std::uint64_t unknown_statement = 0;
 /// The mark of resolve_commits stays prepared on a server connection, and belongs to no session.
 inline constexpr const char* mark_statement_name = "pgtorii_mark";
 inline constexpr std::uint64_t mark_statement = ~std::uint64_t{0};
+/// The names and the id of the queries of catalog lookups.
+inline constexpr std::string_view catalog_statement_prefix = "pgtorii_catalog_";
+inline constexpr std::uint64_t catalog_statement = mark_statement - 1;
 
 /// The shape of a statement without a result.
 inline constexpr std::uint64_t no_result_shape = 1;

@@ -117,7 +117,8 @@ public:
     std::size_t statement_index = 0;  ///< The number of completed statements of a Query.
     bool has_effects = false;         ///< Statements of the Query change the session.
     bool pins = false;                ///< A statement has pinned the session.
-    bool may_end_refusal = false;     ///< A statement may end a failed transaction.
+    bool has_only_doubt = false;   ///< Its unknown effects are the only cause of a pin or a doubt.
+    bool may_end_refusal = false;  ///< A statement may end a failed transaction.
     bool has_ended_transaction = false;
     bool has_executed = false;      ///< An Execute has been sent.
     bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.

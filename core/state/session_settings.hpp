@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/state/settings_check.hpp"
-#include "routing/catalog/relation_cache.hpp"
+#include "routing/catalog/catalog_namespace.hpp"
 #include "routing/sql/statement_facts.hpp"
 
 #include <cstddef>

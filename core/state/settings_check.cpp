@@ -1,6 +1,7 @@
 #include "core/state/settings_check.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/base/sql_text.hpp"
 
 #include <algorithm>
 #include <map>
@@ -34,16 +35,6 @@ struct look {
     }
 };
 
-std::string string_constant(std::string_view value)
-{
-    std::string quoted = "E'";
-    for (const char each : value) {
-        if (each == '\'' || each == '\\') quoted.push_back(each);
-        quoted.push_back(each);
-    }
-    return quoted + '\'';
-}
-
 /// Each part in quotes, since it may be a keyword: "app"."user".
 std::string quoted_setting(std::string_view name)
 {
@@ -62,24 +53,9 @@ std::string quoted_setting(std::string_view name)
 std::string list_constants(std::string_view value)
 {
     std::string constants;
-    std::string item;
-    bool is_quoted = false;
-    for (std::size_t i = 0; i < value.size(); ++i) {
-        const char each = value[i];
-        if (each == '"' && is_quoted && value.substr(i + 1).starts_with('"')) {
-            item.push_back(value[++i]);
-        } else if (each == '"') {
-            is_quoted = !is_quoted;
-        } else if (is_quoted) {
-            item.push_back(each);
-        } else if (each == ',') {
-            constants += string_constant(item) + ", ";
-            item.clear();
-        } else if (static_cast<unsigned char>(each) > ' ') {
-            item.push_back(lower_case(each));
-        }
-    }
-    return constants + string_constant(item);
+    for (const auto& each : split_identifiers(value))
+        constants.append(constants.empty() ? "" : ", ").append(quote_literal(each));
+    return constants;
 }
 
 }  // namespace
@@ -89,7 +65,7 @@ std::string statement_to_set(std::string_view name, std::string_view value)
     const bool is_list =
         name == "search_path" || name == "temp_tablespaces" || name.ends_with("_preload_libraries");
     return "SET " + quoted_setting(name) + " TO " +
-           (is_list ? list_constants(value) : string_constant(value));
+           (is_list ? list_constants(value) : quote_literal(value));
 }
 
 std::vector<found_setting> settings_between(std::string_view expected, std::string_view found)

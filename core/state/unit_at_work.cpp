@@ -86,6 +86,8 @@ void unit_at_work::clear()
                              &held_completion, &own.value, &own.refused_setting})
         clear_text(*text);
     own.error = nullptr;
+    own.rows.reset();
+    own.prefetched.clear();
     lost_error = nullptr;
     drained_bytes = 0;
     transaction_began = {};

@@ -111,6 +111,8 @@ struct unit_route {
 /// The way of the unit at hand, or of its segment, as far as it is decided.
 struct unit_way {
     routing::reason reason = routing::reason::read_balanced;
+    /// When the request or its segment began; see database_catalog.
+    std::uint64_t catalog_revision = 0;
     int reader_node = -1;               ///< To which a read would go.
     bool has_end = true;                ///< What is routed is all of the unit.
     bool has_drawn = false;             ///< A load balance node, for this unit.
@@ -131,6 +133,10 @@ struct own_work {
     bool has_failed = false;
     std::uint64_t shape = 0;  ///< Of what our Describe has told last.
     std::string value;        ///< First column of the last row.
+    /// While this is set, it collects the body of each DataRow, however long.
+    std::optional<std::vector<std::string>> rows;
+    /// Queries that were sent ahead to the primary since the last request, and their values.
+    std::vector<std::pair<std::string, std::string>> prefetched;
     /// Why it has failed; null: the link is lost.
     std::unique_ptr<protocol::pg_error> error;
     /// The statement by which a setting should have been made again, and which a server has

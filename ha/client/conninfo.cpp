@@ -199,14 +199,4 @@ std::string conninfo_value(std::string_view value)
     return text + "'";
 }
 
-std::string sql_text(std::string_view text)
-{
-    std::string constant = "E'";
-    for (const char c : text) {
-        if (c == '\'' || c == '\\') constant += c;
-        constant += c;
-    }
-    return constant + "'";
-}
-
 }  // namespace pgtorii::ha

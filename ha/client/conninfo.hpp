@@ -20,7 +20,4 @@ std::optional<conninfo_options> read_conninfo(std::string_view conninfo);
 /// A value of a connection string, in quotes.
 std::string conninfo_value(std::string_view value);
 
-/// A string constant of SQL, whatever standard_conforming_strings says.
-std::string sql_text(std::string_view text);
-
 }  // namespace pgtorii::ha

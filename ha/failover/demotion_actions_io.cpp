@@ -1,5 +1,6 @@
 #include "ha/failover/demotion_actions_io.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/failover/demotion_conninfo.hpp"
@@ -46,7 +47,7 @@ awaitable<order_result> try_replication(const order_target& target, std::string 
     co_await server.run(
         fmt::format("COPY (SELECT unnest(string_to_array({}, chr(10)))) TO PROGRAM {}"
                     " (FORMAT csv, QUOTE E'\\x01', DELIMITER E'\\x02')",
-                    sql_text(lines), sql_text(program)));
+                    quote_literal(lines), quote_literal(program)));
     co_return server.result();
 }
 
@@ -60,7 +61,7 @@ awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int n
     if (own.empty() && candidates.empty()) co_return own;
     const auto is_taken = co_await candidate.ask(
         "SELECT active OR slot_type <> 'physical' FROM pg_replication_slots WHERE slot_name = " +
-        sql_text(own));
+        quote_literal(own));
     co_return own.empty() || own == candidates || is_taken == "t"
         ? fmt::format("pgtorii_node{}", node)
         : own;
@@ -107,15 +108,16 @@ awaitable<order_result> demote_server(order_target target, std::string conninfo)
     if (old.has_failed()) co_return old.result();
     const auto created = co_await candidate.create_slot(slot);
     if (candidate.has_failed()) co_return candidate.result();
-    if (!slot.empty()) co_await old.run("ALTER SYSTEM SET primary_slot_name = " + sql_text(slot));
+    if (!slot.empty())
+        co_await old.run("ALTER SYSTEM SET primary_slot_name = " + quote_literal(slot));
     // Without a reload, which would write the password to the server's log.
     co_await old.hide_statements();
-    co_await old.run("ALTER SYSTEM SET primary_conninfo = " + sql_text(conninfo));
+    co_await old.run("ALTER SYSTEM SET primary_conninfo = " + quote_literal(conninfo));
     const auto path =
         co_await old.ask("SELECT current_setting('data_directory') || '/standby.signal'");
     const auto slots = co_await old.ask(
         "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots WHERE NOT temporary");
-    co_await old.run("COPY (SELECT WHERE false) TO " + sql_text(path));
+    co_await old.run("COPY (SELECT WHERE false) TO " + quote_literal(path));
     if (!slots.empty() && !old.has_failed())
         runtime::log::write(
             config::message_level::log, {},

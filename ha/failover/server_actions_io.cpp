@@ -1,5 +1,6 @@
 #include "ha/failover/server_actions_io.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/failover/demotion_actions_io.hpp"
@@ -37,7 +38,7 @@ std::string streams_from_server(const node_config& sender, std::uint32_t timelin
 {
     return fmt::format("EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND"
                        " sender_host = {} AND sender_port = {} AND received_tli >= {})",
-                       sql_text(sender.hostname), sender.port, timeline);
+                       quote_literal(sender.hostname), sender.port, timeline);
 }
 
 /// Waits until the standby can't get ahead of the candidate of a switchover. One whose replay is
@@ -57,7 +58,8 @@ awaitable<void> await_candidate(const order_target& target, sql_action& standby,
                                  target.other.id));
     const auto end = co_await standby.ask("SELECT pg_last_wal_receive_lsn()");
     if (standby.has_failed()) co_return;
-    if (!co_await candidate.wait_for("pg_last_wal_receive_lsn() >= " + sql_text(end), stream_limit))
+    if (!co_await candidate.wait_for("pg_last_wal_receive_lsn() >= " + quote_literal(end),
+                                     stream_limit))
         candidate.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
 }
 
@@ -84,7 +86,7 @@ awaitable<order_result> follow_server(const order_target& target, const failover
     const auto before = co_await standby.ask("SELECT current_setting('primary_conninfo')");
     if (before.empty()) standby.fail("primary_conninfo is empty");
     const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
-    const auto slot_row = "FROM pg_replication_slots WHERE slot_name = " + sql_text(slot);
+    const auto slot_row = "FROM pg_replication_slots WHERE slot_name = " + quote_literal(slot);
     const auto file = co_await sender.ask(
         "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()");
     auto created = co_await sender.create_slot(slot);
@@ -95,7 +97,7 @@ awaitable<order_result> follow_server(const order_target& target, const failover
         sql_action old{target, target.sender};
         co_await old.run("SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE "
                          "lower(application_name) = " +
-                         sql_text(order.names.at(0)));
+                         quote_literal(order.names.at(0)));
     }
     const auto timeline = timeline_from(file);
     if (!timeline) {
@@ -130,7 +132,7 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
     for (const auto& slot : order.names) {
         const auto rows =
             "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
-            sql_text(slot);
+            quote_literal(slot);
         static_cast<void>(co_await candidate.wait_for("NOT EXISTS (SELECT " + rows + " AND active)",
                                                       stream_limit));
         co_await candidate.run("SELECT pg_drop_replication_slot(slot_name) " + rows +
@@ -169,13 +171,13 @@ awaitable<order_result> review_slot(const order_target& target, const failover_o
     }
     sql_action server{target, target.node};
     const auto row = "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
-                     sql_text(order.text);
+                     quote_literal(order.text);
     const auto is_active = co_await server.ask("SELECT active " + row);
     bool drops = is_active == "f" && order.what == failover_order::kind::drop_slot;
     if (is_active == "f" && !drops && order.other >= 0) {
         sql_action standby{target, target.other};
         const auto names_other = co_await standby.ask(
-            "SELECT current_setting('primary_slot_name') <> " + sql_text(order.text));
+            "SELECT current_setting('primary_slot_name') <> " + quote_literal(order.text));
         drops = names_other == "t";
     }
     if (drops && order.sender >= 0) drops = co_await has_settled(target);
@@ -198,7 +200,7 @@ awaitable<order_result> check_replication(const order_target& target, const fail
     sql_action candidate{target, target.other};
     for (const auto& name : order.names) {
         const auto row =
-            "FROM pg_stat_replication WHERE lower(application_name) = " + sql_text(name) +
+            "FROM pg_stat_replication WHERE lower(application_name) = " + quote_literal(name) +
             " ORDER BY pid LIMIT 1";
         const auto address = co_await primary.ask("SELECT client_addr " + row);
         const auto user = co_await primary.ask("SELECT usename " + row);
@@ -211,7 +213,7 @@ awaitable<order_result> check_replication(const order_target& target, const fail
             " FROM pg_hba_file_rules WHERE type <> 'local' AND 'replication' = ANY (database)) r"
             " WHERE CASE auth_method WHEN 'reject' THEN type = 'host' AND is_user AND is_host"
             " ELSE (is_user OR user_name::text ~ '[+/]') AND is_host IS NOT FALSE END LIMIT 1",
-            sql_text(user), sql_text(address) + "::inet"));
+            quote_literal(user), quote_literal(address) + "::inet"));
         if (method.empty() || method == "reject")
             candidate.fail(
                 fmt::format("pg_hba.conf allows no replication connection of user \"{}\" from {}",
@@ -232,8 +234,8 @@ awaitable<order_result> fence_server(const order_target& target, int timeline)
         co_await primary.run(fmt::format("ALTER SYSTEM SET pgtorii.fenced = {}", timeline));
         co_await primary.run("ALTER SYSTEM SET default_transaction_read_only = on");
         const auto loaded = co_await primary.ask("SELECT pg_conf_load_time(), pg_reload_conf()");
-        static_cast<void>(co_await primary.wait_for("pg_conf_load_time() <> " + sql_text(loaded),
-                                                    transaction_limit));
+        static_cast<void>(co_await primary.wait_for(
+            "pg_conf_load_time() <> " + quote_literal(loaded), transaction_limit));
     }
     // A transaction that began before the reload could still commit.
     const std::string older = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND"

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/base/sql_text.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/failover/server_actions_io.hpp"
 
@@ -81,7 +82,7 @@ public:
     runtime::awaitable<void> set_conninfo(std::string conninfo)
     {
         co_await hide_statements();
-        co_await run("ALTER SYSTEM SET primary_conninfo = " + sql_text(conninfo));
+        co_await run("ALTER SYSTEM SET primary_conninfo = " + quote_literal(conninfo));
         co_await run("SELECT pg_reload_conf()");
     }
     /// Returns the name if the slot was created; empty if it existed, or if the name is empty.
@@ -91,7 +92,7 @@ public:
         const auto created = co_await ask(
             fmt::format("SELECT pg_create_physical_replication_slot({0}, true) WHERE NOT EXISTS"
                         " (SELECT FROM pg_replication_slots WHERE slot_name = {0})",
-                        sql_text(name)));
+                        quote_literal(name)));
         co_return created.empty() ? created : name;
     }
 

@@ -1,5 +1,8 @@
 #pragma once
 
+#include "routing/sql/name_mask.hpp"
+
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -22,7 +25,7 @@ struct catalog_facts {
     bool sets_state = false;
     /// A relation that the text names is in pg_catalog (not through views).
     bool reads_system_catalog = false;
-    /// A name resolves to a temporary table of somebody's.
+    /// The text names a relation in a temporary schema.
     bool reads_temporary_table = false;
     /// Also through views, and as a partition: it has no rows on a standby, only an error (0A000).
     bool reads_unlogged_table = false;
@@ -39,10 +42,12 @@ struct catalog_facts {
     /// To write one does: by a trigger (also where a foreign key passes the change on), a rule, a
     /// default value.
     bool writing_runs_code = false;
-    /// All code that these three mean has been read (function_study): it leaves nothing with its
-    /// session but numbers that it took from sequences.
+    /// All code that these three mean has been analyzed, and changes no permanent object's
+    /// definition.
+    bool code_is_analyzed = false;
+    /// It also leaves no session state other than sequence values.
     bool code_is_clean = false;
-    /// Some of it may take such numbers.
+    /// Some of it may advance a sequence.
     bool code_takes_numbers = false;
     /// None of it writes rows.
     bool code_is_read_only = false;
@@ -55,18 +60,35 @@ struct catalog_facts {
     bool hides_rows = false;
     /// Also below views: others write it.
     bool reads_foreign_table = false;
-    /// A foreign key passes what is written on to another table.
-    bool passes_writes_on = false;
-    /// The foreign key does so for an UPDATE, and not only for a DELETE.
-    bool passes_updates_on = false;
-    /// Such a cascade goes on to tables or default values that have not been looked up.
-    bool has_deep_cascade = false;
     /// All tables that are read, those below views and partitioned tables too: "schema.name".
     std::vector<std::string> tables;
     /// False: there are more tables than are kept, so any table may be among them.
     bool tables_are_all = true;
-    /// Of an implicit name only: the functions or operator symbols that it stands for, sorted.
-    std::vector<std::string> candidates{};
+    /// The tables that the text, its code and the actions of foreign keys write.
+    std::vector<std::string> written_tables{};
+    bool writes_are_known = false;  ///< `written_tables` is complete.
+    bool reads_are_known = false;   ///< `tables` includes what functions read.
+    bool writes_unlogged_table = false;
+    bool code_reads_numbers = false;  ///< currval(), lastval()
+    /// Code may set a custom setting whose name no session state check can guess.
+    bool computes_setting_name = false;
+    /// An IMMUTABLE function reads a setting or the role, which becomes a constant in cached plans.
+    bool folds_settings = false;
+    bool is_catalog_hidden = false;    ///< The session's role must not learn any of this.
+    bool names_are_converted = false;  ///< The client's encoding is not that of the lists.
+
+    // The catalog has no temporary tables; the session knows those.
+    /// The unresolved names, if they all may be temporary tables.
+    std::vector<std::string> missing_relations{};
+    std::vector<std::string> temporary_tables{};  ///< That the text or its code creates.
+    bool temporary_tables_are_plain = false;      ///< Writing them will run no code.
+    bool code_creates_table = false;
+    std::vector<std::string> searched_names{};  ///< That a temporary object could hide.
+    bool names_no_permanent_relation = false;
+
+    /// Differs whenever one of the objects does, and is the same in every pgtorii.
+    std::uint64_t version = 0;
+    name_mask names = all_names;  ///< DDL on other names leaves these facts true.
 };
 
 /// Nothing behind the names is a reason to keep a read on the primary, or leaves anything anywhere.
@@ -75,7 +97,7 @@ inline bool is_plain(const catalog_facts& facts)
     return !(facts.has_unresolved_name || facts.calls_volatile_function || facts.leaves_state ||
              facts.reads_system_catalog || facts.reads_temporary_table ||
              facts.reads_unlogged_table || facts.asks_of_server || facts.uses_cursor ||
-             facts.locks_rows || facts.reading_runs_code);
+             facts.locks_rows || facts.reading_runs_code || facts.folds_settings);
 }
 
 /// Code of users may run, whose text is not the client's, and may leave something.

@@ -52,6 +52,7 @@ unsigned state_of_functions(const statement_facts& facts)
     unsigned state = 0;
     if (facts.takes_advisory_lock) state |= verdict::advisory_locks;
     if (facts.takes_numbers) state |= verdict::sequence_values;
+    if (facts.tells_numbers) state |= verdict::reads_sequences;
     if (facts.calls_set_config) {
         state |= verdict::settings;
         for (const auto& name : facts.told_settings) {
@@ -90,36 +91,38 @@ std::uint16_t state_of_text(const statement_facts& facts)
     return static_cast<std::uint16_t>(state);
 }
 
+extent extent_of_writes(const catalog_facts& catalog)
+{
+    return catalog.writes_are_known ? extent::tables : extent::database;
+}
+
 /// Of the code of users that the catalog knows to run.
 verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
 {
     verdict found{.doubt = catalog.leaves_state ? doubt::function : doubt::code_of_table,
                   .runs_code = true};
     if (catalog.sets_state) found.state |= verdict::set_by_code;
-    // The study has resolved the names in the code as they were before this statement.
+    if (catalog.computes_setting_name) found.doubt = doubt::unseen_function;
+    if (catalog.code_reads_numbers) found.state |= verdict::reads_sequences;
+    // The names in the code were resolved as they were before this statement.
     const bool moves_names = (state_of_text(facts) & verdict::namespace_) != 0;
     // A user's own set_config() may have been called instead of the one that is recorded.
-    if (!catalog.code_is_clean || moves_names || is_set_by_select(facts)) return found;
-    found.doubt = doubt::none;
+    if (!catalog.code_is_analyzed || moves_names || is_set_by_select(facts)) return found;
     found.catalog = catalog_effect::none;
-    found.state = catalog.code_takes_numbers ? verdict::sequence_values : 0;
-    // The code of a cursor runs at FETCH, when its names may resolve to something else.
-    const bool runs_later = facts.kind == statement_kind::declare_cursor || catalog.uses_cursor;
-    if (catalog.code_is_read_only && !runs_later) found.writes = extent::nothing;
-    return found;
-}
-
-/// Returns true if a writing statement may fire the action of a foreign key.
-bool may_cascade(const statement_facts& facts, const catalog_facts& catalog)
-{
-    if (facts.has_modifying_with) return catalog.passes_writes_on;
-    switch (facts.kind) {
-    case statement_kind::copy_from:
-    case statement_kind::copy_file: return false;
-    case statement_kind::insert: return facts.updates_on_conflict && catalog.passes_updates_on;
-    case statement_kind::update: return catalog.passes_updates_on;
-    default: return catalog.passes_writes_on;
+    if (catalog.code_is_clean) {
+        found.doubt = doubt::none;
+        found.state &= verdict::reads_sequences;
     }
+    if (catalog.code_takes_numbers) found.state |= verdict::sequence_values;
+    if (catalog.code_creates_table) {
+        found.state |= verdict::temporary_tables;
+        found.creates_temporary_code = !catalog.temporary_tables_are_plain;
+    }
+    // The code of a cursor runs at FETCH, when its names may resolve to something else.
+    if (facts.kind == statement_kind::declare_cursor || catalog.uses_cursor) return found;
+    if (catalog.reads_are_known && catalog.tables_are_all) found.reads = extent::tables;
+    found.writes = catalog.code_is_read_only ? extent::nothing : extent_of_writes(catalog);
+    return found;
 }
 
 bool only_reads(const statement_facts& facts, const catalog_facts* catalog)
@@ -139,7 +142,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.runs_texts) return {};
     if (!catalog && has_open_names(facts)) {
-        return {.doubt = facts.calls_unknown_function ? doubt::function : doubt::no_facts};
+        return {.doubt = facts.calls_unknown_function ? doubt::unseen_function : doubt::no_facts};
     }
     auto found = verdict::harmless();
     found.touches_data = !facts.is_read && !is_set_by_select(facts);
@@ -148,40 +151,75 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
         if (!facts.relations.empty()) found.reads = extent::database;
         return found;
     }
-    const bool writes = writes_rows(facts) && !facts.is_read;  // not EXPLAIN without ANALYZE
+    // EXPLAIN without ANALYZE is a read, and CREATE RULE only stores its statements.
+    const bool writes =
+        (writes_rows(facts) && !facts.is_read && facts.utility != utility_kind::defines) ||
+        facts.utility == utility_kind::truncate || facts.utility == utility_kind::refresh;
     const auto named = catalog->tables_are_all ? extent::tables : extent::database;
-    if (!facts.relations.empty()) found.reads = named;
-    if (facts.calls_unknown_function) found.reads = extent::database;
-    if (writes) {
-        const bool cascades = may_cascade(facts, *catalog);
-        found.may_write_unlogged = catalog->reads_unlogged_table;
-        found.writes = cascades || catalog->reads_foreign_table ? extent::database : named;
-        if (cascades && catalog->has_deep_cascade)
-            found.add({.doubt = doubt::code_of_table, .runs_code = true});
-        const bool may_use_defaults = facts.uses_defaults || cascades || catalog->writing_runs_code;
-        if (catalog->numbers_rows && may_use_defaults) found.state |= verdict::sequence_values;
-    }
+    if (!facts.relations.empty() || !catalog->tables.empty() || !catalog->tables_are_all)
+        found.reads = named;
+    if (facts.calls_unknown_function && !catalog->reads_are_known) found.reads = extent::database;
+    found.may_write_unlogged = catalog->writes_unlogged_table;
+    found.used_names = catalog->names;
+    found.folds_settings = catalog->folds_settings;
+    if (writes) found.writes = extent_of_writes(*catalog);
+    const bool may_write = writes || facts.utility != utility_kind::none;
+    if (may_write && catalog->numbers_rows) found.state |= verdict::sequence_values;
     if (catalog->leaves_state || catalog->reading_runs_code ||
-        (writes && catalog->writing_runs_code)) {
+        (may_write && catalog->writing_runs_code)) {
         found.add(of_code(facts, *catalog));
     }
     if (catalog->has_unresolved_name) found.add({.doubt = doubt::unresolved_name});
     return found;
 }
 
-verdict of_definition(const statement_facts& facts)
+/// Cached results outlive narrower changes, because their keys have the versions of their objects.
+void add_ddl(const statement_facts& facts, verdict& found)
 {
-    if (!facts.creates_temp) {
-        // TRUNCATE names relations and keeps the schema. Its triggers count as any unknown code.
-        const bool is_local = !facts.changes_schema && !facts.relations.empty();
-        return {.writes = is_local ? extent::database : extent::cluster,
-                .catalog = facts.changes_schema ? catalog_effect::changes : catalog_effect::unknown,
-                .doubt = facts.calls_unknown_function ? doubt::function : doubt::event_trigger};
-    }
+    auto scope = facts.scope;
+    if (found.catalog == catalog_effect::unknown) scope = std::max(scope, ddl_scope::database);
+    found.changed_names =
+        found.catalog == catalog_effect::unknown ? all_names : facts.changed_names;
+    found.catalog = catalog_effect::changes;
+    found.ddl = scope;
+    if (scope >= ddl_scope::database)
+        found.writes = scope == ddl_scope::cluster ? extent::cluster : extent::database;
+}
+
+verdict of_unknown_utility(const statement_facts& facts)
+{
+    verdict found{.doubt =
+                      facts.calls_unknown_function ? doubt::unseen_function : doubt::event_trigger};
     // DROP may name permanent objects beside the temporary one, and a query may run anything.
-    if (facts.relations.empty() || facts.creates_from_query || facts.calls_unknown_function)
-        return {.doubt = doubt::event_trigger};
-    return {.state = 0, .catalog = catalog_effect::none, .doubt = doubt::none};
+    if (facts.creates_temp && !facts.relations.empty() &&
+        facts.utility != utility_kind::runs_query && facts.utility != utility_kind::truncate &&
+        !facts.calls_unknown_function)
+        found = {.state = 0, .catalog = catalog_effect::none, .doubt = doubt::none};
+    if (facts.scope == ddl_scope::cluster && !facts.creates_temp) found.writes = extent::cluster;
+    found.creates_temporary_code = facts.creates_temp;
+    if (facts.creates_temp && !facts.created.empty())
+        found.temporary.emplace_back(without_temp_schema(facts.created));
+    if (facts.changes_schema) add_ddl(facts, found);
+    return found;
+}
+
+verdict of_utility(const statement_facts& facts, const catalog_facts* catalog)
+{
+    if (!catalog || facts.utility == utility_kind::unknown) return of_unknown_utility(facts);
+    const bool is_temporary = facts.concerns_only_named && catalog->names_no_permanent_relation;
+    const bool is_plain = !facts.created.empty() && facts.utility != utility_kind::defines &&
+                          catalog->temporary_tables_are_plain && facts.executed.empty() &&
+                          !catalog->has_unresolved_name && !facts.tells_numbers &&
+                          !facts.calls_set_config && !facts.takes_advisory_lock;
+    if (facts.creates_temp && !is_temporary && !is_plain && facts.utility != utility_kind::truncate)
+        return of_unknown_utility(facts);
+    auto found = of_query(facts, catalog);
+    // Like a write, it relies on what its names resolve to until its transaction ends.
+    if (is_temporary)
+        found.writes = std::max(found.writes, extent::tables);
+    else if (facts.changes_schema)
+        add_ddl(facts, found);
+    return found;
 }
 
 /// PostgreSQL restores the settings after the expressions of indexes and statistics have run.
@@ -191,20 +229,23 @@ verdict of_maintenance(const statement_facts& facts, const catalog_facts* catalo
     const bool has_no_writing_code =
         catalog && !catalog->has_unresolved_name && !catalog->reads_foreign_table &&
         (!runs_code(*catalog) || (catalog->code_is_clean && catalog->code_is_read_only));
-    if (facts.keeps_rows && (facts.relations.empty() || has_no_writing_code))
+    if (facts.keeps_rows && (facts.relations.empty() || has_no_writing_code)) {
         found.writes = extent::nothing;
+        found.catalog = catalog_effect::none;
+    }
     return found;
 }
 
 verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.effects_unknown) return {};
+    if (facts.utility != utility_kind::none) return of_utility(facts, catalog);
     if (evaluates(facts.kind)) return of_query(facts, catalog);
     auto found = verdict::harmless();
     switch (facts.kind) {
     case statement_kind::unparsed: return {.doubt = doubt::unparsed};
     case statement_kind::ddl:
-    case statement_kind::other: return of_definition(facts);
+    case statement_kind::other: return of_unknown_utility(facts);
     case statement_kind::maintenance: return of_maintenance(facts, catalog);
     // The code of the transaction has run elsewhere.
     case statement_kind::commit_prepared: return {.state = 0, .doubt = doubt::none};
@@ -238,8 +279,8 @@ bool moves_names(const statement_facts& facts, const verdict& found)
                       facts.kind == statement_kind::rollback ||
                       facts.kind == statement_kind::prepare_transaction ||
                       facts.kind == statement_kind::rollback_to_savepoint;
-    return sets || ends || found.catalog != catalog_effect::none ||
-           found.leaves(verdict::namespace_ | verdict::temporary_tables | verdict::anything);
+    return sets || ends || found.catalog != catalog_effect::none || found.creates_temporary_code ||
+           found.leaves(verdict::namespace_ | verdict::anything);
 }
 
 bool executes(const statement_facts& facts)
@@ -291,6 +332,7 @@ std::string_view words_of(doubt why)
     case doubt::unresolved_name: return "a name was not found in the catalog";
     case doubt::event_trigger: return "the statement may fire triggers";
     case doubt::code_of_table: return "a table or view runs code that may have any effect";
+    case doubt::unseen_function:
     case doubt::function: return "a function may have any effect";
     case doubt::unparsed: return "the text could not be parsed";
     default: return "the statement runs code that cannot be analyzed";
@@ -306,7 +348,7 @@ std::string words_of_state(const verdict& found)
         {verdict::listening, "LISTEN"},
         {verdict::advisory_locks, "advisory locks"},
         {verdict::held_cursors, "a cursor WITH HOLD"},
-        {verdict::sequence_values, "sequence values"},
+        {verdict::sequence_values | verdict::reads_sequences, "sequence values"},
         {verdict::random_seed, "the seed of random()"},
         {verdict::process_state | verdict::library, "state of the server process"},
         {verdict::connections, "dblink connections"}};
@@ -324,23 +366,38 @@ void verdict::add(const verdict& more)
     reads = std::max(reads, more.reads);
     writes = std::max(writes, more.writes);
     state |= more.state;
+    const bool is_partly_unknown =
+        catalog == catalog_effect::unknown || more.catalog == catalog_effect::unknown;
     catalog = std::max(catalog, more.catalog);
+    ddl = std::max(ddl, more.ddl);
+    changed_names |= more.changed_names;
+    used_names |= more.used_names;
+    if (is_partly_unknown && catalog == catalog_effect::changes) {
+        ddl = std::max(ddl, ddl_scope::database);
+        changed_names = all_names;
+    }
+    folds_settings |= more.folds_settings;
+    creates_temporary_code |= more.creates_temporary_code;
     doubt = std::max(doubt, more.doubt);
     touches_data |= more.touches_data;
     runs_code |= more.runs_code;
     only_reads &= more.only_reads;
     may_write_unlogged |= more.may_write_unlogged;
     tables.insert(tables.end(), more.tables.begin(), more.tables.end());
+    written.insert(written.end(), more.written.begin(), more.written.end());
+    temporary.insert(temporary.end(), more.temporary.begin(), more.temporary.end());
 }
 
 verdict verdict_of(const statement_facts& statement, const catalog_facts* catalog)
 {
     auto found = by_kind(statement, catalog);
     found.state |= state_of_text(statement);
-    // SELECT INTO, and texts that may hold any statement.
+    if (statement.utility != utility_kind::none || !statement.has_into) return found;
+    // DDL below EXPLAIN ANALYZE or UNION.
+    found.creates_temporary_code |= statement.creates_temp;
     if (statement.changes_schema) {
-        found.writes = extent::cluster;
-        found.catalog = catalog_effect::changes;
+        found.add({.doubt = doubt::event_trigger});
+        add_ddl(statement, found);
     }
     return found;
 }
@@ -349,13 +406,24 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
                    const verdict_by_name& by_name)
 {
     auto all = verdict::harmless();
-    if (catalog) all.tables = catalog->tables;
+    if (catalog) {
+        all.tables = catalog->tables;
+        all.written = catalog->written_tables;
+        all.temporary = catalog->temporary_tables;
+    }
     // The statements before this one leave the meaning of names alone.
     std::size_t holding_count = text.statements.size();
     bool has_executed = false;
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
         const auto& each = text.statements[i];
-        const auto found = verdict_of(each, i < holding_count && !has_executed ? catalog : nullptr);
+        const auto* known = i < holding_count && !has_executed ? catalog : nullptr;
+        // Only event triggers matter to a mere definition, and DDL on relations adds none.
+        static const catalog_facts no_event_trigger;
+        if (!known && catalog && each.utility == utility_kind::defines && !has_executed &&
+            !all.leaves(~unsigned{verdict::sequence_values}) && all.ddl == ddl_scope::relations &&
+            is_plain(*catalog) && !runs_code(*catalog))
+            known = &no_event_trigger;
+        const auto found = verdict_of(each, known);
         const bool renames =
             each.kind == statement_kind::prepare || each.kind == statement_kind::deallocate;
         if (renames || moves_names(each, found)) holding_count = std::min(holding_count, i + 1);
@@ -379,6 +447,7 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
 bool needs_catalog(const query_facts& text)
 {
     return std::ranges::any_of(text.statements, [](const statement_facts& each) {
+        if (each.utility != utility_kind::none) return each.utility != utility_kind::unknown;
         return (evaluates(each.kind) || each.keeps_rows) && !each.effects_unknown &&
                has_open_names(each);
     });
@@ -388,7 +457,7 @@ std::vector<std::string> lines_of(const verdict& found)
 {
     constexpr std::array<std::string_view, 3> effects{"unchanged", "unknown", "changed"};
     return {"Reads: " + words_of(found.reads, found.tables),
-            "Writes: " + words_of(found.writes, found.tables),
+            "Writes: " + words_of(found.writes, found.written),
             "Session state: " + words_of_state(found),
             "Catalog: " + std::string{effects.at(static_cast<std::size_t>(found.catalog))}};
 }

@@ -13,7 +13,7 @@ namespace pgtorii::routing {
 /// Which tables a statement reads or writes.
 enum class extent : std::uint8_t {
     nothing,
-    tables,    ///< Those of verdict::tables.
+    tables,    ///< Those that the verdict lists.
     database,  ///< Unknown: any table of its database.
     cluster,   ///< Roles and privileges too, which all databases share.
 };
@@ -26,8 +26,9 @@ enum class doubt : std::uint8_t {
     no_facts,         ///< The catalog has not answered, or not for what names mean to the session.
     unresolved_name,  ///< A name resolves to nothing.
     event_trigger,    ///< DDL and TRUNCATE fire triggers that are not looked at.
-    code_of_table,    ///< A view, trigger, default or policy runs code that has not been studied.
-    function,         ///< So does a call in the text.
+    code_of_table,  ///< A view, trigger, default or policy runs code that may leave session state.
+    function,       ///< So does a call in the text.
+    unseen_function,  ///< Likewise, and it may compute the name of a custom setting.
     unparsed,         ///< A single data statement that the parser has refused.
     hidden_text,      ///< DO, a query given as a string, any other text that was not read.
 };
@@ -40,7 +41,7 @@ inline bool is_unlikely(doubt why)
 
 /// What running a statement may do. Routing, pinning, causal reads, the query cache and its
 /// invalidation all go by it. Every part is unknown by default, and only proof narrows it: the
-/// parse tree, the catalog's facts, a study of the code. Volatility and the function lists say
+/// parse tree, the catalog's facts, the analysis of code. Volatility and the function lists say
 /// where a function may run, and prove nothing here.
 struct verdict {
     /// Session state, as bits.
@@ -55,11 +56,12 @@ struct verdict {
         held_cursors = 1U << 7U,
         sequence_values = 1U << 8U,  ///< What currval() and lastval() return.
         random_seed = 1U << 9U,
-        process_state = 1U << 10U,  ///< A backup, a replication slot or origin.
-        connections = 1U << 11U,    ///< Of dblink.
-        anything = 1U << 12U,       ///< Unknown.
-        set_by_code = 1U << 13U,    ///< Beside `anything`: the source shows that code sets some.
-        library = 1U << 14U,        ///< LOAD.
+        process_state = 1U << 10U,    ///< A backup, a replication slot or origin.
+        connections = 1U << 11U,      ///< Of dblink.
+        anything = 1U << 12U,         ///< Unknown.
+        set_by_code = 1U << 13U,      ///< Beside `anything`: the source shows that code sets some.
+        library = 1U << 14U,          ///< LOAD.
+        reads_sequences = 1U << 15U,  ///< It calls currval() or lastval().
     };
 
     extent reads = extent::database;
@@ -69,12 +71,20 @@ struct verdict {
     routing::doubt doubt = routing::doubt::hidden_text;
     /// It may write, lock rows or notify: later reads of its session must not be older.
     bool touches_data = true;
-    /// It runs code of users that may write or leave state, studied or not.
+    /// It runs code of users that may write or leave state, analyzed or not.
     bool runs_code = false;
     /// It neither writes, notifies, asks for a lock nor opens a cursor. It may change settings.
     bool only_reads = false;
-    bool may_write_unlogged = false;    ///< It writes, and one of `tables` is unlogged.
-    std::vector<std::string> tables{};  ///< "schema.name"; what is written is among them.
+    bool may_write_unlogged = false;  ///< One of `written` is unlogged.
+    ddl_scope ddl = ddl_scope::none;  ///< Of catalog_effect::changes.
+    bool folds_settings = false;      ///< See catalog_facts.
+    /// It may create a temporary object that is no plain table.
+    bool creates_temporary_code = false;
+    name_mask changed_names = 0;        ///< By its DDL.
+    name_mask used_names = 0;           ///< Whose catalog facts it relies on.
+    std::vector<std::string> tables{};  ///< "schema.name" of those that it reads.
+    std::vector<std::string> written{};
+    std::vector<std::string> temporary{};  ///< The temporary relations that it creates.
 
     /// Of a statement that does nothing.
     static verdict harmless()
@@ -93,8 +103,8 @@ struct verdict {
     void add(const verdict& more);
 };
 
-/// Of one statement, without `tables` and without the prepared statements that it executes.
-/// `catalog`: the facts of its names as they resolve when it runs; null: not known.
+/// Of one statement, without the lists of tables and without the prepared statements that it
+/// executes. `catalog`: the facts of its names as they resolve when it runs; null: not known.
 verdict verdict_of(const statement_facts& statement, const catalog_facts* catalog);
 
 /// Gives the verdict of the prepared statement or the cursor that a statement names.

@@ -137,7 +137,7 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
                             const catalog_facts* catalog, const cache_lists& lists)
 {
     const auto& read = text.first();
-    const bool is_read = !text.is_multi() && text.is_parsed &&
+    const bool is_read = !text.is_multi() && text.is_parsed && !read.is_long &&
                          read.kind == statement_kind::select && !read.has_into &&
                          !read.has_modifying_with && !read.calls_writing_function &&
                          !read.runs_texts && !is_set_by_select(read);

@@ -7,6 +7,7 @@
 #include "routing/rules/choose_node.hpp"
 #include "routing/rules/rules.hpp"
 #include "routing/rules/written_table_clock.hpp"
+#include "routing/sql/lexer.hpp"
 
 #include <algorithm>
 #include <array>
@@ -43,9 +44,12 @@ struct question {
         if (!is_query) return false;
         if (std::any_of(work->relations.begin(), work->relations.end(), is_wanted)) return true;
         const auto* const catalog = session.catalog;
+        const auto may_be_wanted = [&](const std::string& table) {
+            return is_wanted(table) ||
+                   (catalog->names_are_converted && std::ranges::any_of(table, is_high));
+        };
         return catalog != nullptr &&
-               (!catalog->tables_are_all ||
-                std::any_of(catalog->tables.begin(), catalog->tables.end(), is_wanted));
+               (!catalog->tables_are_all || std::ranges::any_of(catalog->tables, may_be_wanted));
     }
 };
 
@@ -93,7 +97,8 @@ reason parsed(const question& asked)
     const auto kind = asked.statement.kind;
     const bool is_no_sql = kind == sk::pgpool_show || kind == sk::pgpool_set ||
                            kind == sk::pgpool_reset || kind == sk::pgpool_cache_delete;
-    return kind == sk::unparsed || is_no_sql ? reason::unparsed : reason::read_balanced;
+    return kind == sk::unparsed || asked.statement.is_long || is_no_sql ? reason::unparsed
+                                                                        : reason::read_balanced;
 }
 
 reason single_statement(const question& asked)

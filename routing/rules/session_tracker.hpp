@@ -143,8 +143,8 @@ public:
     bool is_read_only() const { return is_read_only_; }
     /// Returns true if the transaction has run a setting that rules::may_balance_after() judges.
     bool has_chosen_tenant() const { return has_chosen_tenant_; }
-    /// The transaction that is open, or the unit at work, may have changed the schema.
-    bool has_changed_schema() const { return has_ddl_ || (!unit_.is_over && unit_.changes_schema); }
+    /// A statement or its code creates a temporary table, so the transaction stays on the primary.
+    void note_temporary_table() { has_passing_table_ = true; }
 
     /// Tables whose writes the last ready() has made visible to others: for written_table_clock.
     /// Kept under disable_load_balance_on_write = dml_adaptive and dml_adaptive_global only.

@@ -34,6 +34,7 @@ public:
 
 private:
     query_facts analyze_text(std::string_view sql);
+    std::optional<query_facts> analyze_condensed(std::string_view sql);
     query_facts analyze_statements(std::string_view sql);
     std::optional<std::string_view> readable_part(std::string_view sql, const text_outline& shape);
 

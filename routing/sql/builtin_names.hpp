@@ -21,4 +21,15 @@ bool is_transaction_setting(std::string_view name);
 /// Whether a setting decides what a name in SQL resolves to.
 bool is_namespace_setting(std::string_view name);
 
+/// Returns true for pg_temp, and for the temporary schema of any session.
+inline bool is_temp_schema(std::string_view schema)
+{
+    return schema == "pg_temp" || schema.starts_with("pg_temp_");
+}
+
+inline std::string_view without_temp_schema(std::string_view name)
+{
+    return name.starts_with("pg_temp.") ? name.substr(name.find('.') + 1) : name;
+}
+
 }  // namespace pgtorii::routing

@@ -16,6 +16,19 @@ bool is_plain_ascii(std::string_view sql)
     return std::none_of(sql.begin(), sql.end(), [](char c) { return is_high(c) || c == '\\'; });
 }
 
+/// A long read goes to the primary, and so does the rest of its transaction.
+query_facts_ptr as_long(query_facts facts)
+{
+    facts.is_plain_read = false;
+    for (auto& each : facts.statements) {
+        if (each.inner) each.inner = as_long(*each.inner);
+        if (each.destination != destination::balanced) continue;
+        each.destination = destination::primary;
+        each.is_long = each.counts_as_write = true;
+    }
+    return std::make_shared<const query_facts>(std::move(facts));
+}
+
 /// Longer keys and texts are not kept outside the table.
 constexpr std::size_t shape_bytes_max = 2048;
 
@@ -155,6 +168,8 @@ query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rul
     if (!(rules.standard_conforming_strings && rules.ascii_safe_encoding) && !is_plain_ascii(sql)) {
         return std::make_shared<const query_facts>(unreadable(sql));
     }
+    if (sql.size() > long_bytes_) [[unlikely]]
+        return as_long(analyzer_.analyze(sql));
     const bool matches = patterns_ && matches_pattern(sql);
     if (sql.size() > limits_.text_bytes_max) return analyze(sql, matches);
     auto& recent = shapes_[shape_place(sql) % shapes_.size()];

@@ -51,6 +51,9 @@ public:
     /// patterns.
     void set_query_patterns(std::shared_ptr<const config::pattern_list> patterns);
 
+    /// analyze_bytes_max after a start or reload.
+    void set_long_bytes(std::size_t bytes) { long_bytes_ = bytes; }
+
     struct counters {
         std::uint64_t exact_hits = 0;
         std::uint64_t key_hits = 0;
@@ -92,6 +95,7 @@ private:
     cache_limits limits_;
     analyze_limits bounds_;
     std::uint64_t seed_;
+    std::size_t long_bytes_ = SIZE_MAX;
     analyzer analyzer_;
     fact_table known_;
     std::shared_ptr<const config::pattern_list> patterns_;

@@ -38,10 +38,13 @@ std::size_t bytes_of(const query_facts& facts)
     for (const auto& statement : facts.statements) {
         add(statement.name);
         add(statement.value);
+        add(statement.created);
+        for (const auto& each : statement.dotted_names)
+            total += sizeof each + each.first.size() + each.second.size();
         for (const auto* const names :
              {&statement.relations, &statement.functions, &statement.operators,
               &statement.cast_types, &statement.fields, &statement.symbols, &statement.targets,
-              &statement.executed}) {
+              &statement.executed, &statement.dropped}) {
             total += names->capacity() * sizeof(std::string);
             for (const auto& name : *names) add(name);
         }

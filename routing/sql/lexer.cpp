@@ -66,9 +66,7 @@ bool lexer::skip_blanks()
 
 token lexer::quoted(token_kind kind, char quote, bool has_escapes)
 {
-    const char stops[] = {quote, '\\'};
-    const std::string_view stop_bytes(stops, has_escapes ? 2 : 1);
-    std::size_t i = sql_.find_first_of(stop_bytes, position_ + 1);
+    std::size_t i = find_quote(sql_, position_ + 1, quote, has_escapes);
     while (i != std::string_view::npos) {
         if (sql_[i] == quote && at(i + 1) != quote) {
             const auto found = take(kind, i + 1);
@@ -76,7 +74,7 @@ token lexer::quoted(token_kind kind, char quote, bool has_escapes)
             return found;
         }
         // Over the second of two quotes, or what a backslash escapes.
-        i = sql_.find_first_of(stop_bytes, i + 2);
+        i = find_quote(sql_, i + 2, quote, has_escapes);
     }
     return take(token_kind::open_quote, sql_.size());
 }

@@ -64,6 +64,14 @@ std::size_t comment_end(std::string_view sql, std::size_t at);
 /// (NOT IN, NULLS FIRST, WITH ORDINALITY, the parts of a string).
 void blank_comments(std::string& sql, char block_filler = ' ', char line_filler = ' ');
 
+/// Returns the next quote from `at` on, or an earlier backslash if the string `has_escapes`.
+inline std::size_t find_quote(std::string_view sql, std::size_t at, char quote, bool has_escapes)
+{
+    if (!has_escapes) return sql.find(quote, at);
+    while (at < sql.size() && sql[at] != quote && sql[at] != '\\') ++at;
+    return at < sql.size() ? at : std::string_view::npos;
+}
+
 constexpr bool is_blank(char c)
 {
     return c == ' ' || (c >= '\t' && c <= '\r');

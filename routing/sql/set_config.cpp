@@ -1,6 +1,7 @@
 #include "routing/sql/set_config.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/base/sql_text.hpp"
 #include "routing/sql/lexer.hpp"
 
 #include <algorithm>
@@ -118,16 +119,6 @@ bool is_list_setting(std::string_view name)
            name.ends_with("_preload_libraries");
 }
 
-void append_string_constant(std::string& sql, std::string_view value)
-{
-    sql += value.find('\\') == std::string_view::npos ? "'" : "E'";
-    for (const char each : value) {
-        if (each == '\'' || each == '\\') sql.push_back(each);
-        sql.push_back(each);
-    }
-    sql.push_back('\'');
-}
-
 std::string sql_of_assignment(std::string_view name, std::optional<std::string_view> value,
                               bool is_local)
 {
@@ -135,7 +126,7 @@ std::string sql_of_assignment(std::string_view name, std::optional<std::string_v
     sql.reserve(name.size() + value.value_or("").size() + 2 * list_call.size());
     if (value && is_list_setting(name)) {
         sql.append(list_call).append(name).append("', ");
-        append_string_constant(sql, *value);
+        sql += quote_literal(*value, false);
         sql.append(is_local ? local_end : lasting_end);
         return sql;
     }
@@ -147,7 +138,7 @@ std::string sql_of_assignment(std::string_view name, std::optional<std::string_v
     }
     sql.append(name).append("\" TO ");
     if (value)
-        append_string_constant(sql, *value);
+        sql += quote_literal(*value, false);
     else
         sql += "DEFAULT";
     return sql;

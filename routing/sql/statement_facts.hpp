@@ -1,9 +1,12 @@
 #pragma once
 
+#include "routing/sql/name_mask.hpp"
+
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace pgtorii::routing {
@@ -78,6 +81,26 @@ enum class setting_change : std::uint8_t {
 
 enum class isolation : std::uint8_t { unspecified, read_committed, repeatable_read, serializable };
 
+/// What a change of the catalog concerns. Each scope includes those before it.
+enum class ddl_scope : std::uint8_t {
+    none,
+    relations,  ///< With their triggers, rules and policies; and types.
+    functions,
+    database,
+    cluster,  ///< Roles, which all databases share.
+};
+
+/// Which code a utility statement runs, besides event triggers.
+enum class utility_kind : std::uint8_t {
+    none,       ///< It is another kind of statement.
+    defines,    ///< No code.
+    evaluates,  ///< Its own expressions, and those of the tables that it names.
+    runs_query,
+    truncate,
+    refresh,
+    unknown,
+};
+
 /// A call of set_config(name, value, is_local).
 struct set_config_call {
     struct argument {
@@ -149,6 +172,7 @@ struct statement_facts {
     bool asks_functions = false;  ///< Likewise, or a builtin one that is not called by its schema:
                                   ///< a user's own of that name may be meant.
     bool reads_system_catalog = false;
+    bool is_long = false;  ///< Its text exceeds analyze_bytes_max; set by fact_cache only.
     bool reads_temp_schema = false;  ///< Names a relation as pg_temp.x.
     /// Asks whether this is a primary, or for counters and positions that each server has of its
     /// own.
@@ -161,6 +185,14 @@ struct statement_facts {
 
     /// DDL, also CREATE TABLE AS and SELECT INTO: what the catalog said before may be wrong now.
     bool changes_schema = false;
+    ddl_scope scope = ddl_scope::cluster;  ///< Of that change.
+    utility_kind utility = utility_kind::none;
+    /// DROP or CREATE INDEX, which changes nothing permanent if its relations are temporary.
+    bool concerns_only_named = false;
+    bool names_settings =
+        false;  ///< A definition or DO block in which a custom setting may be named.
+    bool names_objects = false;           ///< It has a cast to regclass or the like.
+    bool reads_computed_setting = false;  ///< current_setting() with a name that is no constant.
     /// CREATE TABLE AS and the like: the query in it is read when the statement is prepared.
     bool creates_from_query = false;
     /// May write tables that `targets` does not name (CALL, a function of a user's, unparsed ...).
@@ -203,6 +235,12 @@ struct statement_facts {
     std::vector<std::string> symbols;
     std::vector<std::string> targets;   ///< Tables that it writes or locks rows of.
     std::vector<std::string> executed;  ///< Prepared statements that an EXECUTE inside it names.
+    /// The objects that it changes, other than by CASCADE. Zero for a new role or an empty schema.
+    name_mask changed_names = all_names;
+    std::vector<std::string> dropped;  ///< Relations; also the table of a plain CREATE INDEX.
+    std::string created;               ///< The relation that it creates, or its new name.
+    /// Those names above in which a dot stands inside quotes, each with its schema. Sorted.
+    std::vector<std::pair<std::string, std::string>> dotted_names;
     /// That it gives to set_config(), in lower case; empty: by a name that isn't written there.
     std::vector<std::string> told_settings;
     std::vector<set_config_call> set_config_calls;

@@ -17,8 +17,6 @@ public:
 
     /// `type` and `node`: the field in the statement's wrapper, e.g. "SelectStmt".
     void read(std::string_view type, const tree_object& node);
-    /// A literal is the name of an object: 'name'::regclass.
-    bool names_literal_object() const { return names_literal_object_; }
 
 private:
     // tree_walk.cpp
@@ -34,6 +32,12 @@ private:
     void add_fields(const tree_object& node, std::string_view key, std::size_t first);
     void add_symbol(std::string_view symbol);
     void add_type(const tree_object& type);
+    void add_string(std::string_view text);
+    std::string note_name(std::string_view schema, std::string_view name);
+
+    // tree_utility.cpp
+    void classify_utility(std::string_view type, const tree_object& node);
+    void finish_utility(std::string_view type, const tree_object& node);
 
     // tree_set_config.cpp
     void add_set_config(const tree_object& node);
@@ -56,7 +60,7 @@ private:
     // Names of WITH queries that are in sight, and how often: inner ones hide outer ones.
     std::unordered_map<std::string_view, int> with_names_;
     bool names_temp_ = false;
-    bool names_literal_object_ = false;
+
     bool is_analyzed_ = false;     // EXPLAIN ANALYZE
     bool explains_select_ = true;  // EXPLAIN of a SELECT
 };

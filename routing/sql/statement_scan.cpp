@@ -1,6 +1,8 @@
 #include "routing/sql/statement_scan.hpp"
 
+#include "core/base/ascii.hpp"
 #include "routing/sql/lexer.hpp"
+#include "routing/sql/text_outline.hpp"
 
 namespace pgtorii::routing {
 
@@ -9,16 +11,25 @@ namespace {
 constexpr std::size_t first_word_bytes_max = 16;
 constexpr std::size_t tag_bytes_max = 256;
 
+bool is_data_command(std::string_view word)
+{
+    return is_plain_start(word) || equals_ignoring_case(word, "begin") ||
+           equals_ignoring_case(word, "start") || equals_ignoring_case(word, "commit") ||
+           equals_ignoring_case(word, "end") || equals_ignoring_case(word, "rollback");
+}
+
 }  // namespace
 
 void statement_scan::read(std::string_view part)
 {
-    for (std::size_t i = 0; i < part.size() && !is_over_; ++i) {
+    if (is_over_) return;
+    const auto end = part.find('\0');
+    is_over_ = end != std::string_view::npos;
+    part = part.substr(0, end);
+    for (std::size_t i = 0; i < part.size(); ++i) {
         // Data stands in strings: most of it is passed over at once.
         if (place_ == place::string && !is_escaped_) {
-            const char stops[] = {quote_, '\0', '\\'};
-            const std::string_view wanted(stops, has_escapes_ ? 3 : 2);
-            i = part.find_first_of(wanted, i);
+            i = find_quote(part, i, quote_, has_escapes_);
             if (i == std::string_view::npos) return;
         }
         take(part[i]);
@@ -27,10 +38,6 @@ void statement_scan::read(std::string_view part)
 
 void statement_scan::take(char c)
 {
-    if (c == '\0') {
-        is_over_ = true;
-        return;
-    }
     switch (place_) {
     case place::code: return take_code(c);
     case place::string:
@@ -78,12 +85,15 @@ void statement_scan::take_code(char c)
     const bool is_in_word = word_size_ > 0 && is_word_part(c);
     if (is_in_word || is_word_start(c)) return note_word(c);
     if (c == '\'' || c == '"') begin_string(c);
-    is_in_first_word_ = false;
+    is_in_first_word_ = is_in_command_ = false;
     word_size_ = 0;
     if (c == '-' || c == '/') {
         pending_ = c;
     } else if (c == ';') {
         is_between_ = has_statement_;
+        has_other_command_ |= is_in_statement_ && !is_data_command(command_);
+        is_in_statement_ = false;
+        command_.clear();
     } else if (!is_blank(c)) {
         note_token();
     }
@@ -113,6 +123,7 @@ void statement_scan::take_tag(char c)
         }
         // What can't be kept can't be judged.
         is_multi_ = is_multi_ || tag_.size() > tag_bytes_max;
+        has_other_command_ |= tag_.size() > tag_bytes_max;
         return;
     }
     // A dollar sign, and a word behind it.
@@ -135,9 +146,11 @@ void statement_scan::note_word(char c)
 {
     if (word_size_ == 0) {
         is_in_first_word_ = !has_statement_;
+        is_in_command_ = !is_in_statement_;
         note_token();
     }
     if (is_in_first_word_ && first_word_.size() < first_word_bytes_max) first_word_ += c;
+    if (is_in_command_ && command_.size() < first_word_bytes_max) command_ += c;
     ++word_size_;
     last_ = c;
 }
@@ -146,7 +159,12 @@ void statement_scan::note_token()
 {
     if (place_ != place::string) has_escapes_ = false;
     is_multi_ = is_multi_ || is_between_;
-    has_statement_ = true;
+    has_statement_ = is_in_statement_ = true;
+}
+
+bool statement_scan::has_only_data_statements() const
+{
+    return !has_other_command_ && (!is_in_statement_ || is_data_command(command_));
 }
 
 bool statement_scan::is_single() const

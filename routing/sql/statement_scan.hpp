@@ -16,6 +16,9 @@ public:
 
     /// Whether all that was read is closed, and at most one statement.
     bool is_single() const;
+    /// Returns true if each statement is a query, a data change, or the start or end of a
+    /// transaction.
+    bool has_only_data_statements() const;
     /// The first token, if it is an unquoted word. Of a long one the beginning.
     const std::string& first_word() const { return first_word_; }
 
@@ -55,6 +58,10 @@ private:
     bool is_multi_ = false;
     bool is_in_first_word_ = false;
     std::string first_word_;
+    std::string command_;  // the first word of the current statement
+    bool is_in_command_ = false;
+    bool is_in_statement_ = false;
+    bool has_other_command_ = false;
 };
 
 }  // namespace pgtorii::routing

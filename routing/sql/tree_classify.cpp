@@ -203,6 +203,7 @@ void statement_reader::classify_prepare(const tree_object& node)
 void statement_reader::classify_ddl(std::string_view type, const tree_object& node)
 {
     facts_.changes_schema = !keeps_schema(type);
+    classify_utility(type, node);
     facts_.creates_from_query = type == "CreateTableAsStmt";
     tree_object into;
     const bool has_into = node["into"].get(into) == simdjson::SUCCESS;
@@ -222,7 +223,10 @@ void statement_reader::classify(std::string_view type, const tree_object& node)
     switch (row.kind) {
     case sk::begin: classify_transaction(node); break;
     case sk::set: classify_set(node); break;
-    case sk::select: classify_select(node); break;
+    case sk::select:
+        classify_select(node);
+        if (has(node, "intoClause")) classify_utility(type, node);
+        break;
     case sk::copy_from: classify_copy(node); break;
     case sk::explain: classify_explain(node); break;
     case sk::prepare: classify_prepare(node); break;
@@ -238,6 +242,7 @@ void statement_reader::classify(std::string_view type, const tree_object& node)
             facts_.updates_on_conflict = text_in(clause, "action") != "ONCONFLICT_NOTHING";
         break;
     case sk::maintenance:
+        if (type == "RefreshMatViewStmt") classify_utility(type, node);
         facts_.keeps_rows = type == "CheckPointStmt" || has(node, "rels") ||
                             text_in(node, "kind") == "REINDEX_OBJECT_TABLE";
         break;
@@ -308,6 +313,10 @@ void statement_reader::finish()
         std::ranges::sort(*names);
         names->erase(std::ranges::unique(*names).begin(), names->end());
     }
+    if (auto& names = facts_.dotted_names; !names.empty()) {
+        std::ranges::sort(names);
+        names.erase(std::ranges::unique(names).begin(), names.end());
+    }
     finish_targets();
 }
 
@@ -325,6 +334,8 @@ void statement_reader::read(std::string_view type, const tree_object& node)
     classify(type, node);
     walk_statement(type, node);
     finish();
+    if (facts_.utility != utility_kind::none && facts_.utility != utility_kind::unknown)
+        finish_utility(type, node);
 }
 
 }  // namespace pgtorii::routing

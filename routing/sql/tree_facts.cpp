@@ -43,7 +43,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
     tree_array statements;
     if (parser_->json.parse(json.data(), json.size()).get(root) != simdjson::SUCCESS) return false;
     if (root["stmts"].get(statements) != simdjson::SUCCESS) return false;
-    bool names_literal_object = false;
+
     for (const tree_element item : statements) {
         tree_object wrapper;
         tree_object node;
@@ -53,7 +53,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
         auto& statement = facts.statements.emplace_back();
         statement_reader reader(statement);
         reader.read(field.key, node);
-        names_literal_object = names_literal_object || reader.names_literal_object();
+
         if (tree_object position; item.get(position) == simdjson::SUCCESS) {
             statement.text_offset =
                 static_cast<std::uint32_t>(number_in(position, "stmt_location"));
@@ -71,7 +71,7 @@ bool tree_reader::read_tree(std::string_view json, query_facts& facts)
     const auto& first = facts.first();
     const bool is_call = first.kind == sk::call && !first.effects_unknown;
     facts.depends_on_literals = facts.is_multi() || !(is_data_statement(first.kind) || is_call) ||
-                                names_literal_object || first.calls_set_config ||
+                                first.names_objects || first.calls_set_config ||
                                 first.takes_advisory_lock || first.change != setting_change::none ||
                                 first.takes_numbers || first.tells_numbers;
     return true;

@@ -30,11 +30,6 @@ bool has(const tree_object& node, std::string_view key)
     return node[key].error() == simdjson::SUCCESS;
 }
 
-std::string qualified_name::joined() const
-{
-    return routing::joined(schema(), last());
-}
-
 qualified_name name_in(const tree_object& node, std::string_view key)
 {
     qualified_name found;

@@ -29,8 +29,6 @@ struct qualified_name {
 
     std::string_view last() const { return count == 0 ? std::string_view() : parts[count - 1]; }
     std::string_view schema() const { return count < 2 ? std::string_view() : parts[count - 2]; }
-    /// "schema.name", or "name".
-    std::string joined() const;
 };
 
 qualified_name name_in(const tree_object& node, std::string_view key);

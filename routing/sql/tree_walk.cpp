@@ -13,11 +13,6 @@ namespace pgtorii::routing {
 
 namespace {
 
-bool is_temp_schema(std::string_view schema)
-{
-    return schema == "pg_temp" || schema.starts_with("pg_temp_");
-}
-
 bool is_data_change(std::string_view type)
 {
     return type == "InsertStmt" || type == "UpdateStmt" || type == "DeleteStmt" ||
@@ -30,16 +25,17 @@ bool is_query_node(std::string_view type)
     return type == "SelectStmt" || type == "larg" || type == "rarg" || is_data_change(type);
 }
 
-/// current_setting(name): false for a name that is written there and tells nothing of the server.
-bool may_read_server_setting(const tree_object& call)
+/// Returns the argument of current_setting(), or nullopt if it is no constant.
+std::optional<std::string_view> constant_setting_name(const tree_object& call)
 {
     tree_array arguments;
     tree_element name;
-    if (call["args"].get(arguments) != simdjson::SUCCESS || arguments.at(0).get(name)) return true;
+    if (call["args"].get(arguments) != simdjson::SUCCESS || arguments.at(0).get(name))
+        return std::nullopt;
     if (tree_element inner; name["TypeCast"]["arg"].get(inner) == simdjson::SUCCESS) name = inner;
     std::string_view text;
-    return name["A_Const"]["sval"]["sval"].get(text) != simdjson::SUCCESS ||
-           is_server_setting(text);
+    if (name["A_Const"]["sval"]["sval"].get(text) != simdjson::SUCCESS) return std::nullopt;
+    return text;
 }
 
 /// Whether a reference names a column that only sequences have.
@@ -179,20 +175,40 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
     } else if (key == "A_Indirection") {
         if (tree_object node; value.get(node) == simdjson::SUCCESS)
             add_fields(node, "indirection", 0);
-    } else if (key == "usingClause" || key == "isNatural" || key == "CaseExpr") {
+    } else if (key == "usingClause" || key == "isNatural" || key == "CaseExpr" ||
+               (key == "testexpr" && !has(parent, "operName"))) {
         add_symbol("=");
-    } else if (key == "typeName" && facts_.kind != statement_kind::ddl) {
+    } else if (key == "typeName" && facts_.utility != utility_kind::defines &&
+               facts_.utility != utility_kind::unknown) {
         if (tree_object type; value.get(type) == simdjson::SUCCESS) add_type(type);
     } else if (key.starts_with("Json") || key == "MergeSupportFunc") {
         add_syntax(key, value);
     } else if (key == "sval") {
-        std::string_view word;
-        if (value.get(word) == simdjson::SUCCESS && word.starts_with("pg_temp")) names_temp_ = true;
-        // The body of a DO.
-        if (facts_.kind == statement_kind::call && sets_custom_setting(word))
-            facts_.keeps_custom_setting = true;
+        if (std::string_view text; value.get(text) == simdjson::SUCCESS) add_string(text);
+    } else if (key == "behavior" && facts_.changes_schema &&
+               text_in(parent, key) == "DROP_CASCADE") {
+        facts_.scope = std::max(facts_.scope, ddl_scope::database);
     }
     if (value.is_object() || value.is_array()) walk(value);
+}
+
+void statement_reader::add_string(std::string_view text)
+{
+    if (text.starts_with("pg_temp")) names_temp_ = true;
+    // The body of a DO.
+    if (facts_.kind == statement_kind::call && sets_custom_setting(text))
+        facts_.keeps_custom_setting = true;
+    if (facts_.utility != utility_kind::defines && !facts_.effects_unknown) return;
+    const auto hints = scan_settings(text);
+    facts_.names_settings |= !hints.names.empty() || hints.has_computed_name;
+}
+
+/// Returns "schema.name", or "name".
+std::string statement_reader::note_name(std::string_view schema, std::string_view name)
+{
+    if (schema.find('.') != std::string_view::npos || name.find('.') != std::string_view::npos)
+        facts_.dotted_names.emplace_back(joined(schema, name), schema);
+    return joined(schema, name);
 }
 
 void statement_reader::add_relation(const tree_object& range_var, bool is_target)
@@ -212,7 +228,7 @@ void statement_reader::add_relation(const tree_object& range_var, bool is_target
         facts_.reads_system_catalog = true;
     }
     if (name == "pg_prepared_statements") facts_.lists_statements = true;
-    facts_.relations.push_back(joined(schema, name));
+    facts_.relations.push_back(note_name(schema, name));
     if (is_target) facts_.targets.push_back(facts_.relations.back());
 }
 
@@ -227,14 +243,18 @@ void statement_reader::add_function(const tree_object& call)
         facts_.relations.emplace_back("system_user");
         facts_.tells_moment = true;
     }
-    facts_.functions.push_back(name.joined());
+    facts_.functions.push_back(note_name(name.schema(), name.last()));
     const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";
     const auto effect = may_be_builtin ? effect_of_builtin(name.last()) : function_effect::unknown;
     if (name.last() == "pg_prepared_statement") facts_.lists_statements = true;
-    if (may_be_builtin && (asks_of_server(name.last()) ||
-                           (name.last() == "current_setting" && may_read_server_setting(call)))) {
-        facts_.asks_of_server = true;
+    if (may_be_builtin && asks_of_server(name.last())) facts_.asks_of_server = true;
+    if (may_be_builtin && name.last() == "current_setting") {
+        const auto setting = constant_setting_name(call);
+        facts_.reads_computed_setting |= !setting;
+        facts_.asks_of_server |= !setting || is_server_setting(*setting);
     }
+    if (facts_.kind == statement_kind::ddl)
+        facts_.names_settings |= name.last() == "current_setting" || name.last() == "set_config";
     // Without its schema a builtin name may be a user's own function, by its argument types.
     if (effect == function_effect::unknown || name.schema().empty()) facts_.asks_functions = true;
     facts_.calls_writing_function =
@@ -293,17 +313,17 @@ void statement_reader::add_operator(const tree_object& node, std::string_view ke
     }
     const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";
     if (may_be_builtin && is_builtin_operator(symbol)) return add_symbol(symbol);
-    facts_.operators.push_back(name.joined());
+    facts_.operators.push_back(note_name(name.schema(), name.last()));
 }
 
 /// The target of a cast, of RETURNING in SQL/JSON, or the type of a table function's column.
 void statement_reader::add_type(const tree_object& type)
 {
     const auto name = name_in(type, "names");
-    if (name.last().starts_with("reg")) names_literal_object_ = true;
+    if (name.last().starts_with("reg") && is_builtin_type(name.last())) facts_.names_objects = true;
     const bool may_be_builtin = name.schema().empty() || name.schema() == "pg_catalog";
     if (name.count == 0 || (may_be_builtin && is_builtin_type(name.last()))) return;
-    facts_.cast_types.push_back(name.joined());
+    facts_.cast_types.push_back(note_name(name.schema(), name.last()));
 }
 
 }  // namespace pgtorii::routing

@@ -1,122 +1,56 @@
-// What a server may answer to questions about its catalog. Each line is a row with tabs between its
-// fields, "\N" is NULL, and an empty line ends an answer. Each line is also tried as the body of a
-// DataRow.
+// What a server may return from its catalog. Each line is a row with tabs between its fields. Every
+// entry is made from the same rows, and the whole input is also read as each kind of source.
 
-#include "protocol/byte_reader.hpp"
-#include "protocol/writer.hpp"
-#include "routing/catalog/catalog_question.hpp"
-#include "routing/catalog/function_study.hpp"
+#include "routing/catalog/catalog_rows.hpp"
+#include "routing/catalog/effect_check.hpp"
+#include "routing/catalog/function_body.hpp"
+#include "routing/catalog/node_tree.hpp"
+#include "routing/effects/reachable_code.hpp"
+#include "routing/sql/analyze.hpp"
+#include "routing/sql/custom_settings.hpp"
 #include "test/fuzz/pieces.hpp"
 
 #include <algorithm>
 #include <array>
-#include <cstddef>
-#include <cstdint>
-#include <functional>
-#include <optional>
-#include <string_view>
-#include <vector>
 
-using namespace pgtorii;
-using namespace pgtorii::fuzz;
 using namespace pgtorii::routing;
 
 namespace {
 
-using field = std::optional<std::string_view>;
-using row = std::vector<std::byte>;
-
-std::vector<std::string_view> split(std::string_view text, char between)
+std::string_view take_until(std::string_view& rest, char separator)
 {
-    std::vector<std::string_view> parts;
-    for (auto end = text.find(between); end != text.npos; end = text.find(between)) {
-        parts.push_back(text.substr(0, end));
-        text.remove_prefix(end + 1);
-    }
-    parts.push_back(text);
-    return parts;
-}
-
-row body_of(std::span<const field> fields)
-{
-    protocol::message_buffer written;
-    return copy_of(written.data_row(fields).bytes().subspan(protocol::frame_header::size));
-}
-
-/// What was read is written as the same bytes, and a part of it is no row.
-bool is_row(const row& body)
-{
-    std::array<field, 3> fields;
-    if (!read_row(body, fields)) return false;
-    require(body_of(fields) == body);
-    require(!read_row(copy_of(bytes{body}.first(body.size() - 1)), fields));
-    return true;
-}
-
-row row_of(std::string_view line)
-{
-    if (auto as_it_is = copy_of(protocol::as_byte_span(line)); is_row(as_it_is)) return as_it_is;
-    std::vector<field> fields;
-    for (const auto text : split(line, '\t')) fields.push_back(text == "\\N" ? field{} : text);
-    auto body = body_of(fields);
-    require(is_row(body) == (fields.size() == 3));
-    return body;
-}
-
-/// Rows come in any order, and none takes back what another has said.
-void check_question(const std::vector<row>& rows)
-{
-    static const catalog_question unanswered{
-        {{name_kind::relation, "t"}, {name_kind::relation, "s.v"}, {name_kind::function, "f"}}};
-    auto forward = unanswered;
-    auto backward = unanswered;
-    const auto count = unanswered.names().size();
-    std::vector<bool> are_plain(count, true);
-    for (std::size_t i = 0; i < rows.size(); ++i) {
-        static_cast<void>(backward.add_row(rows[rows.size() - 1 - i]));
-        if (forward.add_row(rows[i])) require(is_row(rows[i]));
-        for (std::size_t name = 0; name < count; ++name) {
-            require(are_plain[name] || !is_plain(forward.answer(name)));
-            are_plain[name] = is_plain(forward.answer(name));
-        }
-    }
-    for (std::size_t name = 0; name < count; ++name) {
-        const auto& one = forward.answer(name);
-        const auto& other = backward.answer(name);
-        require(is_plain(one) == is_plain(other) && runs_code(one) == runs_code(other));
-        require(one.tables_are_all == other.tables_are_all);
-        require(!one.tables_are_all || one.tables == other.tables);
-        require(std::ranges::adjacent_find(one.tables, std::greater_equal{}) == one.tables.end());
-    }
-}
-
-/// A study ends, and a function whose source has not come is not clean. Its questions have names
-/// from the answers in them, and must still be one text for the server.
-void check_study(const std::vector<std::vector<row>>& answers)
-{
-    function_study study{{name_kind::function, "f"}};
-    for (std::size_t asked = 0; const auto sql = study.next(); ++asked) {
-        require(sql->find('\0') == sql->npos && asked < answers.size() + 20);
-        if (asked >= answers.size()) continue;
-        for (const auto& each : answers[asked]) {
-            if (!study.add_row(each)) return;
-        }
-    }
-    require(!study.result().is_clean || !answers.front().empty());
+    const auto part = rest.substr(0, rest.find(separator));
+    rest.remove_prefix(std::min(part.size() + 1, rest.size()));
+    return part;
 }
 
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size)
 {
-    std::vector<std::vector<row>> answers(1);
-    for (const auto line : split({reinterpret_cast<const char*>(data), size}, '\n')) {
-        if (line.empty())
-            answers.emplace_back();
-        else
-            answers.back().push_back(row_of(line));
+    std::string_view input{reinterpret_cast<const char*>(data), size};
+    code_summary code;
+    add_function_body("plpgsql", input, code);
+    add_node_tree(input, code);
+    (void)scan_settings(input);
+    (void)effect_check::read(input);
+    (void)analyze(input, {.condense_bytes_min = 0});
+    std::array<std::string_view, 2> fields;
+    (void)read_row(std::as_bytes(std::span{input}), fields);
+
+    std::vector<catalog_row> rows;
+    while (!input.empty()) {
+        auto line = take_until(input, '\n');
+        const auto next = [&line] { return std::string{take_until(line, '\t')}; };
+        rows.push_back({next(), leading_oid(next()), next(), next()});
     }
-    check_question(answers.front());
-    check_study(answers);
+    static const auto text = analyze("UPDATE a.t SET v = a.f(t.c)::a.d", {});
+    catalog_store store;
+    for (int round = 0; round < 6; ++round) {
+        const auto missing = resolve_text(store, 1, "key", *text).missing;
+        for (const auto& key : missing) pgtorii::fuzz::require(!store.peek(key));
+        for (const auto& key : std::span{missing}.first(std::min<std::size_t>(missing.size(), 8)))
+            (void)store.put(key, make_entry(key, rows), 1);
+    }
     return 0;
 }

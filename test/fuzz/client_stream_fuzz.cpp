@@ -196,6 +196,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     static auto limits = config::load_text("pgpool.conf", {}).values;
     const auto options = data[1];
     limits.analyze_bytes_max = 1024;
+    limits.long_statement_size_max = 0;
     limits.message_size_max = options & option_small_messages ? 100 : message_length_max;
 
     auto all = copy_of(std::as_bytes(std::span{data, size}).subspan(2));

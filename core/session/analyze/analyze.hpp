@@ -13,7 +13,7 @@ namespace pgtorii::core {
 struct analyzed_request {
     enum class kind : std::uint8_t {
         query,       ///< A Query. unit_at_work::facts describes `sql`.
-        long_query,  ///< A Query that is longer than analyze_bytes_max.
+        long_query,  ///< A Query that is longer than long_statement_size_max.
         /// One self-contained statement, as drivers send it: [Parse] Bind [Describe]
         /// Execute Sync with the unnamed portal. Its messages are in unit_at_work::items.
         single_statement,

@@ -3,6 +3,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/state/setting_kinds.hpp"
+#include "routing/sql/builtin_names.hpp"
 
 #include <algorithm>
 #include <array>
@@ -25,15 +26,15 @@ bool may_end_pin(const routing::statement_facts& facts)
     });
     return unlocks || facts.calls_set_config || routing::is_set_by_select(facts) ||
            facts.change == setting_change::reset || facts.change == setting_change::reset_all ||
-           facts.kind == statement_kind::ddl || facts.kind == statement_kind::listen ||
-           facts.kind == statement_kind::cursor || facts.kind == statement_kind::discard ||
-           facts.kind == statement_kind::deallocate;
+           (facts.kind == statement_kind::ddl && facts.created.empty()) ||
+           facts.kind == statement_kind::listen || facts.kind == statement_kind::cursor ||
+           facts.kind == statement_kind::discard || facts.kind == statement_kind::deallocate;
 }
 
 /// pin_unknown_functions = trust is the administrator's word for functions, not for texts.
 bool is_trusted(const client& client, doubt why)
 {
-    return why <= doubt::function &&
+    return why <= doubt::unseen_function &&
            client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
 }
 
@@ -45,6 +46,7 @@ const char* cause_of(doubt why)
     case doubt::unresolved_name: return "a function behind a table, perhaps";
     case doubt::event_trigger: return "a trigger, perhaps";
     case doubt::code_of_table: return "a function behind a table";
+    case doubt::unseen_function:
     case doubt::function: return "a function of users";
     default: return "a statement that may have any effect";
     }
@@ -72,7 +74,7 @@ void pin_for_doubt(pin_parts session, doubt why)
     const bool is_long = work.facts == session.home().unreadable_facts;
     const bool is_asked = routing::is_unlikely(why) ||
                           (why == doubt::unparsed && is_trusted(session.client(), doubt::function));
-    pin(session, is_long ? "a text longer than analyze_bytes_max" : cause_of(why),
+    pin(session, is_long ? "a text longer than long_statement_size_max" : cause_of(why),
         is_asked ? pin_end::audit : end_of_unknown(session.client()));
 }
 
@@ -90,9 +92,12 @@ void note_unknown_state(pin_parts session, server_link& link, doubt why)
     if (routing::is_unlikely(why) && !needs_verdicts(session.client(), session.lease())) return;
     (routing::is_unlikely(why) ? link.has_written_rows : link.has_run_code) = true;
     if (is_trusted(session.client(), why)) return;
+    session.work().now.has_only_doubt = !session.pinning().is_pinned() &&
+                                        !session.doubts().of_namespace &&
+                                        !is_in_doubt(session.lease(), session.doubts());
     put_in_doubt(session.lease(), session.doubts(), link, why);
     link.may_hide_settings = true;
-    session.doubts().of_literals |= !routing::is_unlikely(why);
+    session.doubts().of_literals |= !routing::is_unlikely(why) || why == doubt::no_facts;
     pin_for_doubt(session, why);
     if (!needs_verdicts(session.client(), session.lease())) return;
     session.doubts().of_namespace = true;
@@ -121,6 +126,38 @@ void doubt_reads_pin(pin_parts session, server_link& link, const routing::statem
     if (!may_change || link.node() != session.lease().main_node()) return;
     tracker.doubt_pin();
     put_in_doubt(session.lease(), session.doubts(), link, doubt::no_facts);
+}
+
+void note_temporary(pin_parts session, const verdict& found)
+{
+    auto& tables = session.record().temporary;
+    auto& doubts = session.doubts();
+    if (!std::exchange(doubts.has_temporary, true) && !doubts.of_catalog) tables.reset();
+    using kind = temporary_tables::kind;
+    tables.add(found.temporary, found.creates_temporary_code ? kind::unknown : kind::plain);
+    session.record().tracker.note_temporary_table();
+}
+
+/// DDL may add code to a temporary table, rename it, or define a view on it.
+void note_altered_tables(temporary_tables& tables, const routing::statement_facts& facts)
+{
+    using routing::utility_kind;
+    if (facts.utility == utility_kind::runs_query || !facts.dropped.empty()) return;
+    // A foreign key or a partition passes writes on, to a table that may get a trigger later.
+    const bool may_alter =
+        facts.changes_schema ||
+        (facts.creates_temp && (facts.created.empty() || facts.relations.size() > 1));
+    if (!may_alter) return;
+    std::vector<std::string> names;
+    for (const auto& each : facts.relations) {
+        const auto name = routing::without_temp_schema(each);
+        if (tables.kind_of(name) != temporary_tables::kind::none ||
+            (facts.creates_temp && facts.created.empty()))
+            names.emplace_back(name);
+    }
+    if (!names.empty() && !facts.created.empty())
+        names.emplace_back(routing::without_temp_schema(facts.created));
+    tables.add(names, temporary_tables::kind::unknown);
 }
 
 /// The statement names a setting by which servers read literals.
@@ -175,7 +212,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     if (found.state != 0) {
         link.may_hold_state |= found.state != verdict::recorded_settings;
         link.is_for_one |= found.leaves(verdict::connections);
-        doubts.has_temporary |= found.leaves(verdict::temporary_tables);
+        if (found.leaves(verdict::temporary_tables)) note_temporary(session, found);
         pin_for_state(session, found);
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
             link.has_run_code = true;
@@ -190,14 +227,20 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
     if (!is_main && is_main_free) pinning.attribute_to_standbys();
+    doubts.of_literals |= found.folds_settings;
+    doubts.ddl = std::max(doubts.ddl, found.ddl);
+    doubts.changed_names |= found.changed_names;
     if (!is_main || !needs_verdicts(session.client(), session.lease())) return;
     // RESET undoes what a login trigger has set, which the catalog's own link still has.
     doubts.of_namespace |= found.leaves(verdict::namespace_) ||
                            (link.has_login_trigger && found.leaves(verdict::recorded_settings));
-    doubts.of_catalog |= found.catalog != routing::catalog_effect::none;
+    doubts.of_catalog |=
+        found.catalog == routing::catalog_effect::unknown ||
+        (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none);
     const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
-    if (is_by_facts && !std::exchange(doubts.has_generation, true))
-        doubts.generation = static_cast<std::uint32_t>(session.client().catalog().generation);
+    if (is_by_facts) doubts.used_names |= found.used_names;
+    if (is_by_facts && doubts.revision == 0)
+        doubts.revision = session.client().catalog().floor_for(session.work().way.catalog_revision);
 }
 
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts)
@@ -210,11 +253,17 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
                           session.doubts().of_names |=
                               link.unconfirmed_names.add(each, session.client().identity());
                       session.doubts().of_literals |= may_change_literals(session.record(), each);
-                      link.has_written_rows |= routing::writes_rows(each);
+                      session.doubts().of_setting_names |= each.names_settings;
+
                       if (session.pinning().is_pinned() && may_end_pin(each))
                           session.pinning().note_doubt();
                       if (!session.lease().shares_links()) doubt_reads_pin(session, link, each);
                   });
+}
+
+void note_temporary_ddl(session_record& record, const routing::query_facts& text)
+{
+    for (const auto& each : text.statements) note_altered_tables(record.temporary, each);
 }
 
 void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& run)
@@ -232,19 +281,32 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
 {
     auto& doubts = session.doubts();
     auto& now = session.work().now;
-    const bool has_ddl = session.record().tracker.unit_changes_schema();
+    auto& catalog = session.client().catalog();
+    const bool has_ddl = doubts.ddl != routing::ddl_scope::none;
+    if (std::exchange(doubts.of_setting_names, false)) catalog.settings.expire({});
     // What a statement has run may be newer than the facts that it was judged by.
-    const bool is_overtaken =
-        std::exchange(doubts.has_generation, false) &&
-        doubts.generation != static_cast<std::uint32_t>(session.client().catalog().generation);
+    const auto relied_on = std::exchange(doubts.revision, 0);
+    const auto used = std::exchange(doubts.used_names, 0);
+    if (auto* const cache = session.cluster().cache;
+        cache && used != 0 &&
+        !table_version::is_quiet(cache->tables.of(session.client().database(), {})->now()))
+        catalog.note_concurrent_write(used);
+    // A deferred trigger runs after the transaction's own DDL.
+    const bool is_overtaken = relied_on != 0 && ((used & doubts.changed_names) != 0 ||
+                                                 catalog.has_changed_since(relied_on, used));
     if (is_overtaken) {
         session.cluster().invalidate_results(session.client().database());
-        if (!has_ddl) session.client().catalog().doubt();  // one check for all who were overtaken
+        doubts.is_overtaken = true;
     }
     if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))
         note_unknown_state(session, link, doubt::no_facts);
     doubts.of_end = doubts.of_end && status != 'I';
-    if (has_ddl && status == 'I') doubts.of_catalog = false;  // that is known, and costs a stamp
+    // A check could only confirm that the catalog has changed.
+    if (has_ddl && status == 'I' && std::exchange(doubts.of_catalog, false)) {
+        doubts.ddl = routing::ddl_scope::cluster;
+        doubts.changed_names = routing::all_names;
+        session.record().temporary.forget();
+    }
     if (!doubts.void_facts()) return false;
     // The state check that is due also shows what has become of search_path and the role.
     doubts.has_unchecked_ddl = (has_ddl || doubts.has_unchecked_ddl) && status == 'I' &&
@@ -259,8 +321,44 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     if (can_check)
         now.hold_ready_for_catalog_check();
     else if (doubts.of_catalog)
-        session.client().catalog().doubt();
+        session.cluster().suspect_catalog(catalog);
     return can_check;
+}
+
+void withdraw_verdict(pin_parts session, server_link& link)
+{
+    auto& doubts = session.doubts();
+    doubts.ddl = routing::ddl_scope::none;
+    doubts.revision = doubts.used_names = doubts.changed_names = 0;
+    if (!session.work().now.has_only_doubt ||
+        (session.pinning().traces() & pinning::long_statement) != 0)
+        return;
+    link.doubt = doubt::none;
+    doubts.of_catalog = doubts.of_namespace = doubts.of_end = doubts.of_links = false;
+    session.pinning().unpin();
+}
+
+void publish_ddl(pin_parts session, bool has_ended, char status)
+{
+    auto& doubts = session.doubts();
+    session.lease().prefer_last_links();
+    auto& catalog = session.client().catalog();
+    // What the transaction prepares from now on may have another result type.
+    if (!has_ended) {
+        if (session.record().tracker.unit_changes_schema()) ++catalog.generation;
+        return;
+    }
+    session.cluster().require_replay();
+    catalog.changed(doubts.ddl, doubts.changed_names);
+    if (catalog.take_concurrent_writes(doubts.changed_names))
+        session.cluster().invalidate_results(session.client().database());
+    if (doubts.ddl == routing::ddl_scope::cluster) session.cluster().generations.reread_roles();
+    if (std::exchange(doubts.of_defaults, false)) session.cluster().links.forget_welcomes();
+    // Behind AND CHAIN, the request's DDL may be in the new transaction.
+    if (status == 'I' || session.record().tracker.unit_is_single()) {
+        doubts.ddl = routing::ddl_scope::none;
+        doubts.changed_names = 0;
+    }
 }
 
 bool is_in_doubt(const lease& lease, const doubts& doubts)
@@ -282,13 +380,13 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;
-    if ((!lease.shares_links() && !link.run) || link.statements.empty() ||
-        (!facts.names_statements && !facts.runs_hidden_code)) {
+    if (link.statements.empty() || (!facts.names_statements && !facts.runs_hidden_code)) {
         return found;
     }
     const auto is_foreign = [&](const std::string& name, const placed_statement& there) {
         if (name.empty() || there.is_closed) return false;  // SQL can't mean the unnamed one
-        if (!lease.shares_links() && name != mark_statement_name) return false;
+        if (!lease.shares_links() && name != mark_statement_name && there.id != catalog_statement)
+            return false;
         const auto known = record.prepared.find(name);
         if (known && known->id == there.id) return false;
         const auto& made = work.names.made(name);

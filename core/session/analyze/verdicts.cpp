@@ -23,29 +23,50 @@ catalog_service::asker asker_of(analysis_parts session)
     return {.pool = session.client().pool,
             .settings = session.record().settings,
             .catalog = session.client().catalog(),
-            .may_connect = !session.lease().is_exclusive};
+            .may_connect = !session.lease().is_exclusive,
+            .begun = session.work().way.catalog_revision};
 }
 
-/// The facts come from another connection, which sees neither what this transaction has changed
-/// nor the session's temporary objects. A standby does not see those either.
+/// Returns false if no lookup could describe a text. Its connection sees neither what this
+/// transaction has changed nor the session's temporary objects. Nor does a standby.
 bool do_facts_hold(const session_record& record, const doubts& doubts,
                    const routing::query_facts& text, bool is_on_primary)
 {
     if (!is_on_primary) return !doubts.of_namespace;
-    return !doubts.void_facts() && !record.tracker.has_changed_schema() &&
-           !(doubts.has_temporary && std::ranges::any_of(text.statements, routing::writes_rows));
+    if (doubts.void_facts() || doubts.ddl > routing::ddl_scope::functions) return false;
+    const auto& first = text.first();
+    if ((doubts.changed_names == 0 && !doubts.has_temporary) ||
+        first.utility == routing::utility_kind::defines)
+        return true;
+    return std::ranges::none_of(first.relations, [&](const std::string& name) {
+        const bool is_unknown = doubts.has_temporary &&
+                                record.temporary.kind_of(name) == temporary_tables::kind::unknown;
+        return name != first.created &&
+               (is_unknown || (routing::mask_of(name) & doubts.changed_names) != 0);
+    });
 }
 
-/// A study costs as much as some dozens of audits. It begins at once where the doubt would hold up
-/// a link or end cached results, and for a call on the primary.
-bool is_study_due(cluster_context& cluster, const lease& lease, const routing::query_facts& text,
-                  bool is_on_primary)
+/// Returns the facts for a session with temporary objects, or null if the text may use an unknown
+/// one.
+std::unique_ptr<routing::catalog_facts> with_temporary(const temporary_tables& tables,
+                                                       const routing::catalog_facts& facts)
 {
-    const bool is_urgent = text.runs_hidden_code || lease.shares_links() || cluster.cache;
-    if (is_on_primary && is_urgent) return true;
-    constexpr unsigned audits_of_study = 64;
-    thread_local unsigned count = 0;
-    return ++count % audits_of_study == 0;
+    using kind = temporary_tables::kind;
+    const auto is_unknown = [&tables](const std::string& name) {
+        return tables.kind_of(name) == kind::unknown;
+    };
+    if (std::ranges::any_of(facts.searched_names, is_unknown)) return nullptr;
+    auto copy = std::make_unique<routing::catalog_facts>(facts);
+    const auto is_temporary = [&tables](const std::string& name) {
+        return tables.kind_of(name) == kind::plain;
+    };
+    if (!facts.missing_relations.empty())
+        copy->has_unresolved_name = !std::ranges::all_of(facts.missing_relations, is_temporary);
+    // A temporary table may have a serial column.
+    const bool uses_one = std::ranges::any_of(facts.searched_names, is_temporary);
+    copy->numbers_rows |= uses_one;
+    copy->code_takes_numbers |= uses_one && !facts.code_is_read_only;
+    return copy;
 }
 
 /// Only the query cache gains from facts about the tables of VACUUM and ANALYZE.
@@ -71,7 +92,7 @@ bool is_kept_read_only(analysis_parts session, const routing::query_facts& text)
 /// does. One state check at its end is cheaper than a lookup for each table.
 bool resembles_dump(analysis_parts session, const routing::query_facts& text)
 {
-    constexpr unsigned many_lookups = 8;
+    constexpr unsigned many_lookups = 5;
     return session.work().lookup_count >= many_lookups && session.transaction().status() == 'T' &&
            is_kept_read_only(session, text) &&
            !session.record().tracker.traits().transaction_shareable;
@@ -91,9 +112,13 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
         known = asks && do_hold && !resembles_dump(session, *text)
                     ? find_or_request_facts(session, text)
                     : facts_of(session, text);
-    const bool wants_study = asks && known && routing::runs_code(*known) && !known->code_is_clean;
-    if (!do_hold) known = nullptr;
-
+    if (!do_hold || (known && (known->names & session.doubts().changed_names) != 0))
+        known = nullptr;
+    std::unique_ptr<routing::catalog_facts> own_facts;
+    if (known && is_on_primary && session.doubts().has_temporary) {
+        own_facts = with_temporary(session.record().temporary, *known);
+        known = own_facts.get();
+    }
     routing::verdict_by_name by_name;
     if (text->names_statements || text->is_multi() ||
         text->first().kind == statement_kind::cursor) {
@@ -118,11 +143,9 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     // Only the query cache and EXPLAIN (ROUTE) use the list of tables.
     const bool is_brief = text->is_self_contained && !session.cluster().cache &&
                           session.work().facts && session.work().facts->is_self_contained;
-    auto found = is_brief ? routing::verdict_of(text->first(), known)
-                          : routing::verdict_of(*text, known, by_name);
-    if (wants_study && is_study_due(session.cluster(), session.lease(), *text, is_on_primary))
-        session.cluster().catalog().study(asker_of(session), text);
-    return found;
+    if (is_brief && (!known || known->temporary_tables.empty()))
+        return routing::verdict_of(text->first(), known);
+    return routing::verdict_of(*text, known, by_name);
 }
 
 }  // namespace
@@ -180,7 +203,13 @@ runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr
     (void)needs_verdicts(client,
                          session.lease());  // which voids a question that is under way
     if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
-    co_return co_await wait_for_event(client, event_catalog, left);
+    if (!co_await wait_for_event(client, event_catalog, left)) co_return false;
+    // The request is not overtaken by a change that its own lookup has found.
+    auto& revision = session.work().way.catalog_revision;
+    const auto begun = std::exchange(revision, client.catalog().revision());
+    if (revision != begun && (session.work().way.is_pipeline || !facts_of(session, text)))
+        revision = begun;
+    co_return true;
 }
 
 verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
@@ -194,12 +223,12 @@ verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text
     return found;
 }
 
-void ask_sometimes(analysis_parts session, const routing::query_facts_ptr& text)
+bool request_catalog_check(analysis_parts session)
 {
-    session.cluster().catalog().ask_sometimes(asker_of(session), text);
+    return session.cluster().catalog().ask(asker_of(session), nullptr, session.client().id);
 }
 
-void note_namespace(analysis_parts session, const routing::aftermath& said)
+void note_namespace(analysis_parts session, const routing::effect_check& said)
 {
     auto& settings = session.record().settings;
     settings.observe_namespace({});

@@ -2,7 +2,7 @@
 
 #include "core/runtime/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
-#include "routing/catalog/catalog_stamp.hpp"
+#include "routing/catalog/effect_check.hpp"
 #include "routing/effects/verdict.hpp"
 
 namespace pgtorii::core {
@@ -24,11 +24,12 @@ const routing::catalog_facts* facts_of(analysis_parts session,
 /// Works like facts_of(), and requests unknown facts for the next statement.
 const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text);
-/// See catalog_service::ask_sometimes() and is_confirmed().
-void ask_sometimes(analysis_parts session, const routing::query_facts_ptr& text);
+/// See catalog_service::is_confirmed().
 bool is_catalog_confirmed(analysis_parts session);
+/// Requests a catalog check. Returns true if event_catalog will follow.
+bool request_catalog_check(analysis_parts session);
 /// Records how the primary resolves names.
-void note_namespace(analysis_parts session, const routing::aftermath& said);
+void note_namespace(analysis_parts session, const routing::effect_check& said);
 /// Returns true if the session's connections or reads, the query cache, or other sessions of the
 /// database depend on its verdicts. Otherwise no server is queried for them.
 bool needs_verdicts(const client& client, const lease& lease);
@@ -39,7 +40,7 @@ runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr
                                    clock::time_point until);
 
 /// Returns the verdict of a text that is being sent, including what it executes. Requests catalog
-/// facts and the analysis of user code for the next time.
+/// facts for the next time.
 routing::verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
                              bool is_on_primary = true);
 

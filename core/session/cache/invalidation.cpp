@@ -29,10 +29,13 @@ template <class Use>
 void for_each_written(const client& client, const routing::verdict& found, Use use)
 {
     const std::string_view database = client.database();
-    if (found.writes == extent::cluster) use({}, {});
-    if (found.writes >= extent::database) use(database, {});
+    // Other instances learn of DDL by the version of all databases.
+    const bool is_all = found.writes == extent::cluster ||
+                        (found.ddl != routing::ddl_scope::none && client.cluster().cache->shared);
+    if (is_all) use({}, {});
+    if (is_all || found.writes == extent::database) use(database, {});
     if (found.writes != extent::tables) return;
-    for (const auto& each : found.tables) use(database, each);
+    for (const auto& each : found.written) use(database, each);
 }
 
 /// What the unit at hand runs; null stands for what is not known.
@@ -79,7 +82,7 @@ task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_f
 /// The verdict of the whole unit, as far as others have to know.
 task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
 {
-    if (!what.is_whole) co_return routing::verdict{.writes = extent::cluster};
+    if (!what.is_whole) co_return routing::verdict{};
     // The next segment is announced when it arrives.
     if (!session.transaction().is_in_unit() && only_describes(session.work().items))
         co_return routing::verdict::harmless();
@@ -97,7 +100,8 @@ task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
         // Names may resolve to something else by the time that this statement runs.
         constexpr auto moves = routing::verdict::recorded_settings | routing::verdict::namespace_ |
                                routing::verdict::temporary_tables;
-        if (each && all.leaves(moves) && routing::needs_catalog(*each))
+        if (each && (all.leaves(moves) || all.ddl != routing::ddl_scope::none) &&
+            routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
         // So may the transaction, which is read-only now, have ended.
         const bool may_have_ended = session.record().tracker.is_read_only() && has_other_kind;
@@ -148,7 +152,10 @@ void note_written(cache_parts session, const routing::verdict& found)
                      [&](std::string_view database, std::string_view table) {
                          writes_of(session.caching()).add(cache->tables.of(database, table));
                      });
-    session.doubts().has_written_cluster |= found.writes == extent::cluster;
+    const bool is_ddl = found.ddl != routing::ddl_scope::none;
+    if (is_ddl)
+        writes_of(session.caching()).suspend(cache->tables.of(session.client().database(), {}));
+    session.doubts().has_written_cluster |= is_ddl || found.writes == extent::cluster;
     // Outside of a transaction everything commits, also what the administrator has called a read.
     const auto& tracker = session.record().tracker;
     if (session.caching().writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
@@ -158,16 +165,10 @@ void note_written(cache_parts session, const routing::verdict& found)
 task<> note_catalog_written(cache_parts session)
 {
     auto* const cache = session.cluster().cache;
-    if (cache && !cache->shared) {
-        // Roles are part of every database's stamp, so the other databases keep their results if
-        // their stamps are unchanged. New results must come from a server that has the change.
-        cache->tables.of({}, {})->note_written_elsewhere(session.cluster().causal.request());
-        session.cluster().generations.doubt_all(&session.client().catalog());
-        co_return note_written(session, {.writes = extent::database});
-    }
+    if (!cache || !cache->shared) co_return;
     const routing::verdict everything{.writes = extent::cluster};
     note_written(session, everything);
-    if (cache) co_await announce(session.client(), session.caching(), everything);
+    co_await announce(session.client(), session.caching(), everything);
 }
 
 void end_writes(const client& client, doubts& doubts, cache_state& caching)
@@ -186,7 +187,13 @@ void leave_writes(cache_parts session, const server_link& link)
 {
     const bool is_writer =
         session.lease().is_exclusive || link.node() == session.transaction().writing_node();
-    if (is_writer && session.doubts().of_catalog) session.client().catalog().doubt();
+    if (is_writer &&
+        (session.doubts().of_catalog || session.doubts().ddl != routing::ddl_scope::none)) {
+        session.cluster().suspect_catalog(session.client().catalog());
+        // The catalog cache may not learn of the commit, so no result may outlive it.
+        if (auto& writes = session.caching().writes)
+            writes->add(session.cluster().cache->tables.of(session.client().database(), {}));
+    }
     if (is_writer && session.caching().writes && session.caching().writes->may_be_committed())
         session.cluster().unfinished().keep(std::move(session.caching().writes), link);
 }

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 /// Records that a statement with this verdict is about to be sent to the primary.
 void note_written(cache_parts session, const routing::verdict& found);
-/// Records that the transaction just ended has changed the catalog, and possibly roles.
+/// Tells the instances that share a memcached that the transaction just ended may have run DDL.
 runtime::task<> note_catalog_written(cache_parts session);
 /// Ends the writes of a finished or lost transaction. Must run before the client gets the result.
 void end_writes(const client& client, doubts& doubts, cache_state& caching);

@@ -1,6 +1,7 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 
 #include "core/session/replies/internal_query.hpp"
+#include "routing/catalog/queries.hpp"
 
 #include <algorithm>
 #include <string>
@@ -52,6 +53,31 @@ bool needs_portal_of_before(const unit_at_work& work)
     const auto first = std::ranges::find_if(
         items, [](const unit_item& item) { return item.names_portal && item.type != 'C'; });
     return first != items.end() && first->type != 'B' && first->statement;
+}
+
+/// Returns true if set_config() would tie a transaction to a connection that has other names than
+/// it defines. Only a catalog lookup could show that no user's function is meant.
+bool pins_to_foreign_names(inspect_parts session, const server_link& link)
+{
+    const auto& work = session.work();
+    if (session.client().catalog().is_relied_on() ||
+        !is_in_transaction(session.transaction(), work))
+        return false;
+    const auto identity = session.client().identity();
+    auto names = session.record().custom_names;
+    bool pins = false;
+    const auto add = [&](const routing::query_facts_ptr& text) {
+        if (!text) return;
+        pins |= routing::needs_catalog(*text);
+        for (const auto& each : text->statements) names.add(each, identity);
+    };
+    if (work.items.empty()) add(work.facts);
+    for (const auto& item : work.items) {
+        if (!item.statement || (item.type != 'B' && item.type != 'E')) continue;
+        add(item.as_run()->facts);
+        names.add(std::span<const routing::assignment>{item.as_run()->bound_assignments}, identity);
+    }
+    return pins && !link.custom_names.are_within(names);
 }
 
 void add_defined(replay_parts session, server_link& link, std::string_view name)
@@ -141,7 +167,8 @@ bool shows_foreign_names(inspect_parts session, const server_link& link)
     }
     // A request in a failed transaction may end it and go on, or pin the session to its link.
     if (session.transaction().status() == 'E' && !is_bare_transaction(session, link)) return false;
-    return !is_blind_to_names(session.transaction(), session.work());
+    return !is_blind_to_names(session.transaction(), session.work()) ||
+           pins_to_foreign_names(session, link);
 }
 
 bool suits_names(inspect_parts session, const server_link& link)
@@ -161,16 +188,24 @@ task<> replay_names(replay_parts session, server_link& link)
     link.custom_names.add_known(session.record().custom_names);
 }
 
-task<const custom_settings::known*> ask_custom_settings(query_parts session, server_link& link)
+task<custom_settings::known_ptr> ask_custom_settings(query_parts session, server_link& link)
 {
-    auto& home = session.home();
-    const std::string name{session.client().database()};
-    const std::uint64_t generation = session.client().catalog().generation;
-    const auto* const known = session.cluster().custom.find(name, generation, home.loop.now());
-    if (known) co_return known;
-    if (!co_await run_internal(session, link, custom_settings::question())) co_return nullptr;
-    co_return &session.cluster().custom.learn(name, generation, home.loop.now(),
-                                              session.work().own.value);
+    auto& settings = session.client().catalog().settings;
+    const auto began = clock::now();
+    if (auto known = settings.find(began)) co_return known;
+    auto& own = session.work().own;
+    own.rows.emplace();
+    const bool has_answer = co_await run_internal(session, link, routing::queries::setting_sources,
+                                                  query_purpose::catalog_lookup);
+    const auto rows = std::exchange(own.rows, std::nullopt);
+    if (!has_answer || !rows) co_return nullptr;
+    co_return settings.add_survey(*rows, began);
+}
+
+bool may_hide_names(const custom_settings::known& names, const server_link& link)
+{
+    return (names.are_too_many && !routing::is_unlikely(link.doubt)) ||
+           (names.has_computed_name && link.doubt >= routing::doubt::unseen_function);
 }
 
 task<bool> confirm_names(check_parts session)
@@ -186,10 +221,11 @@ task<> learn_names(replay_parts session, server_link& link)
     if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
     const bool has_run_code = std::exchange(link.has_run_code, false);
     if (!std::exchange(link.has_written_rows, false) && !has_run_code) co_return;
-    const auto* const known = co_await ask_custom_settings(session, link);
+    const auto known = co_await ask_custom_settings(session, link);
     const std::string question = known ? known->names_sql : "";
-    if (!known || known->may_be_any) add_defined(session, link, {});
-    if (question.empty() || !co_await run_internal(session, link, question)) co_return;
+    if (!known || known->are_too_many || may_hide_names(*known, link))
+        add_defined(session, link, {});
+    if (question.empty() || !co_await run_state_query(session, link, question)) co_return;
     for (std::string_view rest = session.work().own.value; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
         add_defined(session, link, name);

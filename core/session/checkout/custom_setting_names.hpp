@@ -26,10 +26,11 @@ bool suits_names(inspect_parts session, const server_link& link);
 /// Defines the session's names on a server that is outside a transaction. A server that rejects a
 /// name (an extension has reserved the prefix) would reject it again.
 runtime::task<> replay_names(replay_parts session, server_link& link);
-/// Returns the names that the database's functions use, or null if the query fails. The pointer is
-/// valid until the next wait.
-runtime::task<const custom_settings::known*> ask_custom_settings(query_parts session,
-                                                                 server_link& link);
+/// Returns the names that the database's functions use, or null if the query fails.
+runtime::task<custom_settings::known_ptr> ask_custom_settings(query_parts session,
+                                                              server_link& link);
+/// Returns true if the code that has run on `link` may have set a name that is not among these.
+bool may_hide_names(const custom_settings::known& names, const server_link& link);
 /// Asks which names a computed set_config() has defined: it may have failed, or not run at all.
 /// Requires that no transaction is open. Returns true, as work between requests does.
 runtime::task<bool> confirm_names(check_parts session);

@@ -26,7 +26,8 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
 {
     using routing::verdict;
     const auto found = verdict_now(session, routing::content_of(sent));
-    sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything)};
+    sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything),
+                     .tells = found.leaves(verdict::reads_sequences)};
     bool is_read = true;
     for (const auto& statement : sent->statements) {
         for_each_part(session.record(), session.work(), statement,
@@ -35,6 +36,8 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
                           is_read = is_read && each.is_read;
                       });
     }
+    // DDL may lose its facts between Bind and Execute, when a discard would begin a pipeline.
+    use.takes |= !session.work().way.has_end && sent->first().changes_schema;
     use.is_unlikely =
         is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
     use.is_clean_call = !sent->is_multi() &&

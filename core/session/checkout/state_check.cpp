@@ -93,10 +93,9 @@ state_report parts_of(const std::string& value)
 }
 
 /// Under which looks of settings are known: they differ by what is looked at.
-std::string audited_identity(const client& client)
+std::string audited_identity(const client& client, const std::string& question)
 {
-    return fmt::format("{}\n{}", client.pool->key,
-                       client.cluster().custom.id_of(std::string{client.database()}));
+    return fmt::format("{}\n{}", client.pool->key, std::hash<std::string>{}(question));
 }
 
 /// Asks for the custom settings that the record holds: code may have changed or reset them.
@@ -108,6 +107,12 @@ std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
         if (each.name.find('.') != std::string::npos) names.emplace_back(each.name);
     }
     return custom_settings::values_sql(names);
+}
+
+std::string full_state_query(session_record& record, const custom_settings::known& custom)
+{
+    return state_query(pinning::anything,
+                       custom.sql + own_custom_sql(record.settings.link_settings()));
 }
 
 /// How the record's settings look when nothing else is set. The link is brought to them from the
@@ -133,7 +138,9 @@ learn_expected_settings(query_parts session, server_link& link,
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_spoiled || !co_await run_internal(session, link, end)) co_return std::nullopt;
-    if (look) session.cluster().audited.learn(audited_identity(session.client()), *settings, *look);
+    if (look)
+        session.cluster().audited.learn(audited_identity(session.client(), question), *settings,
+                                        *look);
     co_return look;
 }
 
@@ -143,7 +150,7 @@ task<std::optional<std::string>> expected_settings(replay_parts session, server_
     const auto settings = session.record().settings.link_settings();
     if (!settings) co_return fmt::format("{0}\x01{0}", session.client().user());
     if (const auto* const known =
-            session.cluster().audited.find(audited_identity(session.client()), *settings))
+            session.cluster().audited.find(audited_identity(session.client(), question), *settings))
         co_return *known;
     co_return co_await learn_expected_settings(session, link, settings, question);
 }
@@ -158,6 +165,22 @@ bool has_foreign_statements(const server_link& link, std::string_view statements
     return false;
 }
 
+/// Returns true while the session has a statement that cannot be prepared on another connection.
+bool has_long_statement(const pinning& pinning, const session_record& record)
+{
+    if ((pinning.traces() & pinning::long_statement) == 0) return false;
+    const auto unnamed = record.prepared.find({});
+    bool is_found = unnamed && unnamed->is_cut;
+    record.prepared.for_each_named(
+        [&is_found](const prepared_ptr& each) { is_found |= each->is_cut; });
+    return is_found;
+}
+
+bool has_lasting_tables(const pinning& pinning, const doubts& doubts)
+{
+    return doubts.has_temporary && (pinning.traces() & pinning::temporary_tables) != 0;
+}
+
 enum class finding : std::uint8_t {
     nothing,
     channels,  ///< Only LISTEN, which the listening connection can take over.
@@ -169,17 +192,15 @@ enum class finding : std::uint8_t {
 /// Asks a link that has been brought to the record for everything, and ends its doubt if it can.
 task<finding> check_all_state(check_parts session, server_link& link)
 {
-    const auto* const custom = co_await ask_custom_settings(session, link);
+    const auto custom = co_await ask_custom_settings(session, link);
     if (!custom) co_return finding::no_answer;
     const bool is_standby = link.doubt != routing::doubt::none
                                 ? link.is_doubt_of_standby
                                 : link.node() != session.lease().main_node();
     // Code that is seen to call set_config() goes to the primary.
-    const bool may_hide_more =
-        custom->may_be_any && !routing::is_unlikely(link.doubt) && !is_standby;
-    const auto question = state_query(
-        pinning::anything, custom->sql + own_custom_sql(session.record().settings.link_settings()));
-    if (!co_await run_internal(session, link, question)) co_return finding::no_answer;
+    const bool may_hide_more = may_hide_names(*custom, link) && !is_standby;
+    const auto question = full_state_query(session.record(), *custom);
+    if (!co_await run_state_query(session, link, question)) co_return finding::no_answer;
     const auto answer = parts_of(session.work().own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.doubts().has_temporary = has_tables;
@@ -202,7 +223,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
 /// Asks only for the traces that pins have named.
 task<finding> check_pin_causes(replay_parts session, server_link& link)
 {
-    if (!co_await run_internal(session, link, state_query(session.pinning().traces(), {})))
+    if (!co_await run_state_query(session, link, state_query(session.pinning().traces(), {})))
         co_return finding::no_answer;
     const auto found = parts_of(session.work().own.value).found;
     if (found == "LISTEN") co_return finding::channels;
@@ -268,9 +289,29 @@ bool is_state_check_due(inspect_parts session)
     return session.pinning().must_be_asked_about() && lease.shares_links() &&
            !lease.links.empty() && !session.transaction().is_open() &&
            !session.stream().drops_until_sync() &&
+           !has_long_statement(session.pinning(), session.record()) &&
            std::ranges::all_of(lease.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
            });
+}
+
+std::vector<std::string> due_state_queries(check_parts session, const server_link& link)
+{
+    auto& record = session.record();
+    const auto& pinning = session.pinning();
+    const bool is_wanted =
+        session.lease().shares_links()
+            ? pinning.must_be_asked_about() && (pinning.traces() & pinning::anything) != 0
+            : link.doubt != routing::doubt::none && !record.tracker.is_pinned_for_certain();
+    const bool is_due = is_wanted && !has_lasting_tables(session.pinning(), session.doubts()) &&
+                        record.settings.is_certain() &&
+                        link.settings_version == record.settings.version() &&
+                        !has_long_statement(session.pinning(), record);
+    const auto custom = is_due ? session.client().catalog().settings.find(clock::now()) : nullptr;
+    if (!custom) return {};
+    std::vector queries{full_state_query(record, *custom)};
+    if (!custom->names_sql.empty()) queries.push_back(custom->names_sql);
+    return queries;
 }
 
 bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work)
@@ -290,6 +331,16 @@ task<> check_session_state(check_parts session)
     session.doubts().has_unchecked_ddl = false;
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
+    // While temporary tables keep the pin, the rest is not worth its cost.
+    if (auto* const primary = lease.main_link();
+        primary && asks_all && !session.doubts().of_namespace &&
+        has_lasting_tables(session.pinning(), session.doubts())) {
+        if (!session.work().own.prefetched.empty()) co_return;  // the effect check has seen them
+        if (!co_await run_state_query(session, *primary,
+                                      state_query(pinning::temporary_tables, {})) ||
+            !parts_of(session.work().own.value).found.empty())
+            co_return;
+    }
     auto worst = finding::nothing;
     server_link* with_channels = nullptr;
     for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {

@@ -15,6 +15,8 @@ bool is_state_check_due(inspect_parts session);
 /// then needs one state check for a whole series of statements. Requires unchecked DDL; arms a
 /// timer.
 bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work);
+/// Returns the queries that a session state check will run on `link` after the current request.
+std::vector<std::string> due_state_queries(check_parts session, const server_link& link);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(check_parts session);
 /// Adds settings found on a standby to the record. Ends the session if the check fails, because it

@@ -1,5 +1,6 @@
 #include "core/session/checkout/state_replay.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/shared_channels.hpp"
@@ -75,6 +76,19 @@ bool lacks_defaults(cluster_context& cluster, const server_link& link)
     return link.defaults == server_link::defaults_unknown && cluster.cache;
 }
 
+/// Joins the leading statements that a server cannot refuse, so that they take one round trip.
+void join_resets(std::vector<std::string>& statements)
+{
+    const auto end = std::ranges::find_if_not(statements, [](std::string_view each) {
+        return each == "RESET SESSION AUTHORIZATION" || each == "RESET ROLE" ||
+               each == "RESET ALL" || each == "DISCARD PLANS";
+    });
+    if (end == statements.begin()) return;
+    for (auto each = statements.begin() + 1; each != end; ++each)
+        statements.front() += "; " + *each;
+    statements.erase(statements.begin() + 1, end);
+}
+
 /// Other sessions have left statements there that the unit at hand may mean. False: the link is
 /// lost.
 task<bool> close_foreign(replay_parts session, server_link& link)
@@ -114,12 +128,7 @@ task<bool> learn_defaults(query_parts session, server_link& link)
 
 std::string name_statement(const client& client)
 {
-    std::string text = "SET application_name TO E'";
-    for (const char each : client.application_name()) {
-        if (each == '\'' || each == '\\') text.push_back(each);
-        text.push_back(each);
-    }
-    return text + "'";
+    return "SET application_name TO " + quote_literal(client.application_name());
 }
 
 server_link* ready_link(connection_parts session, int node)
@@ -170,14 +179,16 @@ task<bool> replay_settings(replay_parts session, server_link& link)
         link.settings = settings;
         co_return true;
     }
+    const bool discards_plans = statements.back() == "DISCARD PLANS";
+    join_resets(statements);
     for (const auto& statement : statements) {
         if (!co_await run_internal(session, link, statement)) {
             session.work().own.refused_setting = statement;
             co_return false;
         }
         if (statement == "DISCARD ALL") link.statements.clear();
-        if (statement == "DISCARD PLANS") link.note_plans_discarded();
     }
+    if (discards_plans) link.note_plans_discarded();
     link.settings_version = wanted;
     link.settings = settings;
     if (statements.front() != "DISCARD PLANS") link.isolation = link_isolation::unknown;

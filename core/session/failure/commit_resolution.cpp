@@ -140,7 +140,7 @@ task<bool> complete_request(connection_parts session, server_link& link,
     }
     if (session.work().now.awaits_catalog_check()) {
         session.work().now.begin_catalog_check();
-        session.client().catalog().doubt();
+        session.cluster().suspect_catalog(session.client().catalog());
         session.home().replies.ready_for_query('I');
         session.client().send_replies();
     }

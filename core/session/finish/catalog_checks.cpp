@@ -2,10 +2,13 @@
 
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/checkout/state_check.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "routing/catalog/catalog_stamp.hpp"
+#include "routing/catalog/catalog_rows.hpp"
+#include "routing/catalog/queries.hpp"
 
+#include <array>
 #include <utility>
 
 namespace pgtorii::core {
@@ -15,7 +18,8 @@ using runtime::task;
 namespace {
 
 /// A Query would end the client's unnamed statement, which may be too long to be made again.
-task<bool> ask_beside_client(query_parts session, server_link& link, std::string_view sql)
+task<bool> ask_beside_client(query_parts session, server_link& link,
+                             std::span<const std::string> queries)
 {
     auto& refuses_limit = session.client().catalog().refuses_set_config;
     // The client has committed, and must not wait for somebody's lock on a catalog.
@@ -23,9 +27,16 @@ task<bool> ask_beside_client(query_parts session, server_link& link, std::string
         if (has_limit)
             run_within(session.home(), link,
                        "SELECT pg_catalog.set_config('lock_timeout', '1s', true)", internal_tag);
-        run_within(session.home(), link, sql, internal_tag);
+        run_within(session.home(), link, queries.front(), internal_tag);
+        // The state check must not see the limit, and must be skipped if that was reached.
+        if (has_limit && queries.size() > 1) {
+            for (const auto* const sql : {"BEGIN", "COMMIT"})
+                run_within(session.home(), link, sql, internal_tag);
+        }
+        for (const auto& sql : queries.subspan(1))
+            run_within(session.home(), link, sql, internal_tag);
         send_internal_sync(session.home(), link);
-        if (co_await finish_internal(session, link)) {
+        if (co_await finish_internal(session, link, query_purpose::state_check)) {
             if (!has_limit) refuses_limit = true;
             co_return true;
         }
@@ -34,22 +45,37 @@ task<bool> ask_beside_client(query_parts session, server_link& link, std::string
     }
 }
 
-/// Whether the catalog has changed, or may have; then its facts are void already.
-task<bool> compare_stamp(query_parts session, server_link& link, std::string counters)
+/// Runs the effect check. The session state check that would follow shares its round trip.
+task<std::optional<routing::effect_check>> check_effects(loss_parts session, server_link& link)
 {
-    using finding = database_catalog::finding;
-    auto& catalog = session.client().catalog();
-    if (catalog.has_counters(counters)) co_return false;
-    const auto asked = catalog.begin_check(session.home().loop.now());
-    const auto& sql = routing::stamp_sql(session.cluster().cache != nullptr);
-    if (!co_await ask_beside_client(session, link, sql)) {
-        catalog.doubt();
-        co_return true;
+    auto& own = session.work().own;
+    auto queries = due_state_queries(session, link);
+    queries.emplace(queries.begin(), routing::queries::effect_check);
+    own.rows.emplace();
+    const bool has_answer = co_await ask_beside_client(session, link, queries);
+    const auto rows = std::exchange(own.rows, std::nullopt).value_or(std::vector<std::string>{});
+    if (!has_answer || rows.size() < queries.size()) co_return std::nullopt;
+    std::optional<routing::effect_check> found;
+    for (std::size_t i = 0; i < queries.size(); ++i) {
+        std::array<std::string_view, 1> value;
+        const std::span row{rows[rows.size() - queries.size() + i]};
+        if (!routing::read_row(std::as_bytes(row), value)) continue;
+        if (i == 0) found = routing::effect_check::read(value[0], link.effect_mark);
+        own.prefetched.emplace_back(std::move(queries[i]), value[0]);
     }
-    const auto found = catalog.end_check(asked, session.work().own.value,
-                                         session.client().settings->catalog_check_interval);
-    if (found != finding::outdated) catalog.keep_counters(std::move(counters));
-    co_return found == finding::changed || found == finding::first;
+    if (found) link.effect_mark = found->next_mark;
+    co_return found;
+}
+
+/// Returns true if the transaction may have changed the catalog, whose entries are then stale.
+bool report_changes(const client& client, const std::optional<routing::effect_check>& said)
+{
+    auto& cluster = client.cluster();
+    const auto scope = said ? client.catalog().changes_in(*said) : routing::ddl_scope::cluster;
+    if (scope == routing::ddl_scope::none) return false;
+    cluster.suspect_catalog(client.catalog(), scope);
+    if (said) client.catalog().keep_counters(said->shared);
+    return true;
 }
 
 }  // namespace
@@ -58,16 +84,23 @@ task<> check_catalog(loss_parts session, server_link* link)
 {
     auto& doubts = session.doubts();
     session.work().now.begin_catalog_check();
-    std::optional<routing::aftermath> said;
-    if (link && co_await ask_beside_client(session, *link, routing::aftermath::sql()))
-        said = routing::aftermath::read(session.work().own.value);
+    std::optional<routing::effect_check> said;
+    if (link) said = co_await check_effects(session, *link);
     if (said && std::exchange(doubts.of_namespace, false)) note_namespace(session, *said);
     if (said) doubts.has_temporary = said->has_temporary;
-    if (std::exchange(doubts.of_catalog, false)) {
-        if (!said) session.client().catalog().doubt();
-        if (!said || co_await compare_stamp(session, *link, std::move(said->counters)))
-            co_await note_catalog_written(session);
+    auto& catalog = session.client().catalog();
+    // A suspicion would overtake further transactions, and so on without end.
+    if (std::exchange(doubts.is_overtaken, false))
+        catalog.reread(said ? catalog.changes_in(*said) : routing::ddl_scope::database);
+    const bool has_changed =
+        std::exchange(doubts.of_catalog, false) && report_changes(session.client(), said);
+    if (auto& tables = session.record().temporary; !said || !said->has_temporary) {
+        tables.forget();
+    } else if (has_changed || !tables.are_listed()) {
+        tables.reset();
+        tables.add(said->temporary_names, temporary_tables::kind::unknown);
     }
+    if (has_changed) co_await note_catalog_written(session);
     end_writes(session.client(), doubts, session.caching());
     session.home().replies.ready_for_query(session.transaction().status());
     session.client().send_replies();

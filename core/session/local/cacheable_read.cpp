@@ -204,7 +204,8 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
     }
     if (record.tracker.is_pinned() || session.pinning().has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
-        session.doubts().void_facts() || is_in_doubt(session.lease(), session.doubts()))
+        session.doubts().ddl != routing::ddl_scope::none || session.doubts().void_facts() ||
+        is_in_doubt(session.lease(), session.doubts()))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
         return cache_refusal::catalog_unknown;
@@ -230,19 +231,19 @@ std::uint64_t defaults_at(const client& client, const lease& lease, int node)
     return client.cluster().links.parked_defaults(*client.pool, node);
 }
 
-std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
-                        std::uint64_t defaults)
+std::string_view key_of(analysis_parts session, const cacheable_read& read, std::uint64_t defaults)
 {
+    const auto& client = session.client();
+    auto& record = session.record();
     const auto& pool = *client.pool;
     cache_key key{client.home.cache_key, pool.database, pool.user, read.sql};
     key.add(pool.key);
-    // Any change of the schema may mean another answer, or other types in it. Those who share a
-    // memcached count other changes, and one may have made a result before another first looked.
-    const auto& catalog = client.catalog();
-    if (!client.cluster().cache->shared)
-        key.add(catalog.generation.load());
-    else if (!routing::is_nameless(**read.facts))
-        key.add(catalog.stamp_hash.load());
+    // A read that is cached by force may depend on objects that it does not name.
+    const auto* const catalog = facts_of(session, *read.facts);
+    if (!catalog) return "";
+    key.add(catalog->version);
+    if (catalog->may_answer_otherwise && !client.cluster().cache->shared)
+        key.add(client.catalog().generation.load());
     if (const auto& settings = record.settings.link_settings()) {
         for (const auto& each : *settings) key.add(each.sql);
     }

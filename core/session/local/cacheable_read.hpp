@@ -33,8 +33,8 @@ routing::cache_refusal judge_session(local_parts session, const cacheable_read& 
 std::uint64_t defaults_at(const client& client, const lease& lease, int node);
 /// Returns the cache key of a read. It ends with `defaults`. The view is valid until the next call
 /// on this worker.
-std::string_view key_of(const client& client, session_record& record, const cacheable_read& read,
-                        std::uint64_t defaults);
+/// It is empty if the catalog facts of the read are not known.
+std::string_view key_of(analysis_parts session, const cacheable_read& read, std::uint64_t defaults);
 /// Adds the types from an internal Describe to the result of the current request, so that a Parse
 /// that is answered from the cache learns them, too.
 void add_parameter_types(const unit_at_work& work, cached_result& result);

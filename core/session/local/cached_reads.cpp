@@ -79,7 +79,7 @@ void note_definitions(local_parts session)
     auto& work = session.work();
     auto& cluster = session.cluster();
     const auto all = cluster.cache->tables.of({}, {});
-    work.versions_at_begin = {session.client().catalog().generation.load(), all->now()};
+    work.versions_at_begin = {session.client().catalog().altered_at(), all->now()};
     const int node = work.way.reader_node;
     auto& replayed = cluster.cache->replayed_ticket(session.home().loop.index(), node);
     const auto ticket = all->ticket();
@@ -101,7 +101,7 @@ void note_definitions(local_parts session)
 bool had_definitions(const client& client, const unit_at_work& work, int node)
 {
     const auto all = client.cluster().cache->tables.of({}, {});
-    if (work.versions_at_begin != std::pair{client.catalog().generation.load(), all->now()})
+    if (work.versions_at_begin != std::pair{client.catalog().altered_at(), all->now()})
         return false;
     const auto [standby, replayed] = work.replayed_at_begin;
     return node == client.cluster().view->primary || (node == standby && replayed >= all->ticket());
@@ -150,6 +150,7 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read, w
     if (session.transaction().is_open() && !read.is_parsed_now &&
         !had_definitions(client, session.work(), what.node))
         return cache_refusal::in_transaction;
+    if (what.key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
     cached_result begun;
     begun.ticket = client.cluster().causal.last_ticket();
@@ -212,7 +213,7 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
     const auto defaults = defaults_at(session.client(), session.lease(), route.node);
-    const auto key = key_of(session.client(), session.record(), *read, defaults);
+    const auto key = key_of(session, *read, defaults);
     const auto hash = cache.results.hash_of(key);
     // Under load most texts come once: to keep them all would cost more than it saves.
     const bool is_admitted = cache.has_met(home.loop.index(), hash) ||
@@ -261,7 +262,7 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
     if (why == cache_refusal::none) {
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()),
-            key_of(session.client(), session.record(), read,
+            key_of(session, read,
                    defaults_at(session.client(), session.lease(), session.lease().main_node())),
             session.home().loop.now(), [](const cached_result&) { return true; });
         if (is_known) return "its result is in the cache";
@@ -284,6 +285,8 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     // Somebody has written meanwhile: it would never be given out.
     auto result = recorded->finish();
     if (!result || !result->holds()) return;
+    // Its key may have the version of a definition that the server no longer had.
+    if (client.catalog().altered_at() > work.way.catalog_revision) return;
     add_parameter_types(work, *result);
     // The defaults of a new connection were unknown when the key was made.
     auto key = recorded->key();

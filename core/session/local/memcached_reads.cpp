@@ -50,22 +50,20 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
     const auto catalog = *judged.catalog;  // it may be forgotten meanwhile
-    const std::uint64_t generation = session.client().catalog().generation;
+
     const auto defaults = defaults_at(session.client(), session.lease(), route.node);
-    std::string key{key_of(session.client(), session.record(), read, defaults)};
+    std::string key{key_of(session, read, defaults)};
     const auto item = short_name(key);
     auto seen = co_await look(session, catalog, item);
     if (session.client().is_over()) co_return cache_refusal::none;
     if (seen.what == shared_results::sight::kind::unreachable) co_return cache_refusal::unreachable;
     if (seen.what == shared_results::sight::kind::being_written)
         co_return cache_refusal::being_written;
-    const bool are_facts_old =
-        generation != session.client().catalog().generation || !is_catalog_confirmed(session);
-    if (are_facts_old &&
-        !routing::is_nameless(**cacheable_read_of(session.client(), session.work(), what)->facts))
+    // The client's input may have moved, and memcached may have told of DDL.
+    read = *cacheable_read_of(session.client(), session.work(), what);
+    const auto* const now = facts_of(session, *read.facts);
+    if (key.empty() || !now || now->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
-    read = *cacheable_read_of(session.client(), session.work(),
-                              what);  // the client's input may be elsewhere
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
     is_told = known && build_cached_reply(session, read, *known);
     if (is_told) {

@@ -106,7 +106,8 @@ void client::log_messages(std::span<const std::byte> bytes)
     while (const auto header = protocol::peek_header(bytes)) {
         const auto there = std::min(header->total(), bytes.size());
         const auto body = bytes.first(there).subspan(protocol::frame_header::size);
-        const bool is_whole = there == header->total();
+        const bool is_whole =
+            there == header->total() && std::cmp_less_equal(there, settings->analyze_bytes_max + 6);
         if (settings->log_client_messages) log_message(header->type, body, is_whole);
         if (settings->log_statement && header->type == 'Q')
             log_statement(text_of_query(body, is_whole));
@@ -116,7 +117,9 @@ void client::log_messages(std::span<const std::byte> bytes)
 
 void client::log_statement(std::string_view sql)
 {
-    log_asked(fmt::format("statement: {}", sql));
+    const bool is_long = std::cmp_greater(sql.size(), settings->analyze_bytes_max);
+    const auto beginning = is_long ? runtime::log::beginning_of(sql) : std::string{};
+    log_asked(fmt::format("statement: {}", is_long ? std::string_view{beginning} : sql));
 }
 
 void client::log_message(char type, std::span<const std::byte> body, bool is_whole)

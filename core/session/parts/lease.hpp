@@ -200,6 +200,9 @@ public:
     }
     void forget_listener() { seldom().listener.reset(); }
 
+    /// After DDL, only the server process that ran it has the new definitions in its caches.
+    void prefer_last_links() { prefers_last_links_ = true; }
+
 private:
     /// Holds what most sessions never need.
     struct seldom_needed {
@@ -236,6 +239,7 @@ private:
     const transaction& transaction_;
     std::unique_ptr<waiting_session> waiting_;  // null unless the session is queued
     std::unique_ptr<seldom_needed> seldom_;
+    bool prefers_last_links_ = false;
     bool has_turn_ = false;
     bool has_strangers_turn_ = false;
     bool has_extra_turn_ = false;      // for the login only

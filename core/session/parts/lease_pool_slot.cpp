@@ -84,7 +84,7 @@ void lease::note_taken_over(server_link& link)
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
         link.previous_holder_left = link.returned_at;
         link.has_foreign_numbers = true;
-        link.has_foreign_plans |= link.has_private_plans || link.folds_settings();
+        link.has_foreign_plans |= link.has_private_plans;
         needs_reset |= std::exchange(link.may_hide_settings, false);
     } else if (link.last_holder == client_.identity() && link.numbers_version != numbers_version_) {
         link.has_foreign_numbers = true;  // the session has obtained later values elsewhere
@@ -118,6 +118,8 @@ bool lease::take_idle(int node)
 {
     link_list found;
     if (keeps_numbers()) found = cluster_->idle.take_kept(*client_.pool, client_.identity());
+    if (prefers_last_links_ && found.empty()) [[unlikely]]
+        found = cluster_->idle.take_last_of(*client_.pool, client_.identity());
     if (found.empty())
         found = cluster_->idle.take(*client_.pool, {.settings = record_.settings.link_settings(),
                                                     .application_name = client_.application_name(),

@@ -25,7 +25,8 @@ public:
         listening = 2,
         advisory_locks = 4,
         held_cursors = 8,
-        anything = 16,  ///< User code has run; includes settings and prepared statements.
+        anything = 16,        ///< User code has run; includes settings and prepared statements.
+        long_statement = 32,  ///< A prepared statement whose text was too long to be kept.
     };
 
     explicit pinning(client& whose) : client_(whose) {}

@@ -3,6 +3,7 @@
 #include "core/state/custom_names.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/session_settings.hpp"
+#include "core/state/temporary_tables.hpp"
 #include "routing/rules/session_tracker.hpp"
 
 #include <memory>
@@ -14,6 +15,7 @@ struct session_record {
     session_settings settings;
     core::custom_names custom_names;  ///< Defined by the client on any server.
     prepared_statements prepared;
+    temporary_tables temporary;  ///< Matters only with doubts::has_temporary.
     routing::session_tracker tracker;
     /// Holds the last unnamed statement, and the rules by which it was parsed.
     struct unnamed_statement {

@@ -1,5 +1,6 @@
 #include "core/session/parts/statement_log.hpp"
 
+#include "core/runtime/log_text.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -33,6 +34,10 @@ void log_replies(client& client, const unit_at_work& work, server_link& link,
 void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
                           std::string_view prefix, std::string_view text)
 {
+    std::string beginning;
+    if (std::cmp_greater(text.size(), client.settings->analyze_bytes_max))
+        text = beginning = prefix.empty() ? "(statement longer than analyze_bytes_max)"
+                                          : runtime::log::beginning_of(text);
     if (client.settings->log_per_node_statement) {
         client.log_asked(fmt::format("DB node id: {} backend pid: {} statement: {}{}", link.node(),
                                      link.backend_pid, prefix, text),

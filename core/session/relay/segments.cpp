@@ -81,6 +81,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
     }
     if (const auto& tracker = session.record().tracker; tracker.has_chosen_tenant())
         session.causal().take_ticket(tracker);
+    session.work().way.catalog_revision = client.catalog().revision();
     auto route = analyze_and_route(session, more);
     if (must_wait(session, route)) {
         // Nothing may be told to the client, whatever comes of the wait, before what it has asked.

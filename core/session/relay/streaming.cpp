@@ -57,7 +57,7 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
     if (!is_whole) {
         session.record().tracker.pin();
-        pin(session, "a text longer than analyze_bytes_max");
+        pin(session, "a text longer than long_statement_size_max");
     }
     note_sent(session, link, work.facts);
     if (times_statements(session.client())) {
@@ -79,6 +79,9 @@ std::size_t needed_bytes(const client& client, protocol::frame_header header)
 {
     if (header.type == 'd' || header.type == 'f') return protocol::frame_header::size;
     if (header.total() <= whole_bytes_max(*client.settings)) return header.total();
+    if ((header.type == 'P' || header.type == 'Q') &&
+        header.total() <= statement_bytes_max(*client.settings))
+        return header.total();
     // A Bind or Parse that is too long to be kept is known by the names at its head.
     return std::min(header.total(), head_bytes_max);
 }
@@ -112,6 +115,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
     const auto there = std::min(present.size(), header.total());
     const bool is_whole = there == header.total();
     bool is_written = false;
+    work.way.catalog_revision = client.catalog().revision();
     switch (header.type) {
     case 'X':
         client.log_received(present.first(there));

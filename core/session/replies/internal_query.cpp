@@ -3,32 +3,54 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/replies.hpp"
 
+#include <algorithm>
+
 namespace pgtorii::core {
 
 using runtime::task;
 
-task<bool> finish_internal(query_parts session, server_link& link)
+task<bool> finish_internal(query_parts session, server_link& link, query_purpose why)
 {
     auto& client = session.client();
     auto& own = session.work().own;
     own.has_failed = false;
     own.value.clear();
     own.error.reset();
+    const auto began = client.home.loop.now();
+    std::optional<runtime::deadline> grace;
     bool goes_on = pump_internal(session, link);
     while (goes_on && !link.ledger.is_idle()) {
         client.note(co_await client.wait());
-        // A client that has gone is no reason to stop while its links are being given back.
-        const bool is_late = client.is_served ? client.is_gone : client.is_timed_out();
+        // A client that has gone is no reason to give up the connection.
+        if (client.is_served && client.is_gone && !grace)
+            client.home.loop.arm(grace.emplace(client.events, event_pause),
+                                 std::chrono::seconds{1});
+        const bool is_late =
+            client.is_served ? grace && grace->has_passed() : client.is_timed_out();
         goes_on = !client.is_ending && !is_late && pump_internal(session, link);
     }
     if (!goes_on) link.is_spoiled = true;
+    session.cluster().counters.count_internal(why, client.home.loop.now() - began);
     co_return goes_on && !own.has_failed;
 }
 
-task<bool> run_internal(query_parts session, server_link& link, std::string_view sql)
+task<bool> run_internal(query_parts session, server_link& link, std::string_view sql,
+                        query_purpose why)
 {
     send_internal_query(session.home(), link, sql);
-    co_return co_await finish_internal(session, link);
+    co_return co_await finish_internal(session, link, why);
+}
+
+task<bool> run_state_query(query_parts session, server_link& link, std::string_view sql)
+{
+    auto& own = session.work().own;
+    const auto known =
+        std::ranges::find(own.prefetched, sql, &std::pair<std::string, std::string>::first);
+    if (known == own.prefetched.end() || &link != session.lease().main_link())
+        co_return co_await run_internal(session, link, sql, query_purpose::state_check);
+    own.value = std::move(known->second);
+    own.prefetched.erase(known);
+    co_return true;
 }
 
 }  // namespace pgtorii::core

@@ -75,6 +75,7 @@ constexpr bool is_inspected(char type)
 /// The first column of a row of our own query.
 void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
 {
+    if (work.own.rows) work.own.rows->emplace_back(protocol::as_text(body));
     if (body.size() < 6) return;
     const auto length = protocol::read_uint32(body.data() + 2);
     if (length > body.size() - 6) return;  // NULL has all bits set
@@ -281,11 +282,8 @@ bool on_ready(reply_parts session, server_link& link, char status)
     const bool has_ended = status == 'I' || work.now.has_ended_transaction;
     const bool is_held = has_ended && is_main && session.doubts().are_open() &&
                          close_verdicts(session, link, status);
-    if (record.tracker.unit_changes_schema()) {
-        session.client().catalog().changed();
-        if (has_ended && std::exchange(session.doubts().of_defaults, false))
-            session.cluster().links.forget_welcomes();
-    }
+    if (session.doubts().ddl != routing::ddl_scope::none) [[unlikely]]
+        publish_ddl(session, has_ended, status);
     if (session.caching().writes && has_ended && !is_held)
         end_writes(session.client(), session.doubts(), session.caching());
     if (has_ended && transaction.touches_data) {
@@ -434,6 +432,8 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         at = std::min(link.skip_bytes, bytes.size());
         link.skip_bytes -= at;
         if (!link.skip_is_forwarded) run = at;
+        if (auto& rows = work.own.rows; rows && !rows->empty())
+            rows->back().append(protocol::as_text(bytes.first(at)));
         if (link.skip_bytes == 0 && client.has_held_notices()) {
             pass(client, session.caching(), work, bytes.subspan(run, at - run));
             run = at;

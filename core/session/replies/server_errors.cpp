@@ -1,6 +1,7 @@
 #include "core/session/replies/server_errors.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/session/analyze/pin_rules.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/held_replies.hpp"
@@ -139,6 +140,23 @@ void on_refusal_of_primary(client& client, const session_record& record, unit_at
     report_cursor_on_standby(client, record, work, link, said);
 }
 
+/// Returns true if the server has rejected a whole transaction while it parsed the first statement.
+/// An error from inside a function has a context.
+bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields,
+                     const protocol::step& reply)
+{
+    const auto& work = session.work();
+    if (session.transaction().status() != 'I' || !session.record().tracker.unit_is_single() ||
+        !fields.position || fields.context || !fields.sqlstate.value_or("").starts_with("42"))
+        return false;
+    if (reply.kind == protocol::expected_kind::query)
+        return !work.now.has_query_within && work.now.statement_index == 0;
+    return reply.kind == protocol::expected_kind::parse && work.way.has_end &&
+           !work.way.is_pipeline && std::ranges::count(work.items, 'P', &unit_item::type) == 1 &&
+           work.items.front().type == 'P' &&
+           std::ranges::count(work.items, 'E', &unit_item::type) == 1;
+}
+
 }  // namespace
 
 bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
@@ -168,6 +186,10 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         if (refused && *refused && (*refused)->name.empty())
             session.record().prepared.remove(std::string{});
     }
+    if (has_run_nothing(session, fields, reply)) {
+        withdraw_verdict(session, link);
+        if (session.caching().writes) session.caching().writes->cancel();
+    }
     work.now.fail();
     session.client().note_error(code);
     note_failure(session.client(), session.record(), work, subject_of(work, reply));
@@ -188,8 +210,11 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     if (code == "34000" && work.reads.lost_node >= 0 && !work.now.is_query())
         report_rollback(session.client(), work, work.reads.lost_node);
     // The schema has changed behind our back: what is prepared from now on is another statement.
-    if (code == "0A000" && fields.routine == "RevalidateCachedQuery")
-        session.cluster().forget_catalog(session.client().database());
+    const bool is_outdated = code == "0A000" && fields.routine == "RevalidateCachedQuery";
+    if (is_outdated) {
+        session.client().catalog().reread();
+        ++session.client().catalog().generation;
+    }
     if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
         const auto lost = code == "25P02" ? session.transaction().take_untold_loss()
                                           : session.transaction().tell_loss();
@@ -197,7 +222,14 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     }
     if (reply.kind == protocol::expected_kind::bind && work.told_instead.empty()) {
         const auto* const refused = work.bound.find(reply.tag);
-        if (refused && *refused) work.told_instead = with_own_name(body, **refused);
+        if (refused && *refused) {
+            const auto& statement = **refused;
+            work.told_instead = with_own_name(body, statement);
+            // Any other connection would prepare it again.
+            if (is_outdated && session.lease().shares_links() && !statement.is_sql &&
+                !statement.is_cut)
+                link.statements[statement.link_name()] = {};
+        }
     }
     return work.told_instead.empty();
 }

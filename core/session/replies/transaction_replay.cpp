@@ -1,7 +1,7 @@
 #include "core/session/replies/transaction_replay.hpp"
 
+#include "core/session/analyze/verdicts.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "routing/catalog/catalog_stamp.hpp"
 
 #include <string>
 #include <utility>
@@ -14,16 +14,24 @@ namespace {
 
 /// Cached facts showed that the transaction only read. After DDL that bypassed pgtorii they may
 /// have been outdated, and a function or view may have written. Returns true if they were current.
-task<bool> confirm_facts(replay_parts session, server_link& link)
+task<bool> confirm_facts(replay_parts session)
 {
     auto& client = session.client();
-    if (!session.transaction().reader_has_queried || client.catalog().stamp_hash == 0)
+    const auto& catalog = client.catalog();
+    if (!session.transaction().reader_has_queried ||
+        catalog.last_check() == clock::time_point::min())
         co_return true;
-    if (!co_await run_internal(session, link,
-                               routing::stamp_sql(client.settings->memory_cache_enabled)))
-        co_return false;
-    const auto& work = session.work();
-    co_return client.catalog().is_unchanged_since(work.transaction_began, work.own.value);
+    constexpr std::chrono::seconds limit{10};
+    const auto began = clock::now();
+    runtime::deadline pause{client.events, event_pause};
+    while (catalog.last_check() < began) {
+        if (client.is_over() || client.wants_cancel || clock::now() > began + limit)
+            co_return false;
+        const bool is_requested = request_catalog_check(session);
+        client.home.loop.arm(pause, std::chrono::milliseconds{is_requested ? 1000 : 100});
+        client.note(co_await client.wait());
+    }
+    co_return catalog.is_unchanged_since(session.work().transaction_began);
 }
 
 }  // namespace
@@ -73,7 +81,7 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
 
 task<bool> begin_again(replay_parts session, server_link& link)
 {
-    if (!co_await confirm_facts(session, link) || !co_await replay_transaction(session, link))
+    if (!co_await confirm_facts(session) || !co_await replay_transaction(session, link))
         co_return false;
     // The level may come from the defaults of the role or the database.
     const auto sql = session.work().reads.savepoint_statements() + "SHOW transaction_isolation";

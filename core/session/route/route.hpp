@@ -14,6 +14,7 @@ inline void begin_routing(route_parts session)
 {
     auto& way = session.work().way;
     way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
+    way.catalog_revision = session.client().catalog().revision();
     session.causal().take_ticket(session.record().tracker);
 }
 

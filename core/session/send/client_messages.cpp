@@ -224,6 +224,16 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         session.transaction().needs_primary |= is_main;
         return;
     }
+    // Where nothing depends on verdicts, the read just counts as unknown.
+    if (facts->is_plain_read && is_main && session.cluster().view->nodes.size() == 1 &&
+        !needs_verdicts(session.client(), session.lease()) && !session.cluster().cache &&
+        !work.commit.is_enabled()) {
+        session.record().tracker.sent_plain_read();
+        work.repair.forbid_repetition();
+        work.reads.note_effect();
+        session.transaction().needs_primary = session.transaction().touches_data = true;
+        return;
+    }
     // These have no effects of their own, but COMMIT starts the invalidation of cached results.
     if (facts->is_self_contained && !session.cluster().cache &&
         routing::begins_or_ends(facts->first())) {
@@ -243,7 +253,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     const bool may_repeat =
         is_simple && !facts->is_multi() && !session.record().tracker.unit_writes();
     if (!may_repeat) work.repair.forbid_repetition();
-    if (facts->is_plain_read && !context.catalog) ask_sometimes(session, facts);
+
     for (const auto& each : facts->statements) {
         // Our own idle links must not keep it from being done (of DROP Pgpool-II: the same).
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
@@ -256,6 +266,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     }
     act_on(session, link,
            verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
+    if (session.doubts().has_temporary) note_temporary_ddl(session.record(), *facts);
 }
 
 void begin_unit(unit_at_work& work)
@@ -266,6 +277,7 @@ void begin_unit(unit_at_work& work)
     work.bound.clear();
     work.described.clear();
     work.effects_text.clear();
+    work.own.prefetched.clear();
     work.now = {};
     if (!work.commit.is_enabled()) return;
     work.commit.begin_request();
@@ -280,10 +292,10 @@ void read_long_text(send_parts session, std::span<const std::byte> part)
     scan->read({reinterpret_cast<const char*>(part.data()), part.size()});
     if (session.stream().passing_bytes() > 0) return;
     const bool is_plain = session.client().text_rules.standard_conforming_strings &&
-                          session.client().text_rules.ascii_safe_encoding && scan->is_single() &&
-                          routing::is_plain_start(scan->first_word());
+                          session.client().text_rules.ascii_safe_encoding &&
+                          scan->has_only_data_statements();
     scan.reset();
-    constexpr auto why = "a text longer than analyze_bytes_max";
+    constexpr auto why = "a text longer than long_statement_size_max";
     if (is_plain)
         return pin(session, why,
                    end_of_unknown(session.client()));  // a function in it, or a trigger
@@ -383,7 +395,9 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
     switch (item.type) {
     case 'P':
         // It can't be brought elsewhere.
-        if (item.statement && item.statement->is_cut) pin(session, "a long statement");
+        if (item.statement && item.statement->is_cut)
+            pin(session, "a long statement", pin_end::audit,
+                pinning::long_statement | pinning::anything);
         if (item.statement) {
             if (!item.more().conflict)
                 link.statements[item.statement->link_name()] = {item.statement->id,

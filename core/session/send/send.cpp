@@ -121,6 +121,10 @@ void send_request(send_parts session, server_link& link, const unit& what)
     if (what.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
     work.now.send_to(link.node());
+    // The request has waited, and is judged by older facts than the connection's last reset
+    // assumes.
+    if (session.client().catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
+        link.may_hide_settings = true;
     link.last_request_at = session.home().loop.now();
     if (begins) queue_begin(session, link);
     if (what.type != unit::kind::query && work.way.is_single_statement)

@@ -18,8 +18,10 @@ cluster_context::cluster_context(session_home& home, link_pool& shared_links,
       audited(static_cast<std::size_t>(settings->fact_cache_size) / 8),
       home_(home),
       catalog_(std::make_unique<catalog_service>(
-          *this, generations, [this](std::uint64_t id) { home_.wake(id, event_catalog); },
-          [this] { invalidate_results({}); })),
+          *this, generations,
+          catalog_observers{counters, [this] { require_replay(); },
+                            [this](std::string_view database) { invalidate_results(database); }},
+          [this](std::uint64_t id) { home_.wake(id, event_catalog); })),
       unfinished_(std::make_unique<unfinished_writes>(*this, causal, *catalog_))
 {
     home.clusters.push_back(this);
@@ -33,6 +35,18 @@ notification_hub& cluster_context::host_notifications()
     return *hosted_hub_;
 }
 
+void cluster_context::require_replay()
+{
+    if (cache) cache->tables.of({}, {})->note_written_elsewhere(causal.request());
+}
+
+void cluster_context::suspect_catalog(database_catalog& catalog, routing::ddl_scope scope)
+{
+    require_replay();
+    catalog.suspect(scope);
+    if (scope == routing::ddl_scope::cluster) generations.reread_roles();
+}
+
 void cluster_context::invalidate_results(std::string_view database)
 {
     if (cache) cache->invalidate(database, causal.request());
@@ -41,7 +55,7 @@ void cluster_context::invalidate_results(std::string_view database)
 void cluster_context::publish(settings_ptr new_settings)
 {
     settings = std::move(new_settings);
-    catalog_->reconfigure();
+
     rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
     idle.release_all(loop.now());
 }

@@ -6,7 +6,6 @@
 #include "core/session/worker/session_home.hpp"
 #include "core/state/accepted_roles.hpp"
 #include "core/state/audited_settings.hpp"
-#include "core/state/custom_settings.hpp"
 #include "core/state/node_counters.hpp"
 #include "core/state/pin_board.hpp"
 #include "core/state/primary_runs.hpp"
@@ -73,7 +72,7 @@ public:
     routing::repair_memory repaired;
     audited_settings audited;
     accepted_roles roles;
-    custom_settings custom;
+
     clock::time_point next_run_warning_at{};  ///< Limits the rate of learn_run()'s warning.
     /// Sessions that wait for a standby to replay their minimum LSN. A session that still waits
     /// after a sample adds itself again. Ids of ended sessions are ignored.
@@ -81,8 +80,11 @@ public:
 
     catalog_service& catalog() { return *catalog_; }
     unfinished_writes& unfinished() { return *unfinished_; }
-    /// Invalidates the catalog facts of a database on all workers, after a committed schema change.
-    void forget_catalog(std::string_view database) { generations.of(database)->changed(); }
+    /// After a change of a catalog, results are cached only from standbys that have replayed it.
+    void require_replay();
+    /// Reports that code may have run DDL.
+    void suspect_catalog(database_catalog& catalog,
+                         routing::ddl_scope scope = routing::ddl_scope::cluster);
     /// Invalidates the cached results of a database, also in memcached. Empty means all databases.
     void invalidate_results(std::string_view database);
 

@@ -14,7 +14,8 @@ session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
       services(shared),
       figures(shared.figures.of_worker(worker_loop.index())),
       login(std::move(first_login)),
-      facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)}, {},
+      facts({.bytes_max = static_cast<std::size_t>(settings->fact_cache_size)},
+            {.condense_bytes_min = 2048},
             std::uint64_t{std::random_device{}()} << 32 | std::random_device{}()),
       queries(static_cast<std::size_t>(settings->query_stats_size)),
       statement_ids(worker_loop.index(), static_cast<std::size_t>(settings->fact_cache_size) / 2),
@@ -26,6 +27,7 @@ session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
 
 void session_home::apply_settings()
 {
+    facts.set_long_bytes(static_cast<std::size_t>(settings->analyze_bytes_max));
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
     queries.resize(static_cast<std::size_t>(settings->query_stats_size));
     times_statements = queries.is_enabled() || settings->log_min_duration_statement.count() >= 0;

@@ -17,6 +17,7 @@ MARK = "pg_logical_emit_message(true"
 # The replies to a COMMIT or a Sync, and the row of a mark.
 ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0|S\0\0\0.TimeZone\0UTC.1\0)*"
                             rb"Z\0\0\0\x05I\Z")
+LOOKUP_START = b"C\0\0\0\x0aBEGIN\0C\0\0\0\x08SET\0"
 MARK_ROW = re.compile(rb"D.{4}\0\x02.{4}\d+.{4}[0-9A-F]+/[0-9A-F]+C", re.DOTALL)
 
 
@@ -46,15 +47,19 @@ FORMS = [
 
 
 class Line(Relay):
-    """Loses what matches `pattern`."""
+    """Loses what matches `pattern`, except in the transaction of a catalog lookup."""
 
     pattern = None
 
     def __init__(self, target: int):
         super().__init__(target=target)
         self.lost = threading.Semaphore(0)
+        self.connection = threading.local()
 
     def altered(self, data: bytes) -> bytes:
+        if LOOKUP_START in data or getattr(self.connection, "is_in_lookup", False):
+            self.connection.is_in_lookup = not data.endswith(b"Z\0\0\0\x05I")
+            return data
         found = self.pattern and self.pattern.search(data)
         if not found:
             return data

@@ -1,6 +1,7 @@
 """What only the catalog tells: volatile functions, unlogged tables, what views hide. And how it is asked."""
 
 import functools
+import pathlib
 
 import gate as gates
 import harness
@@ -9,7 +10,8 @@ import wire
 # A loaded machine may take its time with an answer; what happens without one is a test of its own.
 Gate = functools.partial(gates.Gate, catalog_wait_timeout="60s")
 
-QUESTION = "'leaves'::pg_catalog.text"  # stands once in every question about functions
+QUERIES = pathlib.Path(__file__).parents[3] / "routing/catalog/queries"
+QUESTION = "pgtorii: function_names"  # stands once in every lookup of a function
 
 
 def prepare(cluster):
@@ -292,16 +294,12 @@ def test_where_a_secret_is_asked_for_statements_go_to_the_primary(cluster):
             server.write_hba("host all all 127.0.0.1/32 trust")
 
 
-def test_what_is_read_often_is_asked_about_though_nothing_depends_on_it(cluster):
-    """Known as a plain read, it is less work. What is read seldom costs no question."""
+def test_nothing_is_looked_up_if_nothing_depends_on_it(cluster):
     with Gate(cluster, worker_threads=1, load_balance_mode="off") as gate, gate.wire() as client:
         mark = cluster.primary.log.mark()
-        for _ in range(100):
-            client.query("SELECT i FROM t")
-        assert not cluster.primary.statements(mark, "RECURSIVE asked")
         for _ in range(5000):
             client.query("SELECT i FROM t")
-        assert len(cluster.primary.statements(mark, "RECURSIVE asked")) == 1
+        assert not cluster.primary.statements(mark, "pgtorii: ")
 
 
 def rows_read(plan: dict) -> int:
@@ -326,14 +324,19 @@ def test_a_question_costs_no_more_with_many_tables_and_functions(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
         mark = cluster.primary.log.mark()
         client.query("SELECT many.f400() FROM many.t300")
-    lookup, = cluster.primary.statements(mark, "'t300'")
-    start = lookup.index("WITH RECURSIVE")
-    settings, question = lookup[:start].replace("SET LOCAL", "SET"), lookup[start:]
+    begin, = cluster.primary.statements(mark, "enable_seqscan")[-1:]
+    table, function = "ARRAY['many.t300'::regclass]", "ARRAY['many.f400'::regproc]"
+    arguments = {"relation_names": "'{t300}'", "function_names": "'{f400}'", "type_names": "'{t300}'",
+                 "operator_names": "'{=}'", "relations": table, "relation_writes": table, "functions": function,
+                 "types": "ARRAY['many.t300'::regtype]"}
     with cluster.primary.session() as own:
         own.run("ANALYZE")
-        own.run(settings)
-        plan = own.one(f"EXPLAIN (ANALYZE, FORMAT JSON) {question}")
-    assert rows_read(plan[0]["Plan"]) < 200
+        own.run(begin)
+        counts = {}
+        for name, argument in arguments.items():
+            own.run(f"PREPARE {name} AS " + (QUERIES / f"{name}.sql").read_text())
+            counts[name] = rows_read(own.one(f"EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE {name} ({argument})")[0]["Plan"])
+    assert sum(counts.values()) < 200, counts
 
 
 def test_a_lookup_needs_no_reset_and_leaves_no_settings(cluster):

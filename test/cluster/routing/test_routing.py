@@ -129,13 +129,16 @@ def test_a_long_insert_is_an_insert(cluster):
 
 
 def test_a_statement_of_any_length_leaves_the_session_free(cluster):
-    """Longer than analyze_bytes_max it is not parsed, but read for where it ends."""
+    """Longer than long_statement_size_max it is not parsed, but read for where it ends."""
     with Gate(cluster) as gate, gate.wire() as client:
         insert = f"INSERT INTO t VALUES (5000, 'a;b{'x' * 300_000}')"
         assert client.query(insert).tags == ["INSERT 0 1"]
         assert client.query(PORT).one != str(cluster.primary.port)
         client.query("DELETE FROM t WHERE i = 5000")
         assert client.query(f"SET work_mem = '3MB'; SELECT '{'x' * 300_000}'").error is None
+        assert client.query(PORT).one != str(cluster.primary.port)
+        assert client.query("SELECT current_setting('work_mem')").one == "3MB"
+        assert client.query(f"SET work_mem = '5MB'; SELECT '{'x' * 5_000_000}'").error is None
         assert client.query(PORT).one == str(cluster.primary.port)
     with Gate(cluster, pool_mode="transaction", num_init_children=1, max_pool=1) as gate:
         with gate.wire() as client, gate.wire() as second:

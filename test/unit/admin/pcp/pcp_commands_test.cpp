@@ -81,6 +81,7 @@ max_pool = 1
     const runtime::tls_contexts& tls() const override { return tls_; }
     const core::figures_board& figures() const override { return figures_; }
     std::vector<core::node_counts> counters() const override { return {}; }
+    core::internal_counts internal_queries(core::query_purpose) const override { return {}; }
     core::link_counts count_links() const override { return {}; }
     core::query_cache* cache() const override { return results.get(); }
     std::vector<core::pin_board::pin> pins() const override { return {}; }

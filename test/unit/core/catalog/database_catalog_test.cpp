@@ -1,85 +1,78 @@
 #include "core/catalog/database_catalog.hpp"
 
+#include "routing/catalog/catalog_rows.hpp"
+#include "routing/sql/analyze.hpp"
+
 #include <catch2/catch.hpp>
 
-#include <chrono>
+using namespace pgtorii;
+using namespace std::chrono_literals;
+using core::database_catalog;
 
-TEST_CASE("A catalog is used only while its stamp is recent")
+TEST_CASE("A catalog is confirmed for two intervals, and a check is due after one")
 {
-    using namespace std::chrono_literals;
-    using pgtorii::core::database_catalog;
-    using finding = database_catalog::finding;
-    const pgtorii::clock::time_point start{1h};
     database_catalog catalog;
-    const auto check = [&](const char* stamp, pgtorii::clock::duration at) {
-        return catalog.end_check(catalog.begin_check(start + at), stamp, 10s);
-    };
+    const auto start = clock::now();
     CHECK_FALSE(catalog.is_confirmed(start));
-    REQUIRE(check("a", 0s) == finding::first);
-    CHECK_FALSE(catalog.is_due(start + 9s));
-    CHECK(catalog.is_confirmed(start + 19s));
-    CHECK_FALSE(catalog.is_confirmed(start + 20s));
+    database_catalog::check first{start, 1h, "1:1:"};
+    catalog.begin_check(first);
+    catalog.end_check(first);
+    CHECK_FALSE(catalog.is_due(start + 59min));
+    CHECK(catalog.claim_check(start + 1h));
+    CHECK_FALSE(catalog.claim_check(start + 1h));
+    CHECK(catalog.is_confirmed(start + 119min));
+    CHECK_FALSE(catalog.is_confirmed(start + 2h));
 
-    SECTION("one caller renews it")
+    const auto read_name = [&catalog](routing::oid table, bool is_from_primary = true) {
+        const routing::entry_key key{routing::entry_kind::relation_name, 0, "t"};
+        const std::vector<routing::catalog_row> rows{{"match", table, "a"}};
+        return catalog.put({{key, routing::make_entry(key, rows)}}, catalog.revision(),
+                           is_from_primary, [] {});
+    };
+    const auto keys_to_check = [&](const std::string& snapshot) {
+        database_catalog::check next{start + 1h, 1h, snapshot};
+        catalog.begin_check(next);
+        return next.keys.size();
+    };
+    read_name(20'000);
+    (void)catalog.resolve({}, *routing::analyze("TABLE t", {}), catalog.revision());
+    const auto begun = catalog.revision();
+
+    SECTION("a check reads the entries in use, unless nothing has been committed")
     {
-        CHECK(catalog.claim_check(start + 10s));
-        CHECK_FALSE(catalog.claim_check(start + 10s));
-        CHECK(catalog.claim_check(start + 11s));
-        CHECK(check("a", 11s) == finding::same);
-        CHECK(catalog.is_confirmed(start + 30s));
+        CHECK(keys_to_check("1:1:") == 0);
+        CHECK(keys_to_check("2:2:") == 1);
+        CHECK(keys_to_check("") == 1);
+        CHECK_FALSE(catalog.is_confirmed(start + 2h));
+        read_name(20'000, false);
+        CHECK(keys_to_check("1:1:") == 1);
+    }
+    SECTION("only a difference starts a new generation")
+    {
+        read_name(20'000);
         CHECK(catalog.generation == 0);
-    }
-    SECTION("another stamp, or none, begins a generation")
-    {
-        CHECK(check("b", 1s) == finding::changed);
-        CHECK(check("", 2s) == finding::changed);
-        CHECK(check("", 3s) == finding::changed);
-        CHECK(catalog.generation == 3);
-    }
-    SECTION("a check that began before a doubt does not end it")
-    {
-        const auto asked = catalog.begin_check(start);
-        catalog.doubt();
-        CHECK(catalog.end_check(asked, "a", 10s) == finding::same);
-        CHECK_FALSE(catalog.is_confirmed(start));
-        CHECK(check("a", 1s) == finding::same);
-    }
-    SECTION("a transaction's facts are confirmed unless objects have changed since it began")
-    {
-        check("stamp 7 1:10 2:20 3:30 4:40", 1s);
-        const auto began = pgtorii::clock::now() + 1ns;
-        CHECK(catalog.is_unchanged_since(began, "stamp 7 1:10 2:20 3:30 4:40"));
-        CHECK(catalog.is_unchanged_since(began, "stamp -8 1:10 2:20 4:39 4:40"));  // roles
-        for (const auto* const other :
-             {"stamp 7 1:11 2:20 3:30 4:40", "stamp 7 1:10 2:21 3:30 4:40",
-              "stamp 7 1:10 2:20 3:30 4:41", "stamp", "stamp 7", ""})
-            CHECK_FALSE(catalog.is_unchanged_since(began, other));
-        const auto before_ddl = pgtorii::clock::now();
-        check("stamp 7 1:11 2:20 3:30 4:40", 2s);
-        CHECK_FALSE(catalog.is_unchanged_since(before_ddl, "stamp 7 1:11 2:20 3:30 4:40"));
-    }
-    SECTION("known DDL is not found a second time")
-    {
-        const auto asked = catalog.begin_check(start);
-        catalog.changed();
-        CHECK(catalog.end_check(asked, "a", 10s) == finding::outdated);
-        CHECK_FALSE(catalog.is_confirmed(start));
-        CHECK(check("b", 1s) == finding::first);
+        CHECK(catalog.is_unchanged_since(start));
+        read_name(20'001);
         CHECK(catalog.generation == 1);
+        CHECK_FALSE(catalog.is_unchanged_since(start));
+        CHECK(catalog.has_changed_since(begun, 0));
     }
-    SECTION("each new version in memcached is a doubt")
+    SECTION("DDL overtakes the requests that use its names, and a suspicion overtakes all")
     {
-        catalog.note_shared_version("x");
-        CHECK_FALSE(catalog.is_confirmed(start));
-        CHECK(check("a", 1s) == finding::same);
-        catalog.note_shared_version("x");
-        CHECK(catalog.is_confirmed(start + 1s));
+        const auto names = routing::mask_of("t");
+        catalog.changed(routing::ddl_scope::relations, names);
+        CHECK(catalog.has_changed_since(begun, names));
+        CHECK_FALSE(catalog.has_changed_since(begun, ~names));
+        catalog.suspect(routing::ddl_scope::relations);
+        CHECK(catalog.has_changed_since(begun, ~names));
+        CHECK(catalog.floor_for(begun) == begun);
     }
-    SECTION("no counters prove nothing")
+    SECTION("a new version in memcached concerns the requests under way, too")
     {
-        CHECK_FALSE(catalog.has_counters(""));
-        catalog.keep_counters("7");
-        CHECK(catalog.has_counters("7"));
-        CHECK_FALSE(catalog.has_counters("8"));
+        catalog.note_shared_version("a");
+        const auto floor = catalog.floor_for(begun);
+        CHECK(floor > begun);
+        catalog.note_shared_version("a");
+        CHECK(catalog.floor_for(begun) == floor);
     }
 }

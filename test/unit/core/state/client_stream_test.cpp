@@ -89,7 +89,7 @@ TEST_CASE("A text that is too long to be kept is served as it comes")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
     message_buffer sent;
-    sent.query(std::string(static_cast<std::size_t>(limits.analyze_bytes_max) + 1, 'x'));
+    sent.query(std::string(static_cast<std::size_t>(limits.long_statement_size_max) + 1, 'x'));
     client_stream stream;
     const auto all = sent.bytes();
     const auto early = stream.next(all.first(100), limits, false);

@@ -1,3 +1,4 @@
+#include "core/base/sql_text.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/failover/failover_candidate.hpp"
 #include "ha/failover/failover_command.hpp"
@@ -170,5 +171,5 @@ TEST_CASE("A standby is led elsewhere, and all else of its connection stays")
         "postgresql://repl@db1:5432/x?host=%2Frun%2Fx&port=5433&sslmode=require");
     const auto once = conninfo_to("host=a user=b", "c", 2);
     CHECK(conninfo_to(once, "c", 2) == once);
-    CHECK(sql_text("it's \\ so") == "E'it''s \\\\ so'");
+    CHECK(pgtorii::quote_literal("it's \\ so") == "E'it''s \\\\ so'");
 }

@@ -15,7 +15,8 @@ using namespace pgtorii::routing;
 
 namespace {
 
-const catalog_facts plain_table{.tables = {"public.t"}};
+const catalog_facts plain_table{
+    .tables = {"public.t"}, .written_tables = {"public.t"}, .writes_are_known = true};
 
 verdict verdict_for(const std::string& sql, const catalog_facts* catalog = &plain_table,
                     const verdict_by_name& by_name = {})
@@ -81,24 +82,27 @@ TEST_CASE("Proof narrows a verdict")
     catalog_facts trigger{.writing_runs_code = true, .tables = {}};
     CHECK(verdict_for("TABLE t", &trigger).doubt == doubt::none);
     CHECK(is_wholly_unknown(verdict_for("DELETE FROM t", &trigger)));
-    trigger.code_is_clean = true;
+    trigger.code_is_analyzed = trigger.code_is_clean = true;
     CHECK(verdict_for("DELETE FROM t", &trigger).state == 0);
     CHECK(verdict_for("DELETE FROM t", &trigger).writes == extent::database);
     CHECK(is_wholly_unknown(
         verdict_for("UPDATE t SET v = set_config('search_path', 'b', true)", &trigger)));
-    trigger.code_is_read_only = true;
+    trigger.code_is_read_only = trigger.writes_are_known = true;
     CHECK(verdict_for("DELETE FROM t", &trigger).writes == extent::tables);
 }
 
 TEST_CASE("DDL changes the catalog, and what all databases share")
 {
-    for (const char* sql :
-         {"REVOKE a FROM b", "SELECT 1 INTO t", "EXPLAIN ANALYZE CREATE TABLE t AS SELECT",
-          "REVOKE what no parser knows"}) {
+    for (const char* sql : {"REVOKE a FROM b", "EXPLAIN ANALYZE CREATE TABLE t AS SELECT"}) {
         INFO(sql);
         CHECK(verdict_for(sql).catalog == catalog_effect::changes);
         CHECK(verdict_for(sql).writes == extent::cluster);
     }
+    CHECK(verdict_for("SELECT 1 INTO t").ddl == ddl_scope::relations);
+    CHECK(verdict_for("SELECT 1 INTO t").writes == extent::nothing);
+    CHECK(verdict_for("SELECT 1 INTO t", nullptr).writes == extent::database);
+    CHECK(verdict_for("DROP TABLE t CASCADE").writes == extent::database);
+    CHECK(is_wholly_unknown(verdict_for("REVOKE what no parser knows")));
     CHECK(verdict_for("CREATE TEMP TABLE t (v int)").catalog == catalog_effect::none);
     CHECK(verdict_for("DROP TABLE pg_temp.a, b").catalog == catalog_effect::unknown);
     CHECK(verdict_for("COMMIT PREPARED 'x'").catalog == catalog_effect::unknown);
@@ -129,9 +133,9 @@ TEST_CASE("More statements, or fewer facts, never narrow a verdict")
     constexpr std::array flags{
         &catalog_facts::leaves_state,      &catalog_facts::reading_runs_code,
         &catalog_facts::writing_runs_code, &catalog_facts::code_is_clean,
-        &catalog_facts::code_is_read_only, &catalog_facts::passes_writes_on,
+        &catalog_facts::code_is_read_only, &catalog_facts::code_is_analyzed,
         &catalog_facts::numbers_rows,      &catalog_facts::has_unresolved_name,
-        &catalog_facts::passes_updates_on, &catalog_facts::has_deep_cascade};
+        &catalog_facts::writes_are_known,  &catalog_facts::code_reads_numbers};
     std::minstd_rand random{Catch::rngSeed() + 29};
     for (int round = 0; round < pgtorii::test::rounds(3000); ++round) {
         catalog_facts catalog = plain_table;
@@ -146,23 +150,6 @@ TEST_CASE("More statements, or fewer facts, never narrow a verdict")
     }
 }
 
-TEST_CASE("A foreign key widens only the writes that can fire its action")
-{
-    catalog_facts parent{.passes_writes_on = true, .has_deep_cascade = true, .tables = {}};
-    for (const bool on_update : {false, true}) {
-        parent.passes_updates_on = on_update;
-        for (const char* sql :
-             {"INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING", "COPY t FROM STDIN"})
-            CHECK(verdict_for(sql, &parent).writes == extent::tables);
-        for (const char* sql :
-             {"UPDATE t SET v = 1", "INSERT INTO t VALUES (1) ON CONFLICT (v) DO UPDATE SET v = 2"})
-            CHECK(is_wholly_unknown(verdict_for(sql, &parent)) == on_update);
-        for (const char* sql : {"DELETE FROM t", "COPY (DELETE FROM t RETURNING v) TO 'file'",
-                                "MERGE INTO t USING u ON true WHEN MATCHED THEN DELETE"})
-            CHECK(is_wholly_unknown(verdict_for(sql, &parent)));
-    }
-}
-
 TEST_CASE("Maintenance writes nothing if its tables are known to run no code")
 {
     const catalog_facts with_code{.writing_runs_code = true, .tables = {}};
@@ -171,7 +158,11 @@ TEST_CASE("Maintenance writes nothing if its tables are known to run no code")
         CHECK(verdict_for(sql, &with_code).writes == extent::database);
         CHECK(verdict_for(sql, nullptr).writes == extent::database);
     }
-    for (const char* sql :
-         {"ANALYZE", "REINDEX INDEX t", "REFRESH MATERIALIZED VIEW t", "TRUNCATE t"})
+    for (const char* sql : {"ANALYZE", "REINDEX INDEX t"})
         CHECK(verdict_for(sql).writes == extent::database);
+    for (const char* sql : {"REFRESH MATERIALIZED VIEW t", "TRUNCATE t"}) {
+        CHECK(verdict_for(sql).writes == extent::tables);
+        CHECK(is_wholly_unknown(verdict_for(sql, &with_code)));
+        CHECK(is_wholly_unknown(verdict_for(sql, nullptr)));
+    }
 }

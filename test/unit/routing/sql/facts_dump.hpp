@@ -44,6 +44,14 @@ inline std::string dump(const statement_facts& facts)
     add(facts.writes_unknown);
     add(facts.updates_on_conflict);
     add(facts.keeps_rows);
+    add(facts.scope);
+    add(facts.utility);
+    add(facts.concerns_only_named);
+    add(facts.names_settings);
+    add(facts.names_objects);
+    add(facts.reads_computed_setting);
+    all += "|" + facts.created + "|" + std::to_string(facts.changed_names);
+    for (const auto& name : facts.dropped) all += "|d " + name;
     add(facts.copies_table);
     add(facts.changes_default_isolation);
     add(facts.begin_isolation);

@@ -15,9 +15,9 @@ TEST_CASE_METHOD(stage_fixture, "The analysis of a Query tells a read from a wri
     CHECK(session.work->facts->first().is_read == (sql == a_read));
 }
 
-TEST_CASE("A Query that is longer than analyze_bytes_max is not parsed")
+TEST_CASE("A Query that is longer than both limits is not parsed")
 {
-    stage_fixture test{"analyze_bytes_max = 20000\n"};
+    stage_fixture test{"analyze_bytes_max = 20000\nlong_statement_size_max = 0\n"};
     const auto text = query("SELECT '" + std::string(30'000, 'x') + "'");
     const auto analyzed = test.analyze(messages{}.raw(text.bytes().first(25'000)));
     CHECK(analyzed.what == analyzed_request::kind::long_query);

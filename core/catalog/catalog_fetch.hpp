@@ -1,0 +1,27 @@
+#pragma once
+
+#include "core/catalog/internal_connection.hpp"
+#include "routing/catalog/catalog_namespace.hpp"
+#include "routing/catalog/catalog_rows.hpp"
+
+#include <map>
+#include <vector>
+
+namespace pgtorii::core {
+
+using fetched_rows = std::map<routing::entry_key, std::vector<routing::catalog_row>>;
+
+/// Reads the rows of all keys of `into` in one round trip. At most one key is a search path, which
+/// is that of `space`. The queries run in a transaction that stays open for the next call, and
+/// whose end restores the settings that sessions have left on the connection.
+runtime::task<internal_connection::outcome> fetch_rows(internal_connection& connection,
+                                                       const routing::catalog_namespace& space,
+                                                       fetched_rows& into);
+
+/// Returns the tag that a failure has if the query for this kind has caused it.
+inline std::uint32_t query_tag(routing::entry_kind kind)
+{
+    return static_cast<std::uint32_t>(kind) + 1;
+}
+
+}  // namespace pgtorii::core

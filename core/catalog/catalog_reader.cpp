@@ -1,0 +1,359 @@
+#include "core/catalog/catalog_reader.hpp"
+
+#include "core/runtime/log.hpp"
+#include "routing/catalog/queries.hpp"
+#include "routing/rules/choose_node.hpp"
+#include "routing/sql/lexer.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <exception>
+#include <random>
+
+namespace pgtorii::core {
+
+using routing::entry_key;
+using routing::entry_kind;
+using runtime::task;
+using failure_kind = internal_connection::error::kind;
+
+namespace {
+
+/// Two intervals are the longest life of an entry.
+clock::duration check_interval(const config::settings& settings)
+{
+    const clock::duration interval = settings.catalog_check_interval;
+    const clock::duration expire = settings.relcache_expire;
+    return expire.count() > 0 ? std::min(interval, expire / 2) : interval;
+}
+
+std::size_t catalog_bytes_max(const config::settings& settings)
+{
+    constexpr std::size_t unit_bytes = 128UL * 1024;
+    return static_cast<std::size_t>(std::max(settings.relcache_size, 8)) * unit_bytes;
+}
+
+/// Returns true for a key whose query can fail for a reason that concerns only its own session.
+bool is_risky(const entry_key& key)
+{
+    return key.kind == entry_kind::search_path || key.kind == entry_kind::converted_name ||
+           std::ranges::any_of(key.name, routing::is_high);
+}
+
+void log_lookup(config::message_level level, const pool& of, const std::string& message,
+                std::string_view detail)
+{
+    runtime::log::write(level, {.process_kind = "CHILD", .user = of.user, .database = of.database},
+                        {.message = message, .detail = detail});
+}
+
+}  // namespace
+
+catalog_reader::~catalog_reader()
+{
+    // The worker stops. The sessions of other workers go on after catalog_wait_timeout.
+    while (!has_stopped_ && !catalog_.lookups.try_stop()) catalog_.lookups.take(0);
+}
+
+void catalog_reader::take_requests()
+{
+    for (auto& each : catalog_.lookups.take(lookups_.size() + checks_.size())) {
+        auto& list = each.text ? lookups_ : checks_;
+        list.push_back({std::move(each)});
+    }
+    if (check_ && check_->keys.empty()) {
+        catalog_.end_check(*check_);
+        check_.reset();
+    }
+    while (!check_ && !checks_.empty() && catalog_.last_check() >= checks_.front().asked_at)
+        finish(checks_, 0);
+}
+
+void catalog_reader::finish(std::deque<pending>& list, std::size_t place)
+{
+    if (list[place].wake) finished_.push_back(std::move(list[place].wake));
+    list.erase(list.begin() + static_cast<std::ptrdiff_t>(place));
+}
+
+void catalog_reader::wake_finished()
+{
+    for (const auto& wake : std::exchange(finished_, {})) wake();
+}
+
+bool catalog_reader::must_begin_check()
+{
+    if (lookups_.empty() || lookups_.front().round_count > 0 || catalog_.is_confirmed(clock::now()))
+        return !check_ && !checks_.empty();
+    auto& first = lookups_.front();
+    ++first.round_count;
+    checks_.push_front(
+        {{.pool = first.pool, .space = first.space, .text = nullptr, .asked_at = first.asked_at}});
+    return true;
+}
+
+/// Returns what the first lookups lack, and finishes those that lack nothing.
+std::vector<entry_key> catalog_reader::missing_keys()
+{
+    constexpr std::size_t batch_max = 32;
+    constexpr unsigned round_count_max = 2000;  // each level of calls takes two
+    std::vector<entry_key> keys;
+    for (std::size_t i = 0; i < std::min(lookups_.size(), batch_max);) {
+        auto& each = lookups_[i];
+        auto missing =
+            catalog_.resolve(*each.space, *each.text, catalog_.floor_for(each.floor)).missing;
+        if (missing.empty() || home_.loop.now() < each.space->retry_at.load() ||
+            (i == 0 && ++each.round_count > round_count_max)) {
+            finish(lookups_, i);
+            continue;
+        }
+        if (i++ > 0) std::erase_if(missing, is_risky);
+        std::ranges::move(missing, std::back_inserter(keys));
+    }
+    catalog_.add_stale(keys);
+    return keys;
+}
+
+/// Without a primary any server will do, so that reads go on.
+int catalog_reader::choose_node(bool wants_primary) const
+{
+    const auto& view = *home_.view;
+    const auto is_open = [&view](int id) {
+        return view.is_valid(id) && !view.nodes[static_cast<std::size_t>(id)].is_closed;
+    };
+    const auto& settings = *home_.settings;
+    // A standby may lack recent DDL.
+    if (settings.relcache_query_target == config::catalog_node::load_balance_node &&
+        !wants_primary &&
+        catalog_.is_unchanged_since(clock::now() - 2 * settings.catalog_check_interval)) {
+        thread_local std::minstd_rand random{std::random_device{}()};
+        const bool has_standby = connection_.link() && node_ != view.primary;
+        const int node =
+            has_standby
+                ? node_
+                : routing::choose_node(view, nullptr, std::uniform_real_distribution<>{}(random));
+        if (is_open(node)) return node;
+    }
+    if (is_open(view.primary)) return view.primary;
+    const auto other = std::ranges::find_if(
+        view.nodes, [&](const auto& each) { return is_open(each.id) && !each.is_astray; });
+    return other == view.nodes.end() ? -1 : other->id;
+}
+
+task<> catalog_reader::commit()
+{
+    committed_at_ = clock::now();
+    if (!connection_.link() || connection_.link()->status == 'I') co_return;
+    connection_.query("COMMIT");
+    (void)co_await connection_.exchange();
+}
+
+task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& request,
+                                                      bool wants_primary)
+{
+    node_ = choose_node(wants_primary);
+    // The transaction holds locks on catalogs.
+    if (clock::now() - committed_at_ > std::chrono::milliseconds{100}) co_await commit();
+    const auto* const link = connection_.link();
+    if (link && link->home() == request.pool && link->node() == node_) co_return std::nullopt;
+    co_await commit();
+    connection_.release();
+    if (node_ < 0)
+        co_return internal_connection::error{failure_kind::no_server, "No server is available."};
+    // Logins and the lookups of other databases hold the extra slots only briefly.
+    const auto until = clock::now() + std::chrono::milliseconds{100};
+    for (;;) {
+        auto failure = co_await connection_.open(request.pool, node_);
+        if (!failure || failure->what != failure_kind::busy || clock::now() >= until)
+            co_return failure;
+        (void)co_await connection_.pause(std::chrono::milliseconds{2});
+    }
+}
+
+task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& request)
+{
+    if (auto failure = co_await connect(request, true)) co_return failure;
+    database_catalog::check made{clock::now(), check_interval(*home_.settings), {}};
+    if (const auto expire = home_.settings->relcache_expire; expire.count() > 0)
+        made.path_lifetime = std::min<clock::duration>(made.path_lifetime, expire / 2);
+    const auto take_snapshot = [&](std::uint32_t tag, std::span<const std::byte> body) {
+        std::array<std::string_view, 1> value;
+        if (!routing::read_row(body, value)) return false;
+        if (tag == 1)
+            made.snapshot = value[0];
+        else if (const auto said = routing::effect_check::read(value[0]))
+            catalog_.keep_counters(said->shared);
+        return true;
+    };
+    connection_.query(routing::queries::snapshot, 1);
+    // Counters that precede all entries spare the first statement with unknown effects a suspicion.
+    if (!catalog_.peek({}) && request.space->failure_count == 0)
+        connection_.query(routing::queries::effect_check, 2);
+    auto failure = co_await connection_.exchange(take_snapshot);
+    observers_.counters.count_internal(query_purpose::catalog_check, clock::now() - made.began);
+    if (failure) co_return failure;
+    catalog_.begin_check(made);
+    check_ = std::move(made);
+    co_return std::nullopt;
+}
+
+/// A name or a source that is invalid in an encoding fails its query each time. Stores empty
+/// entries for the suspects, whose statements then have unknown effects.
+bool catalog_reader::set_aside(const internal_connection::error& failure, const fetched_rows& rows,
+                               routing::revision read_at)
+{
+    if (failure.sqlstate != "22021" && failure.sqlstate != "22P05") return false;
+    database_catalog::entry_list entries;
+    for (const auto& [key, unused] : rows) {
+        const auto known = catalog_.peek(key);
+        const bool is_suspect = key.object != 0 || (is_risky(key) && (!known || !known->exists()));
+        if (query_tag(key.kind) == failure.tag && is_suspect)
+            entries.emplace_back(key, std::make_shared<routing::catalog_entry>());
+    }
+    if (entries.empty()) return false;
+    if (check_)
+        std::erase_if(check_->keys, [&](const auto& key) {
+            return std::ranges::count(entries, key,
+                                      &database_catalog::entry_list::value_type::first) > 0;
+        });
+    store(std::move(entries), read_at);
+    return true;
+}
+
+void catalog_reader::store(database_catalog::entry_list entries, routing::revision read_at)
+{
+    const auto change = catalog_.put(std::move(entries), read_at, node_ == home_.view->primary,
+                                     observers_.require_replay);
+    if (change >= routing::catalog_store::change::code) observers_.invalidate_results(database_);
+}
+
+task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request,
+                                                   std::vector<entry_key> keys)
+{
+    constexpr std::size_t check_batch_max = 256;
+    const auto purpose =
+        keys.empty() ? query_purpose::catalog_check : query_purpose::catalog_lookup;
+    // A standby must not replace what the primary has said.
+    const bool wants_primary = check_ || std::ranges::any_of(keys, [this](const auto& each) {
+                                   return catalog_.peek(each) != nullptr;
+                               });
+    if (auto failure = co_await connect(request, wants_primary)) co_return failure;
+    fetched_rows rows;
+    for (auto& each : keys) rows.try_emplace(std::move(each));
+    const auto checked_count = check_ ? std::min(check_->keys.size(), check_batch_max) : 0;
+    if (check_) {
+        for (const auto& each : std::span{check_->keys}.last(checked_count)) rows.try_emplace(each);
+    }
+    const auto read_at = catalog_.revision();
+    const auto began = clock::now();
+    auto failure = co_await fetch_rows(connection_, *request.space, rows);
+    const auto length = clock::now() - began;
+    observers_.counters.count_internal(purpose, length);
+    if (failure && set_aside(*failure, rows, read_at)) co_return std::nullopt;
+    if (failure) co_return failure;
+    if (length > std::chrono::seconds{1}) {
+        log_lookup(config::message_level::log, *request.pool,
+                   fmt::format("catalog lookup on node {} took {} ms", node_,
+                               std::chrono::floor<std::chrono::milliseconds>(length).count()),
+                   "Statements that wait longer than catalog_wait_timeout go to the primary.");
+    }
+    database_catalog::entry_list entries;
+    auto yield_at = clock::now() + std::chrono::milliseconds{2};
+    for (const auto& [key, found] : rows) {
+        entries.emplace_back(key, routing::make_entry(key, found, catalog_.peek(key)));
+        if (clock::now() < yield_at) continue;
+        (void)co_await connection_.pause(std::chrono::milliseconds{1});  // analysis takes time
+        yield_at = clock::now() + std::chrono::milliseconds{2};
+    }
+    store(std::move(entries), read_at);
+    if (check_) check_->keys.resize(check_->keys.size() - checked_count);
+    request.space->failure_count = 0;
+    co_return std::nullopt;
+}
+
+void catalog_reader::fail(const lookup_request& request, const internal_connection::error& failure)
+{
+    using std::chrono::seconds;
+    connection_.close();
+    // A function may have run DEALLOCATE ALL on that connection.
+    if (failure.sqlstate == "26000" && !std::exchange(has_retried_, true)) return;
+    const unsigned count = request.space->failure_count++;
+    constexpr seconds backoff_max{30};
+    seconds backoff{1};
+    if (failure.what == failure_kind::not_admitted) backoff = backoff_max;
+    if (failure.what == failure_kind::query_failed)
+        backoff = std::min(seconds{1 << std::min(count, 5U)}, backoff_max);
+    request.space->retry_at = clock::now() + backoff;
+    // The health check reports a server that is down.
+    constexpr unsigned report_rate = 64;
+    constexpr unsigned first_warning = 3;
+    if (count % report_rate == first_warning || failure.what == failure_kind::query_failed) {
+        log_lookup(
+            count < first_warning ? config::message_level::log : config::message_level::warning,
+            *request.pool, fmt::format("catalog lookup failed on node {}", node_), failure.message);
+    }
+    for (auto* const list : {&lookups_, &checks_}) {
+        for (auto i = list->size(); i > 0; --i) {
+            if ((*list)[i - 1].space == request.space) finish(*list, i - 1);
+        }
+    }
+    if (checks_.empty()) check_.reset();
+}
+
+/// Makes one round trip. Returns false if there is nothing to do.
+task<bool> catalog_reader::step()
+{
+    take_requests();
+    const bool begins_check = must_begin_check();
+    auto keys = begins_check ? std::vector<entry_key>{} : missing_keys();
+    if (keys.empty() && checks_.empty()) co_return false;
+    wake_finished();
+    // Not in the middle of a lookup, which may need more than the limit.
+    if (!keys.empty() && lookups_.front().round_count == 1 &&
+        catalog_.trim(catalog_bytes_max(*home_.settings)))
+        observers_.invalidate_results(database_);
+    const lookup_request request = keys.empty() ? checks_.front() : lookups_.front();
+    outcome failure;
+    try {
+        if (begins_check)
+            failure = co_await begin_check(request);
+        else
+            failure = co_await read(request, std::move(keys));
+    } catch (const std::exception& thrown) {
+        failure = {failure_kind::query_failed, thrown.what()};
+    }
+    if (failure) fail(request, *failure);
+    co_return true;
+}
+
+/// Returns true if the connection is worth keeping for a moment. It has the plans of the queries,
+/// and one beyond the limits would be closed.
+bool catalog_reader::expects_more()
+{
+    constexpr std::size_t few = 4;
+    constexpr std::size_t many = 100;
+    if (!connection_.link()) return false;
+    const auto count = catalog_.lookups.count_burst();
+    return (count > few && home_.links.is_over_limit(node_)) ||
+           (count > many && !home_.links.has_waiters());
+}
+
+task<> catalog_reader::run()
+{
+    while (!has_stopped_) {
+        while (co_await step()) {
+        }
+        if (expects_more()) {
+            wake_finished();
+            if (co_await connection_.pause(std::chrono::milliseconds{20})) continue;
+        }
+        co_await commit();
+        // Only now, so that a session finds the connection in the pool and opens no other.
+        connection_.release();
+        wake_finished();
+        has_stopped_ = catalog_.lookups.try_stop();
+    }
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,80 @@
+#pragma once
+
+#include "core/catalog/catalog_fetch.hpp"
+#include "core/catalog/database_catalog.hpp"
+#include "core/state/node_counters.hpp"
+
+#include <deque>
+#include <functional>
+#include <optional>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// What a catalog_reader reports to.
+struct catalog_observers {
+    node_counters& counters;
+    /// New results may be cached only from a server that has what the primary has now.
+    std::function<void()> require_replay;
+    std::function<void(std::string_view database)> invalidate_results;
+};
+
+/// Serves the lookup_queue of one database until it is empty. It does not depend on the sessions
+/// that wait, so a slow lookup finishes without them. Home worker only.
+class catalog_reader {
+public:
+    catalog_reader(link_home& home, internal_connection& connection, database_catalog& catalog,
+                   std::string database, const catalog_observers& observers)
+        : home_(home),
+          connection_(connection),
+          catalog_(catalog),
+          database_(std::move(database)),
+          observers_(observers)
+    {
+    }
+    ~catalog_reader();
+    catalog_reader(const catalog_reader&) = delete;
+    catalog_reader& operator=(const catalog_reader&) = delete;
+
+    runtime::task<> run();
+
+private:
+    using outcome = internal_connection::outcome;
+    struct pending : lookup_request {
+        unsigned round_count = 0;
+    };
+
+    void take_requests();
+    void finish(std::deque<pending>& list, std::size_t place);
+    void wake_finished();
+    bool must_begin_check();
+    bool expects_more();
+    std::vector<routing::entry_key> missing_keys();
+    int choose_node(bool wants_primary) const;
+    runtime::task<outcome> connect(const lookup_request& request, bool wants_primary);
+    runtime::task<outcome> begin_check(const lookup_request& request);
+    runtime::task<outcome> read(const lookup_request& request,
+                                std::vector<routing::entry_key> keys);
+    bool set_aside(const internal_connection::error& failure, const fetched_rows& rows,
+                   routing::revision read_at);
+    void store(database_catalog::entry_list entries, routing::revision read_at);
+    void fail(const lookup_request& request, const internal_connection::error& failure);
+    runtime::task<> commit();
+    runtime::task<bool> step();
+
+    link_home& home_;
+    internal_connection& connection_;
+    database_catalog& catalog_;
+    std::string database_;
+    const catalog_observers& observers_;
+    std::deque<pending> lookups_;
+    std::deque<pending> checks_;
+    std::optional<database_catalog::check> check_;  // under way
+    std::vector<std::function<void()>> finished_;
+    clock::time_point committed_at_ = clock::now();
+    int node_ = -1;
+    bool has_retried_ = false;
+    bool has_stopped_ = false;
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,58 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::core {
+
+/// The custom settings ("app.user") that the code of one database names. PostgreSQL does not list
+/// them, so a session state check asks for each by name. Any thread.
+///
+/// Analyzed code adds its names before it runs. A survey of all sources adds those of code that
+/// runs unseen, from dynamic SQL or DO.
+class custom_settings {
+public:
+    struct known {
+        std::string sql;  ///< The part of the state check, with a leading comma.
+        /// Asks which of them the server has defined, separated by \\x01. Empty if there are none.
+        std::string names_sql;
+        bool has_computed_name = false;  ///< Some code sets one that is not among them.
+        bool are_too_many = false;
+    };
+    using known_ptr = std::shared_ptr<const known>;
+
+    /// Returns the equivalent of known::sql for these names.
+    static std::string values_sql(std::span<const std::string_view> names);
+
+    /// Returns null if a survey is due.
+    known_ptr find(clock::time_point now) const;
+    /// Takes the DataRow bodies of queries::setting_sources, which was sent at `began`.
+    known_ptr add_survey(std::span<const std::string> rows, clock::time_point began);
+    void add_analyzed(std::span<const std::string> names, bool has_computed_name);
+    /// Makes a survey due once the last one is `age` old.
+    void expire(clock::duration age);
+
+private:
+    struct name_set {
+        std::set<std::string> names;
+        bool has_computed_name = false;
+    };
+    void publish();
+
+    mutable std::mutex mutex_;
+    name_set surveyed_;
+    name_set analyzed_;
+    known_ptr known_;
+    clock::time_point surveyed_at_{};
+    clock::time_point expired_at_{};
+    clock::time_point due_at_{};
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,86 @@
+#pragma once
+
+#include "core/links/link_home.hpp"
+#include "core/runtime/deadlines.hpp"
+#include "core/runtime/event_set.hpp"
+#include "core/runtime/task.hpp"
+#include "protocol/writer.hpp"
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// A pool's server connection, checked out for internal queries that belong to no session. Home
+/// worker only. Destroying it closes the connection and returns the pool slot.
+class internal_connection {
+public:
+    struct error {
+        enum class kind : std::uint8_t {
+            busy,  ///< A connection limit is reached.
+            no_server,
+            not_admitted,
+            query_failed,
+        };
+        kind what;
+        std::string message;
+        std::string sqlstate{};
+        std::uint32_t tag = 0;  ///< Of the query.
+    };
+    using outcome = std::optional<error>;
+    /// Takes the body of a DataRow. Returns false if it is malformed.
+    using row_handler = std::function<bool(std::uint32_t tag, std::span<const std::byte> body)>;
+
+    explicit internal_connection(link_home& home);
+    ~internal_connection() { close(); }
+    internal_connection(const internal_connection&) = delete;
+    internal_connection& operator=(const internal_connection&) = delete;
+
+    /// Checks out an idle connection unless `must_be_new`, or opens one.
+    runtime::task<outcome> open(std::shared_ptr<pool> of, int node, bool must_be_new = false);
+    /// Returns null if none is checked out.
+    server_link* link() const { return link_.get(); }
+
+    // These collect messages for the next exchange().
+    void query(std::string_view sql, std::uint32_t tag = 0);
+    /// Prepares the statement, unless it has a name under which the connection has it, and runs it.
+    void execute(const std::string& name, std::string_view sql,
+                 std::optional<std::string_view> parameter, std::uint32_t tag);
+    void sync();
+    /// One round trip. Closes the connection after a failure.
+    runtime::task<outcome> exchange(row_handler on_row = {});
+
+    /// Returns the connection to its pool if it is idle, and otherwise closes it.
+    void release();
+    void close();
+
+    /// Waits for that time, or until interrupt(). Returns false if the time has passed.
+    runtime::task<bool> pause(clock::duration length);
+    void interrupt();
+    /// Ends the wait for a server that is down: one that hangs would never say so.
+    void on_view_changed();
+    /// The limit for opening and for each exchange.
+    std::chrono::milliseconds time_limit() const;
+
+private:
+    runtime::task<bool> wait();
+    runtime::task<outcome> log_in();
+    runtime::task<outcome> read_replies(const row_handler& on_row);
+    outcome take_messages(const row_handler& on_row);
+
+    link_home& home_;
+    runtime::event_set events_;
+    runtime::deadline deadline_;
+    std::shared_ptr<pool> pool_;
+    link_pool::look_up_turn slot_ = link_pool::look_up_turn::none;
+    std::unique_ptr<server_link> link_;
+    protocol::message_buffer out_;
+    std::vector<std::byte> received_;
+};
+
+}  // namespace pgtorii::core

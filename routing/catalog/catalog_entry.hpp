@@ -1,0 +1,148 @@
+#pragma once
+
+#include "routing/catalog/code_summary.hpp"
+
+#include <compare>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+namespace pgtorii::routing {
+
+/// Each kind has a query in queries/.
+enum class entry_kind : std::uint8_t {
+    relation_name,
+    type_name,
+    function_name,
+    operator_name,
+    converted_name,
+    relation,
+    relation_writes,
+    type,
+    function,
+    environment,
+    search_path,
+};
+
+/// Identifies an entry of a database's catalog cache, by either an OID or a name.
+struct entry_key {
+    entry_kind kind = entry_kind::environment;
+    oid object = 0;
+    std::string name{};
+    friend auto operator<=>(const entry_key&, const entry_key&) = default;
+};
+
+/// The objects of one name, in all schemas.
+struct name_entry {
+    struct match {
+        std::string schema;
+        oid object = 0;          ///< For an operator, its function.
+        bool is_simple = false;  ///< A function with one argument, or a relation without children.
+    };
+    std::vector<match> matches;   ///< Sorted by schema.
+    char builtin_volatility = 0;  ///< The highest one; zero if nothing built in has the name.
+    std::string converted;        ///< For entry_kind::converted_name.
+};
+
+/// What a read of a relation involves.
+struct relation_entry {
+    static constexpr std::size_t table_count_max = 1000;
+    /// "schema.name" of the relation and its descendants. If there are more than table_count_max,
+    /// the list ends after one more.
+    std::vector<std::string> tables;
+    std::string owner;
+    char kind = 0;  ///< pg_class.relkind
+    bool is_system = false;
+    bool has_row_security = false;
+    bool has_unlogged = false;  ///< Including descendants, like the next one.
+    bool has_foreign = false;
+    oid row_type = 0;
+    std::vector<oid> column_types;  ///< User-defined ones.
+    code_summary code;              ///< The query of a view, and policies.
+};
+
+/// What a write to a relation or its descendants runs. Events are bits of table_event.
+struct writes_entry {
+    struct action {
+        unsigned events = 0;
+        code_summary code;
+        bool is_deferrable = false;
+        std::string user{};  ///< The role that runs it, unless that is the writer.
+    };
+    struct cascade {
+        unsigned events = 0;
+        oid table = 0;
+        unsigned table_events = 0;
+    };
+    code_summary expressions;     ///< Constraints, keys, policies, and the types of columns.
+    code_summary defaults;        ///< Also generated columns.
+    std::vector<action> actions;  ///< Triggers, rules, and the query of a materialized view.
+    std::vector<cascade> cascades;
+};
+
+struct function_entry {
+    unsigned declared_effects = 0;  ///< Those of its volatility.
+    bool is_immutable = false;
+    std::string user;  ///< The owner, if it is SECURITY DEFINER.
+    std::optional<std::string> search_path;
+    std::vector<oid> support_functions;  ///< Of an aggregate.
+    code_summary code;
+};
+
+struct type_entry {
+    bool is_domain = false;
+    oid input_function = 0;
+    std::vector<oid> parts;  ///< User-defined types of elements and fields; the base type.
+    code_summary checks;
+    code_summary default_value;
+};
+
+struct environment_entry {
+    struct cast {
+        oid source = 0;
+        oid target = 0;
+        oid function = 0;
+    };
+    std::vector<cast> casts;
+    std::vector<oid> event_triggers;
+    bool is_utf8 = true;  ///< The encoding of the database.
+};
+
+/// How names resolve for one role and search_path.
+struct path_entry {
+    std::vector<std::string> schemas;  ///< As the server searches them.
+    std::string setting;
+    std::string user;
+    std::string encoding;            ///< The client's, if its names need a conversion.
+    std::string signature;           ///< See effect_check.
+    bool is_catalog_hidden = false;  ///< The role may not read the system catalogs.
+};
+
+/// Immutable. Texts are in UTF-8, or unconverted if the database's encoding has no conversion.
+struct catalog_entry {
+    /// Holds monostate if the object does not exist, or could not be read.
+    std::variant<std::monostate, std::unique_ptr<name_entry>, std::unique_ptr<relation_entry>,
+                 std::unique_ptr<writes_entry>, std::unique_ptr<function_entry>,
+                 std::unique_ptr<type_entry>, std::unique_ptr<environment_entry>,
+                 std::unique_ptr<path_entry>>
+        content;
+    std::uint64_t definition = 0;  ///< A hash of its rows, the same in every pgtorii.
+    std::uint64_t version = 0;     ///< Also covers what only results depend on: TRUNCATE, roles.
+    name_mask names = 0;           ///< DDL on other names leaves it unchanged.
+    std::size_t bytes = 0;
+
+    /// Returns null if it holds something else.
+    template <class Content>
+    const Content* as() const
+    {
+        const auto* const held = std::get_if<std::unique_ptr<Content>>(&content);
+        return held ? held->get() : nullptr;
+    }
+    bool exists() const { return content.index() != 0; }
+};
+using entry_ptr = std::shared_ptr<const catalog_entry>;
+
+}  // namespace pgtorii::routing

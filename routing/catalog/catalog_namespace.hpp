@@ -1,0 +1,26 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace pgtorii::routing {
+
+/// The settings by which a session's names resolve: database, user, role, search_path and encoding.
+
+struct catalog_namespace {
+    std::string key;
+    /// Bring a new connection of the session's pool into this namespace, in order.
+    std::vector<std::string> statements;
+    /// A hash of effect_check::signature, as of the last lookup. Home worker only.
+    std::size_t signature = 0;
+    // The backoff after failed lookups. Any thread.
+    std::atomic<clock::time_point> retry_at{};
+    std::atomic<unsigned> failure_count{0};
+};
+using catalog_namespace_ptr = std::shared_ptr<catalog_namespace>;
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,318 @@
+#include "routing/catalog/catalog_rows.hpp"
+
+#include "core/base/ascii.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/message.hpp"
+#include "routing/catalog/function_body.hpp"
+#include "routing/catalog/native_effects.hpp"
+#include "routing/catalog/node_tree.hpp"
+#include "routing/sql/builtin_names.hpp"
+#include "routing/sql/fact_table.hpp"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <map>
+
+namespace pgtorii::routing {
+
+namespace {
+
+using row_list = std::span<const catalog_row>;
+
+char letter_at(std::string_view text, std::size_t place)
+{
+    return place < text.size() ? text[place] : '\0';
+}
+
+std::vector<oid> oids_in(std::string_view list)
+{
+    std::vector<oid> found;
+    while (!list.empty()) {
+        found.push_back(leading_oid(list));
+        list.remove_prefix(std::min(list.find(' '), list.size() - 1) + 1);
+    }
+    return found;
+}
+
+/// Each read_rows() returns the bytes that the entry has allocated.
+std::size_t finish_code(code_summary& code)
+{
+    code.compact();
+    code.names.shrink_to_fit();
+    return code.bytes();
+}
+
+void add_column_types(std::string_view list, std::vector<oid>& types, code_summary& code)
+{
+    for (const auto each : oids_in(list)) {
+        if (each < first_user_oid)
+            code.add_type(each);
+        else if (std::ranges::find(types, each) == types.end())
+            types.push_back(each);
+    }
+}
+
+std::size_t read_rows(row_list rows, oid /*object*/, name_entry& made)
+{
+    std::size_t bytes = 0;
+    for (const auto& row : rows) {
+        bytes += sizeof(name_entry::match) + row.name.size();
+        if (row.what == "built-in") made.builtin_volatility = letter_at(row.text, 0);
+        if (row.what == "name") made.converted = row.name;
+        if (row.what == "match" && !is_temp_schema(row.name))
+            made.matches.push_back({row.name, row.object, row.text == "true"});
+    }
+    std::ranges::sort(made.matches, {}, &name_entry::match::schema);
+    return bytes;
+}
+
+std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& made)
+{
+    std::size_t bytes = 0;
+    for (const auto& row : rows) {
+        if (row.what == "expression") add_node_tree(row.text, made.code);
+        if (row.what == "columns") add_column_types(row.text, made.column_types, made.code);
+        if (row.what == "relation") {
+            made.kind = letter_at(row.text, 0);
+            made.has_row_security = letter_at(row.text, 2) == 't';
+            made.owner = row.text.substr(row.text.find(' ') + 1);
+            made.is_system = row.name.starts_with("pg_catalog.");
+            made.row_type = row.object;
+        } else if (row.what != "descendant") {
+            continue;
+        }
+        made.has_foreign |= letter_at(row.text, 0) == 'f';
+        made.has_unlogged |= letter_at(row.text, 1) == 'u';
+        if (made.tables.size() > relation_entry::table_count_max) continue;
+        made.tables.push_back(row.name);
+        bytes += sizeof(std::string) + row.name.size();
+    }
+    return bytes + finish_code(made.code);
+}
+
+/// The referenced table of a foreign key has triggers such as "RI_FKey_cascade_del".
+void add_foreign_key(const catalog_row& row, writes_entry& made)
+{
+    using namespace table_event;
+    const auto has = [&row](std::string_view part) {
+        return row.name.find(part) != std::string::npos;
+    };
+    if (!has("RI_FKey_") || has("check")) return;
+    const auto events = has("_del") ? delete_ : update;
+    if (events == delete_)
+        made.cascades.push_back({table_event::truncate, row.object, table_event::truncate});
+    if (has("cascade")) made.cascades.push_back({events, row.object, events});
+    if (has("setnull")) made.cascades.push_back({events, row.object, update});
+    if (has("setdefault")) made.cascades.push_back({events, row.object, update | defaults});
+}
+
+void add_action(const catalog_row& row, oid table, writes_entry& made)
+{
+    using namespace table_event;
+    auto& action = made.actions.emplace_back();
+    add_node_tree(row.text, action.code);
+    if (row.what == "refresh") {
+        action.events = refresh;
+        action.user = row.name;
+    } else if (row.what == "rule") {
+        action.events = row.name == "2" ? update : row.name == "3" ? insert : delete_;
+        // The rule of pg_settings can only set what that view lists.
+        if (table < first_user_oid) action.code.effects &= ~effect::computes_setting_name;
+    } else if (!row.name.empty()) {
+        action.is_deferrable = row.name.front() == 't';
+        action.events =
+            leading_oid(row.name.substr(1)) & (insert | delete_ | update | table_event::truncate);
+        action.code.functions.push_back(row.object);
+    }
+}
+
+std::size_t read_rows(row_list rows, oid object, writes_entry& made)
+{
+    for (const auto& row : rows) {
+        if (row.what == "default") {
+            add_node_tree(row.text, made.defaults);
+        } else if (row.what == "column") {
+            made.expressions.add_type(row.object);
+            if (!row.text.empty()) made.defaults.effects |= effect::advances_sequence;
+        } else if (row.what == "expression" || row.what == "built-in trigger") {
+            add_node_tree(row.text, made.expressions);
+            add_foreign_key(row, made);
+        } else if (row.what == "trigger" || row.what == "rule" || row.what == "refresh") {
+            add_action(row, object, made);
+        }
+    }
+    auto bytes = finish_code(made.expressions) + finish_code(made.defaults);
+    for (auto& each : made.actions) bytes += sizeof each + finish_code(each.code);
+    return bytes + made.cascades.size() * sizeof(writes_entry::cascade);
+}
+
+/// PostgreSQL undoes a SET clause on return, but the connection remembers a custom name.
+void add_set_clause(std::string_view clause, function_entry& made)
+{
+    const auto sign = clause.find('=');
+    const auto name = lower_case(clause.substr(0, sign));
+    if (name == "search_path") {
+        made.search_path = clause.substr(sign + 1);
+    } else if (is_namespace_setting(name)) {
+        made.code.effects |= effect::unknown;
+    } else if (name.find('.') != std::string::npos && !name.starts_with("plpgsql.")) {
+        const auto before = made.code.effects;
+        made.code.add_setting(name, true);
+        made.code.effects = before;
+    }
+}
+
+std::size_t read_rows(row_list rows, oid object, function_entry& made)
+{
+    constexpr oid refcursor = 1790;
+    const auto head = std::ranges::find(rows, "function", &catalog_row::what);
+    const auto name = head == rows.end() ? std::string_view{} : std::string_view{head->name};
+    const char volatility = head == rows.end() ? 'v' : letter_at(head->text, 0);
+    if (object < first_user_oid) {
+        made.declared_effects = effects_of_volatility(name, volatility) | effects_of_builtin(name);
+        return 0;
+    }
+    made.is_immutable = volatility == 'i';
+    if (volatility != 'i') made.declared_effects |= effect::varies;
+    if (volatility == 'v') made.declared_effects |= effect::is_volatile;
+    for (const auto& row : rows) {
+        if (row.what == "expression") add_node_tree(row.text, made.code);
+        if (row.what == "definer") made.user = row.name;
+        if (row.what == "setting") add_set_clause(row.text, made);
+        if (row.what == "support" && row.object != 0) made.support_functions.push_back(row.object);
+        if (row.what == "signature") {
+            for (const auto each : oids_in(row.text)) {
+                made.code.add_type(each);
+                if (each == refcursor) made.code.effects |= effect::uses_cursor;
+            }
+        }
+        if (row.what != "source") continue;
+        if (row.name == "c" || row.name == "internal")
+            made.code.effects |= effects_of_c_function(row.text, name, volatility);
+        else
+            add_function_body(row.name, row.text, made.code);
+    }
+    return finish_code(made.code) + made.search_path.value_or("").size();
+}
+
+std::size_t read_rows(row_list rows, oid /*object*/, type_entry& made)
+{
+    for (const auto& row : rows) {
+        if (row.what == "type") {
+            made.is_domain = row.name == "d";
+            made.input_function = row.object;
+        }
+        if (row.what == "type" || row.what == "columns")
+            add_column_types(row.text, made.parts, made.checks);
+        if (row.what == "expression") add_node_tree(row.text, made.checks);
+        if (row.what == "default") add_node_tree(row.text, made.default_value);
+    }
+    return finish_code(made.checks) + finish_code(made.default_value);
+}
+
+std::size_t read_rows(row_list rows, oid /*object*/, environment_entry& made)
+{
+    for (const auto& row : rows) {
+        if (row.what == "encoding") made.is_utf8 = row.name == "UTF8";
+        if (row.what == "event trigger") made.event_triggers.push_back(row.object);
+        if (row.what != "cast" || row.object == 0) continue;
+        if (const auto types = oids_in(row.text); types.size() == 2)
+            made.casts.push_back({types[0], types[1], row.object});
+    }
+    return rows.size() * sizeof(environment_entry::cast);
+}
+
+std::size_t read_rows(row_list rows, oid /*object*/, path_entry& made)
+{
+    std::size_t bytes = 0;
+    std::map<oid, std::string> schemas;
+    for (const auto& row : rows) {
+        const auto name = from_hex(row.name);
+        bytes += sizeof(std::string) + name.size() + row.text.size();
+        if (row.what == "schema" && !is_temp_schema(name)) schemas[row.object] = name;
+        if (row.what == "user") made.user = name;
+        if (row.what == "path") made.setting = name;
+        if (row.what == "signature") made.signature = row.text;
+        if (row.what == "hidden") made.is_catalog_hidden = true;
+        if (row.what == "encoding" && name != row.text) made.encoding = row.text;
+    }
+    for (auto& [place, name] : schemas) made.schemas.push_back(std::move(name));
+    return bytes;
+}
+
+template <class Content>
+void fill_entry(catalog_entry& entry, row_list rows, oid object)
+{
+    auto content = std::make_unique<Content>();
+    entry.bytes += sizeof(Content) + read_rows(rows, object, *content);
+    entry.content = std::move(content);
+}
+
+}  // namespace
+
+entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previous)
+{
+    auto made = std::make_shared<catalog_entry>();
+    for (const auto& row : rows) {
+        if (row.what == "match" && is_temp_schema(row.name)) continue;
+        const auto numbers = std::uint64_t{key.object} << 32U | row.object;
+        const auto hash = hash_of(row.text, hash_of(row.name, hash_of(row.what, numbers)));
+        if (row.what == "relation" || row.what == "function" || row.what == "dependent")
+            made->names |= row.name.empty() ? 0 : mask_of(row.name);
+        const bool is_composite = row.what == "type" && row.name == "c";
+        if (row.what == "dependent" || is_composite || row.name.ends_with("_del\""))
+            made->names |= dependent_objects;
+        made->definition += hash;
+        made->version += hash_of(row.version, hash);
+    }
+    if (previous && previous->exists() && previous->version == made->version) return previous;
+    using enum entry_kind;
+    if (key.kind < converted_name) made->names = mask_of(key.name);
+    // Partitions, sequences and indexes are dropped with their table.
+    const auto is_dependent = [](const catalog_row& row) { return row.version == "dependent"; };
+    if (std::ranges::any_of(rows, is_dependent)) made->names |= dependent_objects;
+    // A table that is gone has nothing but its first row, without a name.
+    if (key.kind == relation_writes && made->names == 0) return std::make_shared<catalog_entry>();
+    if (rows.empty() && key.kind >= relation) return made;
+    switch (key.kind) {
+    case relation: fill_entry<relation_entry>(*made, rows, key.object); break;
+    case relation_writes: fill_entry<writes_entry>(*made, rows, key.object); break;
+    case type: fill_entry<type_entry>(*made, rows, key.object); break;
+    case function: fill_entry<function_entry>(*made, rows, key.object); break;
+    case environment: fill_entry<environment_entry>(*made, rows, key.object); break;
+    case search_path: fill_entry<path_entry>(*made, rows, key.object); break;
+    default: fill_entry<name_entry>(*made, rows, key.object); break;
+    }
+    return made;
+}
+
+bool read_row(std::span<const std::byte> body, std::span<std::string_view> fields)
+{
+    if (body.size() < 2 || protocol::read_uint16(body.data()) != fields.size()) return false;
+    std::size_t at = 2;
+    for (auto& field : fields) {
+        if (body.size() - at < 4) return false;
+        const auto length = protocol::read_uint32(body.data() + at);
+        at += 4;
+        field = {};
+        if (length == 0xffff'ffff) continue;  // NULL
+        if (length > body.size() - at) return false;
+        field = protocol::as_text(body.subspan(at, length));
+        at += length;
+    }
+    return at == body.size();
+}
+
+std::string from_hex(std::string_view digits)
+{
+    std::string bytes;
+    for (; digits.size() >= 2; digits.remove_prefix(2)) {
+        unsigned value = 0;
+        std::from_chars(digits.data(), digits.data() + 2, value, 16);
+        bytes.push_back(static_cast<char>(value));
+    }
+    return bytes;
+}
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,32 @@
+#pragma once
+
+#include "routing/catalog/catalog_entry.hpp"
+
+#include <cstddef>
+#include <span>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::routing {
+
+/// A row of a catalog query, after the first column, which has the key. NULL reads as empty.
+struct catalog_row {
+    std::string what;
+    oid object = 0;
+    std::string name{};
+    std::string text{};
+    std::string version{};  ///< See catalog_entry::version.
+};
+
+/// Makes an entry from all its rows, in any order. Returns `previous`, which may be null, if the
+/// rows are unchanged, so that code is analyzed only once.
+entry_ptr make_entry(const entry_key& key, std::span<const catalog_row> rows,
+                     const entry_ptr& previous = nullptr);
+
+/// Splits the body of a DataRow. Returns false unless it has exactly that many fields.
+[[nodiscard]] bool read_row(std::span<const std::byte> body, std::span<std::string_view> fields);
+
+/// Returns the bytes of a text in hexadecimal.
+std::string from_hex(std::string_view digits);
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,193 @@
+#include "routing/catalog/catalog_store.hpp"
+
+#include "routing/sql/mixed_hash.hpp"
+
+#include <algorithm>
+#include <bit>
+
+namespace pgtorii::routing {
+
+namespace {
+
+std::size_t slot_bytes(const entry_key& key, const catalog_entry& entry)
+{
+    constexpr std::size_t overhead = 240;  // the slot, its nodes, and the headers of allocations
+    return overhead + key.name.size() + entry.bytes;
+}
+
+}  // namespace
+
+std::size_t catalog_store::key_hash::operator()(const entry_key& key) const
+{
+    return mixed_hash(std::uint64_t{key.object} << 8U | static_cast<unsigned>(key.kind),
+                      std::hash<std::string>{}(key.name));
+}
+
+catalog_store::group catalog_store::group_of(const entry_key& key)
+{
+    const bool is_builtin = key.object != 0 && key.object < first_user_oid;
+    switch (key.kind) {
+    case entry_kind::environment: return environment;
+    case entry_kind::search_path: return paths;  // its key has the version of the environment
+    case entry_kind::converted_name: return constant;
+    case entry_kind::function: return is_builtin ? constant : functions;
+    case entry_kind::function_name: return functions;
+    case entry_kind::operator_name: return system;
+    default: return is_builtin ? system : relations;
+    }
+}
+
+bool catalog_store::is_in_use(const slot& each) const
+{
+    constexpr std::uint64_t period_count = 6;
+    return each.used_in != 0 && each.used_in + period_count >= period_;
+}
+
+catalog_store::found catalog_store::use(const entry_key& key, revision floor)
+{
+    const auto place = slots_.find(key);
+    if (place == slots_.end()) return {};
+    auto& there = place->second;
+    there.used_in = period_;
+    by_use_.splice(by_use_.begin(), by_use_, there.place);
+    return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor)};
+}
+
+bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
+{
+    constexpr std::size_t count_max = 20'000;
+    auto& there = slots_.at(key);
+    if (absences_.size() >= count_max) absences_.clear();
+    there.is_doubted |= absences_.insert(mixed_hash(where, key_hash{}(key))).second;
+    return there.is_doubted;
+}
+
+entry_ptr catalog_store::peek(const entry_key& key) const
+{
+    const auto place = slots_.find(key);
+    return place == slots_.end() ? nullptr : place->second.entry;
+}
+
+void catalog_store::invalidate(ddl_scope scope, revision now, bool is_ddl)
+{
+    const auto last = scope >= ddl_scope::database    ? environment
+                      : scope == ddl_scope::functions ? functions
+                                                      : relations;
+    for (std::size_t each = 0; each <= last; ++each) {
+        stale_before_.at(each) = std::max(stale_before_.at(each), now);
+        if (is_ddl) ddl_at_.at(each) = now;
+    }
+}
+
+void catalog_store::invalidate(name_mask names, revision now)
+{
+    for (; names != 0; names &= names - 1)
+        named_ddl_at_.at(static_cast<std::size_t>(std::countr_zero(names))) = now;
+}
+
+revision catalog_store::last_ddl_on(name_mask names) const
+{
+    revision last = 0;
+    for (; names != 0; names &= names - 1)
+        last = std::max(last, named_ddl_at_.at(static_cast<std::size_t>(std::countr_zero(names))));
+    return last;
+}
+
+revision catalog_store::stale_before(const entry_key& key, const catalog_entry& entry) const
+{
+    // An entry that could not be read is tried again after any change.
+    if (!entry.exists()) return std::max(stale_before_[relations], last_ddl_on(all_names));
+    const auto which = group_of(key);
+    return which == constant ? 0 : std::max(stale_before_.at(which), last_ddl_on(entry.names));
+}
+
+void catalog_store::invalidate_environment(revision now)
+{
+    stale_before_[environment] = now;
+}
+
+catalog_store::change catalog_store::compare(const entry_key& key, const catalog_entry& entry) const
+{
+    const auto place = slots_.find(key);
+    if (place == slots_.end())
+        return key.kind >= entry_kind::type && key.object >= first_user_oid ? change::added
+                                                                            : change::none;
+    const auto& before = place->second;
+    if (before.entry->version == entry.version) return change::none;
+    const bool is_expected =
+        before.read_at < std::max(ddl_at_.at(group_of(key)), last_ddl_on(before.entry->names));
+    if (before.entry->definition != entry.definition && before.used_in != 0) {
+        if (!is_expected) return change::unexpected;
+        if (key.kind >= entry_kind::relation_writes && entry.definition != 0) return change::code;
+    }
+    return is_expected ? change::none : change::version;
+}
+
+catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, revision read_at)
+{
+    const auto difference = compare(key, *entry);
+    const auto [place, is_new] = slots_.try_emplace(key);
+    auto& there = place->second;
+    if (is_new)
+        there.place = by_use_.insert(by_use_.end(), &*place);
+    else
+        bytes_ -= slot_bytes(key, *there.entry);
+    bytes_ += slot_bytes(key, *entry);
+    there.entry = std::move(entry);
+    there.read_at = read_at;
+    there.is_doubted = false;
+    return difference;
+}
+
+void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) const
+{
+    // A client waits for these, and should not wait for the partitions of another table.
+    constexpr std::size_t small_bytes = 8UL * 1024;
+    const auto is_small = [this](const entry_key& key, const slot& there) {
+        const auto entry = key.kind == entry_kind::relation_writes
+                               ? peek({entry_kind::relation, key.object})
+                               : there.entry;
+        return entry && entry->exists() && entry->bytes <= small_bytes;
+    };
+    for (const auto* const each : by_use_) {
+        const auto& [key, there] = *each;
+        if (count == 0 || !is_in_use(there)) break;
+        if (there.read_at >= stale_before(key, *there.entry) || group_of(key) == paths ||
+            !is_small(key, there))
+            continue;
+        keys.push_back(key);
+        --count;
+    }
+}
+
+std::vector<entry_key> catalog_store::begin_check(revision since)
+{
+    ++period_;
+    std::vector<entry_key> keys;
+    for (const auto* const each : by_use_) {
+        const auto& [key, there] = *each;
+        if (!is_in_use(there)) break;
+        const auto which = group_of(key);
+        if (which < paths && there.entry->exists() &&
+            there.read_at < std::max(since, stale_before(key, *there.entry)))
+            keys.push_back(key);
+    }
+    std::ranges::reverse(keys);
+    return keys;
+}
+
+bool catalog_store::trim(std::size_t bytes_max)
+{
+    if (bytes_ <= bytes_max) return false;
+    bool was_in_use = false;
+    while (bytes_ > bytes_max / 4 * 3) {
+        const auto place = slots_.find(by_use_.back()->first);
+        was_in_use |= is_in_use(place->second);
+        bytes_ -= slot_bytes(place->first, *place->second.entry);
+        by_use_.pop_back();
+        slots_.erase(place);
+    }
+    return was_in_use;
+}
+
+}  // namespace pgtorii::routing

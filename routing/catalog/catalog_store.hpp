@@ -1,0 +1,106 @@
+#pragma once
+
+#include "routing/catalog/catalog_entry.hpp"
+
+#include <array>
+#include <cstdint>
+#include <list>
+#include <unordered_map>
+#include <unordered_set>
+#include <vector>
+
+namespace pgtorii::routing {
+
+/// Counts the events that may outdate entries of one database. An entry has the revision at which
+/// its query was sent.
+using revision = std::uint64_t;
+
+/// The catalog cache of one database. Not thread-safe.
+///
+/// A stale entry stays, so that it can be read again together with others, and be compared.
+class catalog_store {
+public:
+    struct found {
+        const catalog_entry* entry = nullptr;  ///< Valid until the next put() or trim().
+        bool is_fresh = false;
+    };
+    /// Looks up an entry for a request that began at `floor`, and counts that as a use. Whatever
+    /// was read since then is fresh for the request, so constant DDL cannot starve it.
+    found use(const entry_key& key, revision floor);
+    /// Notes that a name has no object in the schemas with the hash `where`. Returns true if the
+    /// entry must be read again: it was read for other schemas, and these may be newer.
+    bool note_absence(const entry_key& key, std::uint64_t where);
+    /// Returns an entry whether it is fresh or not, or null.
+    entry_ptr peek(const entry_key& key) const;
+
+    /// Makes those entries stale that a change of this scope may concern. `is_ddl`: the change is
+    /// known, so a difference that shows later is expected.
+    void invalidate(ddl_scope scope, revision now, bool is_ddl = false);
+    /// Makes the entries of these names stale, after DDL.
+    void invalidate(name_mask names, revision now);
+    /// Returns the revision of the last such DDL on one of these names.
+    revision last_ddl_on(name_mask names) const;
+    /// Makes only the environment stale, which has the roles.
+    void invalidate_environment(revision now);
+    /// Makes the search paths stale, whose defaults may come from a file or an older connection.
+    void invalidate_paths(revision now) { stale_before_[paths] = now; }
+
+    /// What a new entry shows, from the least to the most serious.
+    enum class change : std::uint8_t {
+        none,
+        added,    ///< A function or type is new to the store, and a standby may have an older one.
+        version,  ///< Results that depend on it have another key.
+        code,     ///< After known DDL. Other DDL may have come first, and have hidden writes.
+        unexpected,  ///< Statements may have been judged by an outdated definition.
+    };
+    change put(const entry_key& key, entry_ptr entry, revision read_at);
+
+    /// Appends up to `count` small stale entries, the most recently used first.
+    void add_stale(std::size_t count, std::vector<entry_key>& keys) const;
+    /// Starts another period of use. Returns the entries of the last periods that are stale or were
+    /// read before `since`, the most recently used last.
+    std::vector<entry_key> begin_check(revision since);
+
+    /// Evicts the least recently used entries if they exceed `bytes_max`. Returns true if one of
+    /// them was in use, so that a change of it can no longer be detected.
+    bool trim(std::size_t bytes_max);
+    std::size_t bytes() const { return bytes_; }
+
+private:
+    struct slot {
+        entry_ptr entry;
+        revision read_at = 0;
+        std::uint64_t used_in = 0;  // period; zero if it was only read ahead
+        std::list<const std::pair<const entry_key, slot>*>::iterator place;
+        bool is_doubted = false;  // by note_absence()
+    };
+    struct key_hash {
+        std::size_t operator()(const entry_key& key) const;
+    };
+    /// Each scope of DDL concerns the groups up to its own.
+    enum group : std::uint8_t {
+        relations,
+        functions,
+        system,
+        environment,
+        paths,
+        constant,
+        group_count
+    };
+
+    static group group_of(const entry_key& key);
+    change compare(const entry_key& key, const catalog_entry& entry) const;
+    revision stale_before(const entry_key& key, const catalog_entry& entry) const;
+    bool is_in_use(const slot& each) const;
+
+    std::unordered_map<entry_key, slot, key_hash> slots_;
+    std::list<const std::pair<const entry_key, slot>*> by_use_;  // the most recent first
+    std::array<revision, group_count> stale_before_{};
+    std::array<revision, group_count> ddl_at_{};
+    std::array<revision, 64> named_ddl_at_{};     // by bit of name_mask
+    std::unordered_set<std::uint64_t> absences_;  // hashes of a name and schemas
+    std::uint64_t period_ = 1;
+    std::size_t bytes_ = 0;
+};
+
+}  // namespace pgtorii::routing

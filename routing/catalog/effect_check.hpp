@@ -1,0 +1,37 @@
+#pragma once
+
+#include "routing/sql/statement_facts.hpp"
+
+#include <array>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::routing {
+
+/// The result of queries/effect_check.sql.
+struct effect_check {
+    /// The shared statistics of the catalogs of relations, of the rest of the database, and of
+    /// roles. Empty if they are of no use: before PostgreSQL 15, or if `pending` is complete.
+    using counters = std::array<std::string, 3>;
+    counters shared;
+    /// What the connection may have changed besides that which `shared` has counted.
+    ddl_scope pending = ddl_scope::none;
+    bool has_temporary = false;  ///< Objects.
+    std::vector<std::string> temporary_names;
+    std::string signature;  ///< The values of `names_settings`.
+    /// The settings by which names resolve, in an order in which they can be set.
+    std::vector<std::pair<std::string_view, std::string>> names_settings;
+
+    /// What the next check on this connection finds if no catalog is written until then.
+    std::uint64_t next_mark = 0;
+
+    /// `mark` is the last `next_mark` of the connection. Returns nullopt if the value is malformed.
+    static std::optional<effect_check> read(std::string_view value, std::uint64_t mark = 0);
+    /// Returns what the connection may have changed since any connection reported `before`.
+    ddl_scope changes_since(const counters& before) const;
+};
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,45 @@
+#include "routing/catalog/facts_memo.hpp"
+
+#include <utility>
+
+namespace pgtorii::routing {
+
+/// Also looks at two entries when there is room, so that those of evicted texts do not pile up.
+void facts_memo::make_room(std::size_t wanted)
+{
+    for (int count = 0; !by_age_.empty(); ++count) {
+        const bool is_full = bytes_ + wanted > bytes_max_;
+        if (!is_full && count >= 2) return;
+        const auto oldest = entries_.find(by_age_.front());
+        by_age_.pop_front();
+        auto& there = oldest->second;
+        const bool is_alive = !there.text.expired() && !there.space.expired();
+        if (is_alive && (!is_full || std::exchange(there.was_used, false))) {
+            by_age_.push_back(oldest->first);
+        } else {
+            bytes_ -= there.bytes;
+            entries_.erase(oldest);
+        }
+    }
+}
+
+const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
+                                     const query_facts_ptr& text, std::uint64_t floor,
+                                     catalog_facts facts)
+{
+    constexpr std::size_t node_bytes = 80;
+    std::size_t bytes = sizeof(entry) + node_bytes;
+    for (const auto* const names : {&facts.tables, &facts.written_tables, &facts.missing_relations,
+                                    &facts.temporary_tables, &facts.searched_names}) {
+        bytes += names->capacity() * sizeof(std::string);
+        for (const auto& each : *names) bytes += each.size();
+    }
+    make_room(bytes);
+    const auto [place, is_new] = entries_.try_emplace({space.get(), text.get()});
+    if (is_new) by_age_.push_back(place->first);
+    bytes_ += bytes - place->second.bytes;
+    place->second = {space, text, std::move(facts), floor, bytes};
+    return &place->second.facts;
+}
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,126 @@
+#include "routing/catalog/function_body.hpp"
+
+#include "core/base/ascii.hpp"
+#include "routing/catalog/native_effects.hpp"
+#include "routing/sql/analyze.hpp"
+#include "routing/sql/builtin_functions.hpp"
+#include "routing/sql/custom_settings.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/plpgsql.hpp"
+#include "routing/sql/set_config.hpp"
+
+namespace pgtorii::routing {
+
+namespace {
+
+unsigned effects_of_utility(const statement_facts& statement)
+{
+    const auto utility = statement.utility;
+    if (utility == utility_kind::truncate || utility == utility_kind::refresh) return 0;
+    // The resolver finds out whether these concern permanent relations.
+    if (statement.concerns_only_named) return 0;
+    if (!statement.creates_temp || statement.created.empty()) return effect::unknown;
+    if (utility != utility_kind::evaluates && utility != utility_kind::runs_query)
+        return effect::unknown;
+    return statement.drops_at_commit ? 0 : effect::leaves_state;
+}
+
+unsigned effects_of_kind(const statement_facts& statement)
+{
+    using enum statement_kind;
+    if (statement.effects_unknown || !statement.executed.empty()) return effect::unknown;
+    if (statement.utility != utility_kind::none) return effects_of_utility(statement);
+    if (statement.has_into) return effect::unknown;
+    switch (statement.kind) {
+    case empty:
+    case select:
+    case insert:
+    case update:
+    case delete_:
+    case merge:
+    case call:
+    case explain:
+    case set:
+    case set_constraints: return 0;
+    case show: return effect::varies | effect::reads_setting;
+    case lock: return effect::locks_rows;
+    case notify: return effect::needs_primary;
+    case listen: return effect::leaves_state;
+    case maintenance: return statement.keeps_rows ? 0 : effect::unknown;
+    default: return effect::unknown;
+    }
+}
+
+void add_body_statement(const statement_facts& statement, code_summary& into)
+{
+    add_names(statement, into);
+    into.effects |= effects_of_kind(statement);
+    if (statement.tells_moment) into.effects |= effect::varies | effect::reads_setting;
+    if (statement.has_row_lock) into.effects |= effect::locks_rows;
+    if (statement.asks_of_server && !statement.reads_computed_setting)
+        into.effects |= effect::reads_server_state;
+    for (std::string_view name : statement.functions) {
+        if (name.starts_with("pg_catalog.")) name.remove_prefix(name.find('.') + 1);
+        const auto kind = effect_of_builtin(name);
+        if (kind != function_effect::unknown && kind != function_effect::changes_setting)
+            into.effects |= effects_of_builtin(name);
+    }
+    for (const auto& call : statement.set_config_calls)
+        into.add_setting(lower_case(call.name.text), is_local(call));
+    if (statement.kind == statement_kind::set)
+        into.add_setting(statement.name, statement.change != setting_change::set);
+}
+
+/// Returns true if standard_conforming_strings decides where a string ends.
+bool has_ambiguous_string(std::string_view source)
+{
+    if (source.find("\\'") == std::string_view::npos) return false;
+    lexer tokens{source};
+    for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
+        const auto at = static_cast<std::size_t>(each.text.data() - source.data());
+        const bool has_escapes =
+            at > 1 && lower_case(source[at - 1]) == 'e' && !is_word_part(source[at - 2]);
+        if (each.text.starts_with('\'') && !has_escapes &&
+            each.text.find("\\'") != std::string_view::npos)
+            return true;
+    }
+    return false;
+}
+
+/// Code that stays unknown gets a session state check, which can only ask for settings by name.
+void add_hints(std::string_view source, code_summary& into)
+{
+    auto hints = scan_settings(source);
+    if (hints.changes_session) into.effects |= effect::sets_state;
+    if (hints.has_computed_name) into.effects |= effect::computes_setting_name;
+    if (hints.reads_server_state) into.effects |= effect::reads_server_state;
+    for (auto& each : hints.names) into.custom_settings.push_back(std::move(each));
+    for (auto& [schema, name] : hints.calls) {
+        if (effect_of_builtin(name) == function_effect::unknown)
+            into.names.push_back({name_use::kind::function, schema, name, 0, true});
+        else if (name != "set_config")
+            into.effects |= effects_of_builtin(name);
+    }
+}
+
+}  // namespace
+
+void add_function_body(std::string_view language, std::string_view source, code_summary& into)
+{
+    std::optional<plpgsql_parts> parts;
+    if (language == "plpgsql") parts = split_plpgsql(source);
+    if (language == "sql") parts.emplace().statements.emplace_back(source);
+    if (!parts || parts->has_dynamic_sql || has_ambiguous_string(source))
+        into.effects |= effect::unknown;
+    if (parts) {
+        if (parts->opens_cursor) into.effects |= effect::uses_cursor;
+        analyzer parser{{}};
+        for (const auto& sql : parts->statements) {
+            const auto facts = parser.analyze(sql);
+            for (const auto& each : facts.statements) add_body_statement(each, into);
+        }
+    }
+    if ((into.effects & effect::unknown) != 0) add_hints(source, into);
+}
+
+}  // namespace pgtorii::routing

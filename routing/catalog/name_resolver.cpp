@@ -1,0 +1,130 @@
+#include "routing/catalog/name_resolver.hpp"
+
+#include "core/base/sql_text.hpp"
+#include "routing/sql/builtin_names.hpp"
+#include "routing/sql/fact_table.hpp"
+#include "routing/sql/lexer.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <span>
+
+namespace pgtorii::routing {
+
+namespace {
+
+entry_kind entry_kind_of(name_use::kind what)
+{
+    switch (what) {
+    case name_use::kind::function:
+    case name_use::kind::field: return entry_kind::function_name;
+    case name_use::kind::operator_: return entry_kind::operator_name;
+    case name_use::kind::type: return entry_kind::type_name;
+    default: return entry_kind::relation_name;
+    }
+}
+
+}  // namespace
+
+name_scope name_scope::derived(std::string_view setting, std::string_view user)
+{
+    name_scope made{std::string{setting}, std::string{user}, split_identifiers(setting)};
+    std::ranges::replace(made.schemas, "$user", made.user);
+    constexpr std::size_t name_bytes_max = 63;
+    for (auto& each : made.schemas) each.resize(std::min(each.size(), name_bytes_max));
+    made.schemas.emplace_back("pg_catalog");
+    return made;
+}
+
+bool name_scope::may_create_temporary() const
+{
+    for (const auto& each : derived(setting, user).schemas) {
+        if (is_temp_schema(each)) return true;
+        if (std::ranges::find(schemas, each) != schemas.end()) break;
+    }
+    return false;
+}
+
+const catalog_entry* name_resolver::find_entry(const entry_key& key)
+{
+    const auto found = store_.use(key, floor_);
+    if (!found.is_fresh) missing_.push_back(key);
+    if (!found.entry) return nullptr;
+    names_ |= found.entry->names;
+    has_gap_ |= !found.entry->exists();
+    // A name matters only through the objects that it resolves to.
+    if (key.kind >= entry_kind::relation && key.kind != entry_kind::search_path)
+        version_ += found.entry->version;
+    return found.entry;
+}
+
+bool name_resolver::convert(std::string& name, std::string_view encoding)
+{
+    if (encoding.empty() || std::ranges::none_of(name, is_high)) return true;
+    auto key = fmt::format("{} ", encoding);
+    for (const char each : name) key += fmt::format("{:02x}", static_cast<unsigned char>(each));
+    const auto* const found = find<name_entry>({entry_kind::converted_name, 0, std::move(key)});
+    if (found) name = found->converted;
+    return found != nullptr;
+}
+
+/// With a schema for each tenant, the tables of one name are read together.
+void name_resolver::read_ahead(const name_entry& name, const name_use& use, oid wanted)
+{
+    constexpr std::size_t count_max = 128;
+    const auto kind = use.events != 0 ? entry_kind::relation_writes : entry_kind::relation;
+    if (store_.peek({kind, wanted})) return;
+    for (const auto& each : name.matches) {
+        if (ahead_.size() >= count_max) break;
+        if (each.is_simple && !store_.peek({kind, each.object}))
+            ahead_.push_back({kind, each.object});
+    }
+}
+
+name_resolver::candidates name_resolver::resolve(const name_use& use, const name_scope& scope)
+{
+    const auto kind = entry_kind_of(use.what);
+    const entry_key key{kind, 0, use.name};
+    const auto* const entry = find<name_entry>(key);
+    candidates found;
+    if (!entry) return found;
+    if (use.schema.empty() || use.schema == "pg_catalog")
+        found.builtin_volatility = entry->builtin_volatility;
+    const bool first_wins = scope.is_exact && kind <= entry_kind::type_name;
+    const auto schemas = use.schema.empty() ? std::span{scope.schemas} : std::span{&use.schema, 1};
+    for (const auto& schema : schemas) {
+        for (const auto& each :
+             std::ranges::equal_range(entry->matches, schema, {}, &name_entry::match::schema)) {
+            if (use.what != name_use::kind::field || each.is_simple)
+                found.objects.push_back(each.object);
+        }
+        if (first_wins && !found.objects.empty()) break;
+    }
+    if (found.objects.empty() && found.builtin_volatility == 0 && !use.is_optional &&
+        !entry->matches.empty()) {
+        std::uint64_t where = 0;
+        for (const auto& schema : schemas) where = hash_of(schema, where);
+        if (store_.note_absence(key, where)) missing_.push_back(key);
+    }
+    if (use.what == name_use::kind::relation && !found.objects.empty())
+        read_ahead(*entry, use, found.objects.front());
+    // Two operators of a query may have exchanged their functions.
+    for (const auto each : found.objects) version_ += hash_of(use.name, each);
+    return found;
+}
+
+std::vector<entry_key> name_resolver::take_missing()
+{
+    if (!missing_.empty()) missing_.insert(missing_.end(), ahead_.begin(), ahead_.end());
+    return std::move(missing_);
+}
+
+entry_key path_key(const catalog_store& store, std::string_view namespace_key)
+{
+    const auto environment = store.peek({});
+    return {entry_kind::search_path, 0,
+            fmt::format("{:x} {}", environment ? environment->version : 0, namespace_key)};
+}
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,77 @@
+#pragma once
+
+#include "routing/catalog/catalog_store.hpp"
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::routing {
+
+/// The schemas in which unqualified names are searched.
+struct name_scope {
+    std::string setting;  ///< search_path
+    std::string user;
+    std::vector<std::string> schemas;
+    /// The server has reported `schemas`. Otherwise the role may lack USAGE on any of them, so a
+    /// match hides no later one.
+    bool is_exact = false;
+
+    /// Returns the scope of code that runs as `user` under the search_path `setting`.
+    static name_scope derived(std::string_view setting, std::string_view user);
+    /// Returns true if CREATE TABLE may make a temporary table.
+    bool may_create_temporary() const;
+    bool operator==(const name_scope&) const = default;
+};
+
+/// Reads a store for one request, and collects the entries that are missing or stale.
+class name_resolver {
+public:
+    name_resolver(catalog_store& store, revision floor) : store_(store), floor_(floor) {}
+
+    /// Returns an entry even if it is stale, since it probably leads to what else must be read.
+    /// Returns null if it is missing or its object is gone.
+    template <class Content>
+    const Content* find(const entry_key& key)
+    {
+        const auto* const entry = find_entry(key);
+        return entry ? entry->as<Content>() : nullptr;
+    }
+
+    /// Converts a name from a client's encoding. Returns false if that must be looked up first.
+    bool convert(std::string& name, std::string_view encoding);
+
+    struct candidates {
+        std::vector<oid> objects;
+        char builtin_volatility = 0;  ///< See name_entry.
+    };
+    /// Returns what a name may mean. Argument types are not known, so all overloads count.
+    candidates resolve(const name_use& use, const name_scope& scope);
+
+    /// Returns a hash of the versions of all objects that were found.
+    std::uint64_t version() const { return version_; }
+    name_mask names() const { return names_; }
+    /// Returns true if an object was gone or could not be read.
+    bool has_gap() const { return has_gap_; }
+    bool is_complete() const { return missing_.empty(); }
+    /// Returns what must be read, and what is worth reading with it.
+    std::vector<entry_key> take_missing();
+
+private:
+    const catalog_entry* find_entry(const entry_key& key);
+    void read_ahead(const name_entry& name, const name_use& use, oid wanted);
+
+    catalog_store& store_;
+    revision floor_;
+    std::vector<entry_key> missing_;
+    std::vector<entry_key> ahead_;
+    std::uint64_t version_ = 0;
+    name_mask names_ = 0;
+    bool has_gap_ = false;
+};
+
+/// Returns the key of a namespace's path_entry. Schemas, roles and their privileges are part of the
+/// environment, so the entry holds as long as that is unchanged.
+entry_key path_key(const catalog_store& store, std::string_view namespace_key);
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <string_view>
+
+/// The texts of queries/*.sql.
+namespace pgtorii::routing::queries {
+
+// These return the columns of catalog_row.
+extern const std::string_view converted_names;
+extern const std::string_view environment;
+extern const std::string_view function_names;
+extern const std::string_view functions;
+extern const std::string_view operator_names;
+extern const std::string_view relation_names;
+extern const std::string_view relation_writes;
+extern const std::string_view relations;
+extern const std::string_view search_path;
+extern const std::string_view type_names;
+extern const std::string_view types;
+
+// These return one column.
+extern const std::string_view effect_check;
+extern const std::string_view setting_sources;
+extern const std::string_view snapshot;
+
+}  // namespace pgtorii::routing::queries

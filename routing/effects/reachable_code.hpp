@@ -1,0 +1,25 @@
+#pragma once
+
+#include "routing/catalog/catalog_facts.hpp"
+#include "routing/catalog/catalog_store.hpp"
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::routing {
+
+struct resolution {
+    /// Entries that must be read first. The other members are valid only if this is empty.
+    std::vector<entry_key> missing;
+    catalog_facts facts;
+    std::vector<std::string> custom_settings;  ///< That the code names.
+    std::size_t signature = 0;                 ///< See catalog_namespace.
+};
+
+/// Resolves the names of a text in a namespace, and returns the union of the effects of all code
+/// that the text can reach. For `floor`, see catalog_store::use().
+resolution resolve_text(catalog_store& store, revision floor, std::string_view namespace_key,
+                        const query_facts& text);
+
+}  // namespace pgtorii::routing

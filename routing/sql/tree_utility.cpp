@@ -1,0 +1,224 @@
+// Classifies DDL, TRUNCATE and REFRESH: which code they run, and what they change in the catalog.
+
+#include "routing/sql/statement_reader.hpp"
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::routing {
+
+namespace {
+
+struct utility_row {
+    std::string_view node;
+    utility_kind kind;
+    ddl_scope scope;
+    /// The field with the type of its object, which then decides the scope.
+    std::string_view object_field{};
+};
+
+/// Any other statement may run any code, and change what all databases share.
+constexpr auto utility_rows = [] {
+    using enum utility_kind;
+    constexpr auto relations = ddl_scope::relations;
+    constexpr auto database = ddl_scope::database;
+    constexpr auto cluster = ddl_scope::cluster;
+    return std::to_array<utility_row>({
+        {"AlterDefaultPrivilegesStmt", defines, relations},
+        {"AlterDomainStmt", unknown, database},
+        {"AlterEnumStmt", defines, relations},
+        {"AlterFunctionStmt", defines, ddl_scope::functions},
+        {"AlterObjectSchemaStmt", defines, database},
+        {"AlterOpFamilyStmt", defines, database},
+        {"AlterOwnerStmt", defines, cluster, "objectType"},
+        {"AlterPolicyStmt", defines, relations},
+        {"AlterPublicationStmt", defines, relations},
+        {"AlterRoleStmt", defines, cluster},
+        {"AlterSeqStmt", defines, relations},
+        {"AlterTableStmt", evaluates, relations},
+        {"CommentStmt", defines, ddl_scope::none},
+        {"CompositeTypeStmt", defines, relations},
+        {"CreateCastStmt", defines, database},
+        {"CreateDomainStmt", defines, relations},
+        {"CreateEnumStmt", defines, relations},
+        {"CreateFunctionStmt", defines, ddl_scope::functions},
+        {"CreateOpClassStmt", defines, database},
+        {"CreateOpFamilyStmt", defines, database},
+        {"CreatePolicyStmt", defines, relations},
+        {"CreatePublicationStmt", defines, relations},
+        {"CreateRangeStmt", defines, database},
+        {"CreateRoleStmt", defines, cluster},
+        {"CreateSchemaStmt", defines, database},
+        {"CreateSeqStmt", defines, relations},
+        {"CreateStatsStmt", defines, relations},
+        {"CreateStmt", evaluates, relations},
+        {"CreateTableAsStmt", runs_query, relations},
+        {"CreateTrigStmt", defines, relations},
+        {"DefineStmt", defines, database},
+        {"DropRoleStmt", defines, cluster},
+        {"DropStmt", defines, cluster, "removeType"},
+        {"GrantRoleStmt", defines, cluster},
+        {"GrantStmt", defines, cluster, "objtype"},
+        {"IndexStmt", evaluates, relations},
+        {"RefreshMatViewStmt", refresh, ddl_scope::none},
+        {"RenameStmt", defines, cluster, "renameType"},
+        {"RuleStmt", defines, relations},
+        {"SelectStmt", runs_query, relations},
+        {"TruncateStmt", utility_kind::truncate, ddl_scope::none},
+        {"ViewStmt", defines, relations},
+    });
+}();
+
+bool is_object(std::string_view type, std::initializer_list<std::string_view> wanted)
+{
+    return std::ranges::find(wanted, type.substr(type.find('_') + 1)) != wanted.end();
+}
+
+bool is_relation_object(std::string_view type)
+{
+    return is_object(type, {"TABLE", "VIEW", "SEQUENCE", "INDEX"});
+}
+
+ddl_scope scope_of_object(std::string_view type)
+{
+    if (is_relation_object(type) ||
+        is_object(type, {"MATVIEW", "COLUMN", "TABCONSTRAINT", "TRIGGER", "POLICY", "RULE",
+                         "DOMAIN", "STATISTIC_EXT", "PUBLICATION"}))
+        return ddl_scope::relations;
+    if (is_object(type, {"FUNCTION", "PROCEDURE", "AGGREGATE", "TYPE"}))
+        return ddl_scope::functions;
+    const bool is_shared = is_object(type, {"ROLE", "DATABASE", "TABLESPACE", "PARAMETER_ACL"});
+    return is_shared ? ddl_scope::cluster : ddl_scope::database;
+}
+
+/// Returns true for an ALTER TABLE that neither scans nor rewrites its table.
+bool only_redefines(const tree_object& node)
+{
+    tree_array commands;
+    return node["cmds"].get(commands) == simdjson::SUCCESS &&
+           std::ranges::all_of(commands, [](const tree_element& each) {
+               std::string_view action;
+               if (each["AlterTableCmd"]["subtype"].get(action) != simdjson::SUCCESS) return false;
+               return action.starts_with("AT_Drop") || action.starts_with("AT_Enable") ||
+                      action.starts_with("AT_Disable") ||
+                      is_object(action,
+                                {"ChangeOwner", "ColumnDefault", "SetStatistics", "SetStorage",
+                                 "SetRelOptions", "ResetRelOptions", "ReplicaIdentity",
+                                 "ForceRowSecurity", "NoForceRowSecurity", "AddInherit"});
+           });
+}
+
+bool is_index_of_columns(const tree_object& node)
+{
+    tree_array keys;
+    return !has(node, "whereClause") && node["indexParams"].get(keys) == simdjson::SUCCESS &&
+           std::ranges::all_of(keys, [](const tree_element& each) {
+               return each["IndexElem"]["name"].is_string();
+           });
+}
+
+/// Returns the names of the functions, types, or tables of triggers and the like in a DROP.
+name_mask mask_of_dropped(const tree_object& node)
+{
+    const bool is_of_table = is_object(text_in(node, "removeType"), {"TRIGGER", "RULE", "POLICY"});
+    tree_array objects;
+    if (node["objects"].get(objects) != simdjson::SUCCESS) return all_names;
+    name_mask mask = 0;
+    for (const tree_element each : objects) {
+        tree_object name;
+        if (each["ObjectWithArgs"].get(name) == simdjson::SUCCESS)
+            mask |= mask_of(name_in(name, "objname").last());
+        else if (each["TypeName"].get(name) == simdjson::SUCCESS)
+            mask |= mask_of(name_in(name, "names").last()) | dependent_objects;
+        else if (is_of_table && each["List"].get(name) == simdjson::SUCCESS)
+            mask |= mask_of(name_in(name, "items").schema()) | dependent_objects;
+        else
+            return all_names;
+    }
+    return mask;
+}
+
+}  // namespace
+
+/// Finds the names whose catalog entries may change.
+void statement_reader::finish_utility(std::string_view type, const tree_object& node)
+{
+    auto& mask = facts_.changed_names;
+    const bool creates_alone = !facts_.created.empty() && type != "RenameStmt" &&
+                               (facts_.relations.size() == 1 || type == "ViewStmt" ||
+                                facts_.utility == utility_kind::runs_query);
+    if (creates_alone) {
+        mask = mask_of(facts_.created) | (flag_in(node, "replace") ? dependent_objects : 0);
+    } else if (type == "CreateFunctionStmt") {
+        mask = mask_of(name_in(node, "funcname").last());
+    } else if (type == "CreateSchemaStmt" || type == "CreateRoleStmt" || type == "DropRoleStmt") {
+        mask = 0;
+    } else if (type == "CreateEnumStmt") {
+        mask = mask_of(name_in(node, "typeName").last());
+    } else if (type == "DefineStmt" &&
+               is_object(text_in(node, "kind"), {"AGGREGATE", "OPERATOR"})) {
+        facts_.scope = ddl_scope::functions;
+        mask = mask_of(name_in(node, "defnames").last());
+    } else if (type == "CreateDomainStmt") {
+        mask = mask_of(name_in(node, "domainname").last());
+    } else if (type == "DropStmt" && !facts_.concerns_only_named) {
+        mask = mask_of_dropped(node);
+    } else if (!facts_.relations.empty() || !facts_.dropped.empty()) {
+        mask = dependent_objects;
+        if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
+        for (const auto& each : facts_.relations) mask |= mask_of(each);
+        for (const auto& each : facts_.dropped) mask |= mask_of(each);
+    }
+}
+
+void statement_reader::classify_utility(std::string_view type, const tree_object& node)
+{
+    const auto row = std::ranges::find(utility_rows, type, &utility_row::node);
+    facts_.utility = utility_kind::unknown;
+    facts_.names_settings = type.ends_with("ExtensionStmt");
+    if (row == utility_rows.end()) return;
+    if (!has(node, "schemaElts")) facts_.utility = row->kind;
+    const auto object = text_in(node, row->object_field);
+    facts_.scope = object.empty() ? row->scope : scope_of_object(object);
+    // These may concern built-in objects, whose entries outlive a narrower change.
+    if ((type == "GrantStmt" && text_in(node, "targtype") != "ACL_TARGET_OBJECT") ||
+        (type != "DropStmt" && !object.empty() && facts_.scope == ddl_scope::functions))
+        facts_.scope = std::max(facts_.scope, ddl_scope::database);
+
+    tree_object created;
+    const bool creates =
+        (type == "CreateStmt" && node["relation"].get(created) == simdjson::SUCCESS) ||
+        node["into"]["rel"].get(created) == simdjson::SUCCESS ||
+        node["view"].get(created) == simdjson::SUCCESS ||
+        node["intoClause"]["rel"].get(created) == simdjson::SUCCESS;
+    if (creates)
+        facts_.created = joined(text_in(created, "schemaname"), text_in(created, "relname"));
+
+    if (type == "RenameStmt" && is_relation_object(object))
+        facts_.created = text_in(node, "newname");
+
+    tree_array objects;
+    facts_.concerns_only_named = type == "IndexStmt";
+    if (only_redefines(node)) facts_.utility = utility_kind::defines;
+    if (tree_object table;
+        is_index_of_columns(node) && node["relation"].get(table) == simdjson::SUCCESS) {
+        facts_.utility = utility_kind::defines;
+        facts_.dropped.push_back(
+            note_name(text_in(table, "schemaname"), text_in(table, "relname")));
+    }
+    if (type != "DropStmt" || !is_relation_object(object) ||
+        node["objects"].get(objects) != simdjson::SUCCESS)
+        return;
+    facts_.concerns_only_named = true;
+    for (const tree_element each : objects) {
+        tree_object list;
+        if (each["List"].get(list) != simdjson::SUCCESS) {
+            facts_.concerns_only_named = false;
+            continue;
+        }
+        const auto name = name_in(list, "items");
+        facts_.dropped.push_back(note_name(name.schema(), name.last()));
+    }
+}
+
+}  // namespace pgtorii::routing

@@ -1,0 +1,140 @@
+"""Statements longer than analyze_bytes_max and large batches pin nothing, count as no DDL, and take bounded memory."""
+
+import harness
+import stage as stages
+import wire
+from gate import Gate, keeps_link
+from server_cost import Meter
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, NO_CATALOG_CHECKS, ON_PRIMARY, READ, TRANSACTIONS, UNCACHED,
+                   expect, play, run)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+LONG, LONGER, STREAMED = 70_000, 1_000_000, 6_000_000  # bytes
+TABLES = COUNTER + "CREATE TABLE notes (v text);"
+
+
+def insert(size: int) -> str:
+    return f"INSERT INTO notes VALUES ('{'x' * size}')"
+
+
+def select(size: int, column: str = "v") -> str:
+    return f"SELECT {column} FROM t WHERE v IN (1{',1000000' * (size // 8)})"
+
+
+def test_a_long_statement_pins_nothing(cluster):
+    def story(stage, request):
+        stage.define(TABLES)
+        client, other = stage.client(), stage.client()
+        run(client, request)
+        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid()"), other.query("SHOW POOL_PINS").rows
+        expect(other, "SHOW POOL_PINS", "")
+        expect(other, "SELECT count(*) FROM notes", "1")
+
+    play(cluster, story, TRANSACTIONS, {
+        "Parse of 70 kB": (wire.ask(insert(LONG)),),
+        "Parse of 1 MB": (wire.ask(insert(LONGER)),),
+        "a transaction of 70 kB": (f"BEGIN; {insert(LONG)}; COMMIT",),
+        "a transaction of 1 MB": (f"BEGIN; {insert(LONGER)}; COMMIT",),
+        "a transaction of 6 MB": (f"BEGIN; {insert(STREAMED)}; COMMIT",),
+        "a Query of 6 MB": (insert(STREAMED),),
+    }, worker_threads=1, **NO_CATALOG_CHECKS)
+
+
+def test_a_long_prepared_statement_follows_its_client_to_another_connection(cluster):
+    def story(stage, size):
+        stage.define(TABLES)
+        client, other = stage.client(), stage.client()
+        execution = wire.bind(statement="long") + wire.execute() + wire.SYNC
+        run(client, wire.parse(insert(size), "long") + execution)
+        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid()"), other.query("SHOW POOL_PINS").rows
+        run(other, "BEGIN", "UPDATE t SET v = 2")
+        run(client, execution)
+        expect(client, "SELECT length(v) FROM notes", f"{size},{size}")
+
+    play(cluster, story, TRANSACTIONS, {"70 kB": (LONG,), "1 MB": (LONGER,)}, worker_threads=1, **NO_CATALOG_CHECKS)
+
+
+def test_a_long_statement_goes_to_the_primary_and_adds_no_statement(cluster):
+    def story(stage, request):
+        stage.define(TABLES)
+        meter = Meter(stage)
+        client, reader = stage.client(), stage.client()
+        cost = meter.steady_cost(lambda: (meter.run(client, request, READ), meter.run(reader, READ)), times=2)
+        assert not cost.statements and not cost.connections, cost
+        expect(client, select(LONG, "inet_server_port()"), str(cluster.primary.port))
+        expect(client, select(0, "inet_server_port()"), str(cluster.standbys[0].port))
+
+    play(cluster, story, UNCACHED, {"a SELECT of 70 kB": (select(LONG),)}, variants={
+        "an INSERT of 70 kB": (insert(LONG),),
+        "an INSERT of 1 MB": (insert(LONGER),),
+        "Parse of 1 MB": ((insert(LONGER),),),
+        "Parse of 70 kB": ((select(LONG),),)})
+
+
+def test_a_streamed_statement_repeats_no_lookup(cluster):
+    if cluster.major < 15:
+        raise harness.Skip("the statistics collector reports counters late")
+
+    def story(stage):
+        stage.define(TABLES)
+        meter = Meter(stage)
+        client, reader = stage.client(), stage.client(user="app")
+        meter.run(reader, READ)
+        meter.run(client, insert(STREAMED), "SELECT 1")
+        with meter.counting() as cost:
+            meter.run(reader, READ)
+        assert not cost.statements, cost
+
+    play(cluster, story, UNCACHED)
+
+
+def test_cached_results_survive_long_statements(cluster):
+    def story(stage, database, request):
+        stage.define(TABLES)
+        run(stage.direct(database="other"), stages.EMPTYING + TABLES)
+        reader, client = stage.client(), stage.client(database=database)
+        run(client, select(0), insert(0))
+        stages.wait_for_catalog(client)
+        stage.caches(reader, READ)
+        run(client, request)
+        assert stage.is_hit(reader, READ), "the cached result has ended"
+
+    play(cluster, story, CACHED, variants={
+        "a SELECT of 70 kB": ("postgres", select(LONG)),
+        "Parse of 70 kB": ("postgres", (select(LONG),)),
+        "a SELECT of 1 MB": ("postgres", select(LONGER)),
+        "an INSERT into another table": ("postgres", insert(LONG)),
+        "a SELECT in another database": ("other", select(LONG)),
+        "an INSERT of 6 MB in another database": ("other", insert(STREAMED)),
+    }, **NO_CATALOG_CHECKS)
+
+
+def test_effects_at_the_end_of_a_long_statement_are_noticed(cluster):
+    for size in (LONG, STREAMED):
+        start = f"SELECT '{'x' * size}' IS NULL"
+        play(cluster, stages.write_is_seen, CACHED_TRANSACTIONS,
+             {f"a write after {size} bytes": ("", f"{start}; UPDATE t SET v = v + 1")}, **NO_CATALOG_CHECKS)
+        play(cluster, stages.tenants_keep_apart, CACHED_TRANSACTIONS,
+             {f"a setting after {size} bytes": ("", f"{start}, set_config('search_path', 'TENANT', false)")},
+             **NO_CATALOG_CHECKS)
+
+
+def test_distinct_batches_take_bounded_memory(cluster):
+    def story(stage):
+        def send(numbers):
+            for number in numbers:
+                run(client, f"INSERT INTO t AS t{number} VALUES ({number});" * 100)
+
+        stage.define(COUNTER)
+        client = stage.client()
+        send(range(50))
+        before = stage.gate.rss()
+        send(range(50, 400))
+        growth = stage.gate.rss() - before
+        assert growth < 6 << 20, f"memory has grown by {growth >> 20} MB"
+
+    if Gate.sanitizer:
+        raise harness.Skip("a sanitizer keeps freed memory")
+    play(cluster, story, TRANSACTIONS, fact_cache_size="1MB", worker_threads=1, **NO_CATALOG_CHECKS)

@@ -1,0 +1,331 @@
+"""What pgtorii's own queries cost the servers: statements, round trips, connections and rows of catalogs."""
+
+import re
+import time
+import urllib.request
+
+import harness
+import stage as stages
+import wire
+from server_cost import LOOKUP, Meter
+from stage import (CACHED, COUNTER, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS, TRANSACTIONS, UNCACHED, Stage,
+                   expect, outcome, play, run)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+WRITE = "UPDATE t SET v = v + 1"
+OTHERS = "CREATE TABLE staging (v int); CREATE MATERIALIZED VIEW summary AS SELECT count(*) FROM staging;"
+DYNAMIC = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
+DYNAMIC_CALL = f"SELECT dynamic('{WRITE}')"
+TEMPORARY = ("CREATE TEMP TABLE staged (v int) ON COMMIT DROP", "INSERT INTO staged VALUES (1), (2)")
+JOIN = "SELECT count(*) FROM staged JOIN t USING (v)"
+
+# Statements with their outcomes.
+NO_DDL = {
+    "a typo": ("SELCT 1", "42601"),
+    "a typo in Parse": (("SELCT 1",), "42601"),
+    "TRUNCATE": ("TRUNCATE staging", ""),
+    "REFRESH": ("REFRESH MATERIALIZED VIEW summary", ""),
+    "a dropped temporary table": ("BEGIN; CREATE TEMP TABLE scratch (v int); DROP TABLE scratch; COMMIT", ""),
+}
+DDL = {
+    "a new table": ("CREATE TABLE unrelated ()", ""),
+    "a table that exists": ("CREATE TABLE IF NOT EXISTS staging (v int)", ""),
+    "a partitioned table": ("CREATE TABLE parted (v int) PARTITION BY LIST (v); DROP TABLE parted", ""),
+}
+
+
+def audit(clauses: str = "SECURITY DEFINER SET search_path = public") -> str:
+    return f"""CREATE TABLE audit (name text, at timestamptz, who text, v int);
+        CREATE FUNCTION log_row() RETURNS trigger LANGUAGE plpgsql {clauses} AS
+            'BEGIN INSERT INTO audit VALUES (TG_TABLE_NAME, now(), session_user, NEW.v); RETURN NEW; END';
+        CREATE TRIGGER log_row AFTER UPDATE ON t FOR EACH ROW EXECUTE FUNCTION log_row();"""
+
+
+def make_tables(stage: Stage, count: int, schema: str = "public") -> list[str]:
+    """Returns a read of each."""
+    stage.define(f"CREATE SCHEMA IF NOT EXISTS {schema};"
+                 + "".join(f"CREATE TABLE {schema}.k{n} (v int);" for n in range(count)))
+    return [f"SELECT v FROM k{n}" for n in range(count)]
+
+
+def connected(stage: Stage, **start_up) -> wire.Wire:
+    """A client whose pool has a connection to each server."""
+    client = stage.client(**start_up)
+    run(client, "SELECT 1", ON_PRIMARY + "SELECT 1")
+    return client
+
+
+# The steady state ----------------------------------------------------------------------------------------------------
+
+def adds_nothing(stage: Stage, definitions: str, *requests: str | tuple) -> None:
+    stage.define(COUNTER + definitions)
+    meter = Meter(stage)
+    clients = [stage.client(user="app") for _ in range(2)]
+    cost = meter.steady_cost(lambda: [meter.run(client, *requests, READ) for client in clients])
+    assert not cost.statements and not cost.connections, cost
+
+
+def test_audit_triggers_add_no_statement(cluster):
+    play(cluster, adds_nothing, UNCACHED, {"SECURITY DEFINER with a path": (audit(), WRITE)}, variants={
+        "a path": (audit("SET search_path = public"), WRITE),
+        "SECURITY DEFINER": (audit("SECURITY DEFINER"), (WRITE,)),
+        "in a transaction": (audit(), "BEGIN", WRITE, "COMMIT"),
+        "without clauses": (audit(""), WRITE)})
+
+
+def test_password_hashing_adds_no_statement(cluster):
+    play(cluster, adds_nothing, UNCACHED, {"pgcrypto": (
+        "CREATE EXTENSION pgcrypto; CREATE TABLE logins (hash text)",
+        "INSERT INTO logins VALUES (crypt('x', gen_salt('md5')))")}, causal_reads="global")
+
+
+def test_truncate_and_refresh_add_no_statement(cluster):
+    play(cluster, adds_nothing, UNCACHED, {
+        "TRUNCATE": (OTHERS, "TRUNCATE staging"),
+        "REFRESH": (OTHERS + "ALTER MATERIALIZED VIEW summary OWNER TO app", "REFRESH MATERIALIZED VIEW summary")})
+
+
+def test_tables_dropped_on_commit_add_no_statement(cluster):
+    play(cluster, adds_nothing, UNCACHED, {
+        "in a transaction": ("", "BEGIN", *TEMPORARY, JOIN, "COMMIT"),
+        "in a function": ("CREATE FUNCTION report() RETURNS bigint LANGUAGE plpgsql AS "
+                          f"'BEGIN {'; '.join(TEMPORARY)}; RETURN ({JOIN}); END'", "SELECT report()")})
+
+
+def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
+    def story(stage):
+        stage.define(COUNTER + OTHERS + DYNAMIC + audit())
+        meter = Meter(stage)
+        client = connected(stage)
+        with meter.counting() as cost:
+            meter.run(client, READ, WRITE, ("TABLE summary",), DYNAMIC_CALL, "BEGIN", *TEMPORARY, JOIN, "COMMIT",
+                      "CREATE TABLE unrelated ()", "TABLE unrelated")
+            time.sleep(0.3)  # a periodic check would be due
+            meter.run(client, READ)
+        assert not cost.statements and not cost.connections, cost
+
+    no_standby = {f"backend_{name}1": None for name in ("hostname", "port", "weight", "application_name")}
+    play(cluster, story, SESSIONS, backend_weight0=1, catalog_check_interval="100ms", **no_standby)
+
+
+def test_dynamic_sql_adds_one_round_trip(cluster):
+    def story(stage):
+        stage.define(COUNTER + DYNAMIC)
+        meter = Meter(stage)
+        client = stage.client(user="app")
+        cost = meter.steady_cost(lambda: meter.run(client, DYNAMIC_CALL, READ), times=5)
+        assert cost.round_trips <= 2 * 5 and not cost.connections, cost
+
+    play(cluster, story, UNCACHED)
+
+
+def test_clients_that_disconnect_at_once_cost_no_connections(cluster):
+    def story(stage, definitions, request):
+        def visit():
+            client = stage.client(user="app")
+            meter.run(client, request)
+            client.close()
+
+        stage.define(COUNTER + definitions)
+        meter = Meter(stage)
+        cost = meter.steady_cost(visit, times=12)
+        assert not cost.connections and not cost.cancels, cost
+
+    play(cluster, story, TRANSACTIONS, {"an audit trigger": (audit(), WRITE), "dynamic SQL": (DYNAMIC, DYNAMIC_CALL)},
+         num_init_children=1)
+
+
+# Lookups. The standby serves the reads, so the primary's round trips are pgtorii's own --------------------------------
+
+def test_workers_and_users_share_lookups(cluster):
+    def story(stage, users, lookups):
+        reads = make_tables(stage, 10)
+        meter = Meter(stage)
+        first, *others = (connected(stage, user=user) for user in users)
+        meter.run(first, *reads)
+        with meter.counting() as cost:
+            for client in others:
+                meter.run(client, *reads)
+        assert cost.round_trips <= lookups * LOOKUP, cost
+
+    play(cluster, story, SESSIONS, {"workers": (["app"] * 8, 0), "users": (["postgres", "app", "member"], 2)},
+         worker_threads=4)
+
+
+def test_a_new_tenant_costs_one_lookup_and_then_nothing(cluster):
+    def story(stage):
+        def visit(tenants):
+            for tenant in tenants:
+                meter.run(client, "BEGIN", f"SET LOCAL search_path = {tenant}", *reads, "COMMIT")
+
+        first, *others = (f"s{n}" for n in range(4))
+        for schema in (first, *others):
+            reads = make_tables(stage, 15, schema)
+        meter = Meter(stage)
+        client = stage.client(user="app")
+        meter.steady_cost(lambda: visit([first]))
+        with meter.counting() as cold:
+            visit(others * 2)
+        warm = meter.steady_cost(lambda: visit(others), times=2)
+        assert cold.round_trips <= warm.round_trips + len(others) * LOOKUP, (cold, warm)
+        assert not warm.statements, warm
+
+    play(cluster, story, TRANSACTIONS, load_balance_after_set_config="on", defer_begin="off")
+
+
+def test_a_small_relcache_size_does_not_repeat_lookups(cluster):
+    def story(stage):
+        reads = make_tables(stage, 20)
+        meter = Meter(stage)
+        client = stage.client()
+        cost = meter.steady_cost(lambda: meter.run(client, *reads))
+        assert not cost.statements, cost
+
+    play(cluster, story, TRANSACTIONS, relcache_size=5, num_init_children=2)
+
+
+def costs_readers(stage: Stage, changes: dict, tables: int, lookups: int) -> None:
+    """Counts from before each change until all tables have been read again."""
+    reads = make_tables(stage, tables)
+    stage.define(OTHERS)
+    meter = Meter(stage)
+    reader, changer = connected(stage), connected(stage)
+    meter.run(reader, *reads)
+    too_high = {}
+    for name, (request, wanted) in changes.items():
+        with meter.counting() as change:
+            expect(changer, request, wanted)
+        with meter.counting() as cost:
+            meter.run(reader, *reads)
+        if cost.round_trips > lookups * LOOKUP or change.round_trips + cost.round_trips > (lookups + 2) * LOOKUP:
+            too_high[name] = (change.round_trips, cost.round_trips)
+    assert not too_high, f"round trips for the change, and for the reads: {too_high}"
+
+
+def test_statements_that_change_no_definition_repeat_no_lookup(cluster):
+    play(cluster, costs_readers, UNCACHED, {"five tables": (NO_DDL, 5, 0)})
+
+
+def test_tables_in_use_are_read_again_in_batches_after_ddl(cluster):
+    play(cluster, costs_readers, TRANSACTIONS, {"fifty tables": (DDL, 50, 5)})
+
+
+def test_cached_results_survive_changes_of_other_objects(cluster):
+    def story(stage, database):
+        stage.define(COUNTER + OTHERS)
+        run(stage.direct(database="other"), stages.EMPTYING + OTHERS)
+        reader, changer = stage.client(), stage.client(database=database)
+        run(changer, "TABLE staging", "TABLE summary")
+        ended_by = []
+        for name, (request, wanted) in (NO_DDL | DDL).items():
+            stage.caches(reader, READ)
+            expect(changer, request, wanted)
+            run(changer, "SHOW POOL_PINS")  # until its state check ends, it holds the only connections
+            if not stage.is_hit(reader, READ):
+                ended_by.append(name)
+        assert not ended_by, ended_by
+
+    play(cluster, story, CACHED, {"the same database": ("postgres",), "another one": ("other",)}, **NO_CATALOG_CHECKS)
+
+
+def test_a_slow_lookup_finishes_in_the_background(cluster):
+    def story(stage):
+        def wait_for_balancing(read):
+            harness.wait_until(lambda: outcome(client, read) == str(cluster.standbys[0].port), f"{read} is balanced")
+
+        stage.define(COUNTER + "CREATE FUNCTION one() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
+        meter = Meter(stage)
+        client, locker = connected(stage), stage.direct(application_name="harness")
+        wait_for_balancing("SELECT inet_server_port() FROM t")
+        read = "SELECT inet_server_port() FROM one()"
+        mark = cluster.primary.log.mark()
+        with meter.counting() as cost:
+            run(locker, "BEGIN", "LOCK pg_catalog.pg_aggregate")
+            client.send(wire.query(read))
+            cluster.primary.log.wait_for(re.escape(read), mark)
+            time.sleep(1.2)  # far beyond the timeout
+            run(locker, "ROLLBACK")
+            assert client.answer().one == str(cluster.primary.port)
+            wait_for_balancing(read)
+        assert not cost.cancels and not cost.connections, cost
+        assert "due to statement timeout" not in cluster.primary.log.since(mark)
+
+    play(cluster, story, SESSIONS, catalog_wait_timeout="200ms")
+
+
+# The periodic check --------------------------------------------------------------------------------------------------
+
+def test_the_periodic_check_does_not_read_unused_objects(cluster):
+    def story(stage):
+        def rows_read() -> int:
+            return cluster.primary.one("SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_sys_tables"
+                                       " WHERE relid = 'pg_proc'::regclass")
+
+        def run_checks() -> None:
+            with meter.counting() as cost:
+                harness.wait_until(lambda: outcome(client, READ) and cost.round_trips >= 2 * LOOKUP, "checks have run")
+            # A backend reports its counters when it ends.
+            cluster.primary.terminate("SELECT pid FROM pg_stat_activity"
+                                      " WHERE datname = 'postgres' AND pid <> pg_backend_pid()")
+
+        stage.define(COUNTER + "".join(
+            f"CREATE FUNCTION who{n}() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END';"
+            for n in range(functions)))
+        stage.define("CREATE FUNCTION slug(s text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower(s)'")
+        meter = Meter(stage)
+        client = stage.client()
+        run_checks()
+        before = rows_read()
+        run_checks()
+        rows = rows_read() - before
+        assert rows < functions, f"{rows} rows of pg_proc were read"
+
+    functions = 1000
+    if cluster.major < 15:
+        raise harness.Skip("the statistics collector reports counters late")
+    play(cluster, story, TRANSACTIONS, catalog_check_interval="200ms")
+
+
+def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(cluster):
+    def story(stage):
+        def read_slowly():
+            time.sleep(0.25)
+            meter.run(client, ON_PRIMARY + READ)
+
+        stage.define(COUNTER)
+        meter = Meter(stage)
+        client = stage.client(user="app")
+        meter.run(client, READ)
+        read_slowly()
+        cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'app'")
+        with meter.counting() as cost:
+            for _ in range(6):
+                read_slowly()
+        assert cost.statements and cost.connections <= 1, cost
+
+    play(cluster, story, TRANSACTIONS, catalog_check_interval="200ms")
+
+
+def test_metrics_count_internal_queries_by_purpose(cluster):
+    def story(stage):
+        def values(name: str) -> dict[str, float]:
+            with urllib.request.urlopen(f"http://127.0.0.1:{stage.gate.rest_port}/metrics") as answer:
+                found = re.findall(rf'^{name}{{purpose="(\w+)"}} (\S+)$', answer.read().decode(), re.MULTILINE)
+            return {purpose: float(value) for purpose, value in found}
+
+        def counts_all(name: str) -> bool:
+            for client in clients:
+                run(client, READ, DYNAMIC_CALL)
+            return purposes <= {purpose for purpose, value in values(name).items() if value > 0}
+
+        stage.define(COUNTER + DYNAMIC)
+        clients = [stage.client(), stage.client()]
+        run(clients[0], "SET work_mem = '5MB'")
+        for name in ("pgtorii_internal_queries_total", "pgtorii_internal_query_seconds_total"):
+            assert purposes <= set(values(name)), f"{name}: {values(name)}"
+            harness.wait_until(lambda metric=name: counts_all(metric), f"{name} has grown for each purpose")
+
+    purposes = {"catalog_lookup", "catalog_check", "state_check", "session_setup"}
+    play(cluster, story, TRANSACTIONS, rest_open_metrics="on", catalog_check_interval="100ms")

@@ -1,0 +1,160 @@
+#include "routing/effects/reachable_code.hpp"
+
+#include "routing/catalog/catalog_rows.hpp"
+#include "routing/sql/analyze.hpp"
+
+#include <catch2/catch.hpp>
+#include <fmt/format.h>
+
+#include <map>
+
+using namespace pgtorii::routing;
+
+namespace {
+
+using name_list = std::vector<std::string>;
+
+/// Rows of the catalog queries, and a store that is filled from them on demand.
+struct row_source {
+    std::map<entry_key, std::vector<catalog_row>> rows;
+    catalog_store store;
+    revision now = 1;
+    std::size_t read_count = 0;
+    catalog_store::change worst = catalog_store::change::none;
+
+    row_source()
+    {
+        rows[{}] = {{"version"}};
+        rows[{entry_kind::search_path}] = {{"schema", 1, "61"}, {"path", 0, "61"}};  // "a"
+    }
+    void table(oid id, const std::string& schema, const std::string& name,
+               std::vector<catalog_row> writes = {})
+    {
+        rows[{entry_kind::relation_name, 0, name}].push_back({"match", id, schema});
+        rows[{entry_kind::relation, id}] = {{"relation", 0, schema + '.' + name, "rpf owner"}};
+        writes.push_back({"relation", 0, name});
+        rows[{entry_kind::relation_writes, id}] = std::move(writes);
+    }
+    void function(oid id, const std::string& name, const std::string& sql,
+                  std::vector<catalog_row> more = {})
+    {
+        rows[{entry_kind::function_name, 0, name}] = {{"match", id, "a"}};
+        more.push_back({"function", 0, name, "s"});
+        more.push_back({"source", 0, "sql", sql});
+        rows[{entry_kind::function, id}] = std::move(more);
+    }
+    catalog_facts facts(const std::string& sql)
+    {
+        const auto text = analyze(sql, {});
+        for (read_count = 0;;) {
+            auto found = resolve_text(store, now, "key", *text);
+            if (found.missing.empty()) return found.facts;
+            for (const auto& key : found.missing) {
+                const auto& answer =
+                    rows[key.kind == entry_kind::search_path ? entry_key{key.kind} : key];
+                worst =
+                    std::max(worst, store.put(key, make_entry(key, answer, store.peek(key)), now));
+                ++read_count;
+            }
+        }
+    }
+};
+
+}  // namespace
+
+TEST_CASE("A foreign key widens only the writes that can fire its action")
+{
+    for (const bool on_update : {false, true}) {
+        row_source source;
+        source.table(20'001, "a", "t",
+                     {{"built-in trigger", 20'002, "\"RI_FKey_cascade_del\""},
+                      {"built-in trigger", 20'002,
+                       on_update ? "\"RI_FKey_setnull_upd\"" : "\"RI_FKey_noaction_upd\""}});
+        source.table(20'002, "a", "u", {{"built-in trigger", 20'003, "\"RI_FKey_cascade_del\""}});
+        source.table(20'003, "a", "v");
+        for (const char* sql : {"INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING",
+                                "COPY t FROM STDIN", "INSERT INTO t TABLE v"})
+            CHECK(source.facts(sql).written_tables == name_list{"a.t"});
+        for (const char* sql :
+             {"UPDATE t SET v = 1", "INSERT INTO t VALUES (1) ON CONFLICT (v) DO UPDATE SET v = 2"})
+            CHECK(source.facts(sql).written_tables.size() == (on_update ? 2 : 1));
+        for (const char* sql :
+             {"DELETE FROM t", "COPY (DELETE FROM t RETURNING v) TO 'file'", "TRUNCATE t CASCADE",
+              "MERGE INTO t USING u ON true WHEN MATCHED THEN DELETE"})
+            CHECK(source.facts(sql).written_tables == name_list{"a.t", "a.u", "a.v"});
+    }
+}
+
+TEST_CASE("A function resolves names under its own search_path and owner")
+{
+    row_source source;
+    source.table(20'001, "a", "t");
+    source.table(20'002, "b", "t");
+    source.table(20'003, "owner", "t");
+    source.function(20'010, "plain", "DELETE FROM t");
+    source.function(20'011, "in_b", "SELECT a.plain()", {{"setting", 0, "", "search_path=b"}});
+    source.function(20'012, "definer", "SELECT a.plain()",
+                    {{"setting", 0, "", "search_path=\"$user\", b"}, {"definer", 0, "owner"}});
+    CHECK(source.facts("SELECT plain()").written_tables == name_list{"a.t"});
+    CHECK(source.facts("SELECT in_b()").written_tables == name_list{"b.t"});
+    CHECK(source.facts("SELECT definer()").written_tables == name_list{"b.t", "owner.t"});
+    CHECK(source.facts("SELECT definer(), in_b(), plain()").code_is_clean);
+    CHECK(source.read_count == 0);
+}
+
+TEST_CASE("Effects are found at any depth, and recursion ends")
+{
+    row_source source;
+    constexpr oid depth = 100;
+    for (oid i = 0; i < depth; ++i)
+        source.function(20'000 + i, fmt::format("f{}", i),
+                        fmt::format("SELECT f0(), f{}()", i + 1));
+    CHECK(is_plain(source.facts("SELECT f0()")));
+    source.function(30'000, fmt::format("f{}", depth), "SELECT lastval()");
+    source.store.invalidate(ddl_scope::functions, ++source.now);
+    CHECK(source.facts("SELECT f0()").code_reads_numbers);
+    CHECK(source.worst == catalog_store::change::unexpected);
+}
+
+TEST_CASE("An object that cannot be read has unknown effects")
+{
+    row_source source;
+    source.table(20'001, "a", "t", {{"trigger", 20'002, "f4"}});
+    CHECK(source.facts("DELETE FROM t").code_is_analyzed);
+    CHECK_FALSE(source.facts("INSERT INTO t VALUES (1)").code_is_analyzed);
+}
+
+TEST_CASE("DDL costs what it has changed")
+{
+    row_source source;
+    source.table(20'001, "a", "t");
+    const auto version = source.facts("TABLE t").version;
+    source.store.invalidate(~mask_of("t"), ++source.now);
+    CHECK(source.facts("TABLE t").version == version);
+    CHECK(source.read_count == 0);
+
+    source.rows[{entry_kind::relation, 20'001}].push_back({"columns", 0, "2"});
+    source.store.invalidate(analyze("ALTER TABLE a.t ADD c int", {})->first().changed_names,
+                            ++source.now);
+    CHECK(resolve_text(source.store, 1, "key", *analyze("TABLE t", {})).missing.empty());
+    CHECK(source.facts("TABLE t").version != version);
+    CHECK(source.worst == catalog_store::change::none);
+}
+
+TEST_CASE("The store keeps what is in use, within its size")
+{
+    row_source source;
+    source.table(20'001, "a", "t");
+    (void)source.facts("TABLE t");
+    constexpr std::size_t bytes_max = 20'000;
+    for (int i = 0; i < 1000; ++i) {
+        CHECK(source.facts(fmt::format("TABLE t{}", i)).has_unresolved_name);
+        (void)source.store.trim(bytes_max);
+        REQUIRE(source.store.bytes() <= bytes_max);
+        (void)source.facts("TABLE t");
+        REQUIRE(source.read_count == 0);
+    }
+    for (int i = 0; i < 10; ++i) (void)source.store.begin_check(++source.now);
+    (void)source.facts("TABLE t");
+    CHECK(source.store.begin_check(++source.now).size() == 3);  // with its name and the environment
+}
