@@ -102,7 +102,7 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
         if (first_wins && !found.objects.empty()) break;
     }
     if (found.objects.empty() && found.builtin_volatility == 0 && !use.is_optional &&
-        !entry->matches.empty()) {
+        !entry->matches.empty() && !schemas.empty()) {
         std::uint64_t where = 0;
         for (const auto& schema : schemas) where = hash_of(schema, where);
         if (store_.note_absence(key, where)) missing_.push_back(key);
