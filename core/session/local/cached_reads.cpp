@@ -107,6 +107,22 @@ bool had_definitions(const client& client, const unit_at_work& work, int node)
     return node == client.cluster().view->primary || (node == standby && replayed >= all->ticket());
 }
 
+bool send_if_cached(local_parts session, const unit& what, const cacheable_read& read,
+                    std::string_view key, std::uint64_t hash)
+{
+    auto& loop = session.home().loop;
+    // What nothing invalidates may be older than what this session has to see.
+    const auto oldest = session.causal().is_on() ? session.causal().ticket() : 0;
+    const bool is_found = session.cluster().cache->results.find(
+        static_cast<std::size_t>(loop.index()), key, hash, loop.now(),
+        [&](const cached_result& known) {
+            return (!known.made_from.empty() || known.ticket >= oldest) &&
+                   build_cached_reply(session, read, known);
+        });
+    if (is_found) send_cached_reply(session, what, read);
+    return is_found;
+}
+
 bool executes_select(const unit_item& item)
 {
     return item.type == 'E' && item.statement && item.statement->facts &&
@@ -227,18 +243,7 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
     if (why == cache_refusal::none && routing::wish_of(read->sql) == routing::cache_wish::forbid)
         why = cache_refusal::forbidden;
     if (why == cache_refusal::none) {
-        // What nothing invalidates may be older than what this session has to see.
-        const auto oldest = session.causal().is_on() ? session.causal().ticket() : 0;
-        const bool is_told =
-            cache.results.find(static_cast<std::size_t>(home.loop.index()), key, hash,
-                               home.loop.now(), [&](const cached_result& known) {
-                                   return (!known.made_from.empty() || known.ticket >= oldest) &&
-                                          build_cached_reply(session, *read, known);
-                               });
-        if (is_told) {
-            send_cached_reply(session, what, *read);
-            return true;
-        }
+        if (send_if_cached(session, what, *read, key, hash)) return true;
         if (is_admitted) {
             const auto judged = judge_read(session, *read);
             why = judged.why;
@@ -250,6 +255,23 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
     }
     cache.count_miss(home.loop.index(), why);
     return false;
+}
+
+bool answer_after_checkout(local_parts session, const unit& what, const server_link& link)
+{
+    auto& recorded = session.caching().recorded;
+    const auto& cache = *session.cluster().cache;
+    if (cache.shared || session.lease().shares_links() || session.transaction().is_open() ||
+        recorded->key().empty() || !link.ledger.is_idle())
+        return false;
+    auto key = recorded->key();
+    cache_key::replace_last(key, link.defaults);
+    if (key == recorded->key()) return false;
+    const auto read = cacheable_read_of(session.client(), session.work(), what);
+    if (!read || !send_if_cached(session, what, *read, key, cache.results.hash_of(key)))
+        return false;
+    recorded = nullptr;
+    return true;
 }
 
 std::string explain_caching(local_parts session, const routing::query_facts_ptr& facts,
