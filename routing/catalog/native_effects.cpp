@@ -114,8 +114,7 @@ constexpr auto querying_libraries = std::to_array<std::string_view>({"pgxml", "t
 unsigned effects_of_builtin(std::string_view name)
 {
     if (effect_of_builtin(name) == function_effect::runs_query) return effect::unknown;
-    // A view that tests pg_is_in_recovery() is meant to run on standbys.
-    if (asks_of_server(name) && name != "pg_is_in_recovery") return effect::reads_server_state;
+    if (asks_of_server(name)) return effect::reads_server_state;
     for (const auto& each : builtin_prefixes) {
         if (name.starts_with(each.prefix)) return each.effects;
     }

@@ -337,7 +337,12 @@ void code_walk::visit_function(const object_visit& visit)
     const auto* const function = names_.find<function_entry>({visit.kind, visit.object});
     if (!function) return;
     const auto& context = visit.context;
-    add_effects(function->declared_effects, context);
+    // In a view it only counts as volatile, which the function lists may override.
+    constexpr oid pg_is_in_recovery = 3810;
+    auto declared = function->declared_effects;
+    if (visit.object == pg_is_in_recovery && !context.is_in_function)
+        declared &= ~effect::reads_server_state;
+    add_effects(declared, context);
     if (visit.object < first_user_oid) return;
     has_user_function_ = true;
     if ((function->declared_effects & effect::is_volatile) != 0 && context.from != origin::write)
