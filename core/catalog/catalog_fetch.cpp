@@ -47,8 +47,10 @@ std::string_view catalog_encoding(const server_link& link)
 
 /// Some releases of PostgreSQL lose the role when they undo SET SESSION AUTHORIZATION, so SET LOCAL
 /// does not serve for that.
-void discard_all(internal_connection& connection)
+void reset_user(internal_connection& connection)
 {
+    // This keeps the prepared lookups.
+    if (connection.link()->is_fresh()) return connection.query("SET SESSION AUTHORIZATION DEFAULT");
     connection.query("DISCARD ALL");
     connection.link()->note_discard_all();
 }
@@ -65,15 +67,16 @@ std::string begin_sql(const internal_connection& connection)
     return sql;
 }
 
-/// The planner does not know how few rows are wanted, and a wrong guess reads a whole catalog. All
-/// users share the results, so the last statement makes sure that no function has replaced a query
-/// by DEALLOCATE and PREPARE.
+/// The planner does not know how few rows are wanted, and a wrong guess reads a whole catalog or
+/// builds a large hash table. All users share the results, so the last statement makes sure that no
+/// function has replaced a query by DEALLOCATE and PREPARE.
 void begin_lookup_transaction(internal_connection& connection)
 {
     connection.query(
         fmt::format(
             "{} SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL client_encoding = {};"
-            " SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;"
+            " SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL "
+            "enable_hashagg = off;"
             " SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan;"
             " SELECT FROM pg_prepared_statement() WHERE from_sql AND name ^@ '{}'",
             begin_sql(connection), catalog_encoding(*connection.link()), catalog_statement_prefix),
@@ -97,7 +100,7 @@ void add_path_query(internal_connection& connection, const routing::catalog_name
                        query_tag(entry_kind::search_path));
     connection.sync();
     connection.query("ROLLBACK TO pgtorii; COMMIT");
-    if (changes_user && !link.has_login_trigger) discard_all(connection);
+    if (changes_user && !link.has_login_trigger) reset_user(connection);
 }
 
 void append_element(std::string& array, const routing::entry_key& key)
@@ -139,7 +142,7 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
     const auto& link = *connection.link();
     if (link.settings && std::ranges::count(*link.settings, "session_authorization",
                                             &session_settings::setting::name) > 0)
-        discard_all(connection);
+        reset_user(connection);
     const bool has_path = arrays.erase(entry_kind::search_path) > 0;
     if (has_path) add_path_query(connection, space);
     if (!arrays.empty() && (has_path || link.status == 'I')) begin_lookup_transaction(connection);

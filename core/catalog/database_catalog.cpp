@@ -22,7 +22,19 @@ bool database_catalog::has_changed_since(routing::revision since, routing::name_
 {
     if (!has_changed_since(since)) return false;
     const std::lock_guard guard{mutex_};
-    return std::max(all_changed_at_, store_.last_ddl_on(names)) > since;
+    return last_change_of(names) > since;
+}
+
+routing::revision database_catalog::last_change_of(routing::name_mask names) const
+{
+    return std::max(all_changed_at_, store_.last_ddl_on(names));
+}
+
+bool database_catalog::take_outdated(judged_names& judged) const
+{
+    const std::lock_guard guard{mutex_};
+    if (last_change_of(judged.names_) <= std::exchange(judged.valid_at_, revision_)) return false;
+    return std::exchange(judged.names_, 0) != 0;
 }
 
 routing::revision database_catalog::invalidate(ddl_scope scope, bool is_ddl)
@@ -33,12 +45,14 @@ routing::revision database_catalog::invalidate(ddl_scope scope, bool is_ddl)
     return now;
 }
 
-void database_catalog::changed(ddl_scope scope, routing::name_mask names)
+void database_catalog::changed(ddl_scope scope, routing::name_mask names, judged_names* own)
 {
     const std::lock_guard guard{mutex_};
-    if (names == 0)
+    const bool is_own_valid = own && last_change_of(own->names_) <= own->valid_at_;
+    const bool is_wide = scope > ddl_scope::functions;
+    if (is_wide && (names & ~routing::environment_objects) == 0)
         store_.invalidate_environment(++revision_);
-    else if (scope > ddl_scope::functions || names == routing::all_names)
+    else if (is_wide || names == routing::all_names)
         invalidate(scope, true);
     else
         ++revision_;
@@ -48,6 +62,7 @@ void database_catalog::changed(ddl_scope scope, routing::name_mask names)
         store_.invalidate(names, revision_);
     stale_miss_count_ = 0;
     altered_at_ = changed_at_ = revision_.load();
+    if (is_own_valid) own->valid_at_ = revision_;
     ++generation;
     change_time_ = clock::now();
 }
@@ -200,7 +215,7 @@ bool database_catalog::trim(std::size_t bytes_max)
 {
     const std::lock_guard guard{mutex_};
     if (!store_.trim(bytes_max)) return false;
-    ++revision_;
+    all_changed_at_ = ++revision_;
     ++generation;
     change_time_ = clock::now();
     return true;

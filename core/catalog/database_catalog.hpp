@@ -39,6 +39,8 @@ public:
     /// Returns true if a definition may have changed after this revision.
     bool has_changed_since(routing::revision since) const { return changed_at_ > since; }
     bool has_changed_since(routing::revision since, routing::name_mask names) const;
+    /// Returns true, and empties `judged`, if one of its definitions may have changed.
+    bool take_outdated(judged_names& judged) const;
     /// Returns the last revision at which the version of any object may have changed.
     routing::revision altered_at() const { return altered_at_; }
 
@@ -47,14 +49,18 @@ public:
 
     // Reports of changes.
 
-    /// DDL has been committed, or may have been.
-    void changed(routing::ddl_scope scope, routing::name_mask names);
+    /// DDL has been committed, or may have been. `own` belongs to the connection that ran it, whose
+    /// earlier statements cannot have seen it.
+    void changed(routing::ddl_scope scope, routing::name_mask names, judged_names* own = nullptr);
     /// A write has ended while DDL may have been committed, but not yet reported.
     void note_concurrent_write(routing::name_mask names) { concurrent_writes_ |= names; }
-    /// Returns true, once, if such a write has used one of these names.
+    /// Returns true if such a write has used one of these names. The caller then invalidates all
+    /// results, which accounts for the other writes too.
     bool take_concurrent_writes(routing::name_mask names)
     {
-        return (concurrent_writes_.fetch_and(~names) & names) != 0;
+        const bool is_used = routing::overlap(concurrent_writes_, names);
+        if (is_used) concurrent_writes_ = 0;
+        return is_used;
     }
     /// Code may have run DDL.
     void suspect(routing::ddl_scope scope);
@@ -120,6 +126,7 @@ private:
     // The caller holds the mutex.
     routing::revision invalidate(routing::ddl_scope scope, bool is_ddl = false);
     void confirm(const check& by);
+    routing::revision last_change_of(routing::name_mask names) const;
 
     std::atomic<routing::revision> revision_{1};
     std::atomic<routing::revision> doubted_at_{1};

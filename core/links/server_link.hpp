@@ -119,6 +119,8 @@ public:
         return std::exchange(seen_generation_, now) != now;
     }
 
+    core::judged_names judged_names;
+
     /// Its cached plans may hold what another session has set, if only for one transaction.
     bool has_foreign_plans = false;
     /// Its cached plans are not fit for another session than the last holder: doubts::of_literals.

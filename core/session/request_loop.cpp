@@ -181,8 +181,10 @@ task<bool> go_idle(session_state& session, bool& is_over)
     is_over =
         is_session_over(session) || session.idle_time.is_too_long(session.transaction.is_open());
     if (is_over) return {};
-    const bool keeps_links =
-        session.doubts.has_unchecked_ddl && expects_more_ddl(client, session.doubts, *session.work);
+    const bool keeps_links = session.doubts.ddl_series.is_under_way() &&
+                             session.lease.shares_links() && !session.lease.links.empty() &&
+                             !session.transaction.is_open() &&
+                             expects_more_ddl(client, *session.work);
     if (session.lease.shares_links() && !keeps_links && !try_release(session))
         return check_state(session);
     // Read now what a function may have set on a standby, which could be lost while the client is
@@ -222,7 +224,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     }
     // Its answer has come with that of the effect check.
     if (session.doubts.of_links && !session.work->own.prefetched.empty() && !client.is_over() &&
-        is_state_check_due(session)) [[unlikely]]
+        !session.doubts.ddl_series.is_under_way() && is_state_check_due(session)) [[unlikely]]
         return check_state(session);
     if (is_finished(session)) [[unlikely]] {
         client.is_ending = true;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include "routing/sql/name_mask.hpp"
+
 #include <atomic>
 #include <cstdint>
 
@@ -9,6 +11,18 @@ namespace pgtorii::core {
 struct catalog_signs {
     /// Grows with every change that is noticed.
     std::atomic<std::uint64_t> generation{0};
+};
+
+/// The names by whose catalog facts the statements on a connection were judged, since its settings
+/// were last reset because of DDL.
+class judged_names {
+public:
+    void add(routing::name_mask names) { names_ |= names; }
+
+private:
+    friend class database_catalog;
+    routing::name_mask names_ = 0;
+    std::uint64_t valid_at_ = 0;  // a revision
 };
 
 }  // namespace pgtorii::core

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/state/ddl_series.hpp"
 #include "routing/sql/statement_facts.hpp"
 
 #include <cstdint>
@@ -44,10 +45,9 @@ struct doubts {
     bool has_temporary = false;
     /// DDL has made a state check due, which more DDL and SET need not wait for.
     bool has_unchecked_ddl = false;
-    /// Counts the session's transactions with DDL, up to `many_ddl`.
-    std::uint8_t ddl_count = 0;
-    static constexpr std::uint8_t many_ddl = 16;
+    core::ddl_series ddl_series;
 
+    bool may_have_changed_catalog() const { return of_catalog || ddl != routing::ddl_scope::none; }
     /// The catalog's facts may not describe the session's next statement.
     bool void_facts() const { return of_catalog || of_namespace; }
     /// The end of the transaction has something to look at.

@@ -5,9 +5,22 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace pgtorii::routing {
+
+/// Returns the name that stands for all tables of a partition tree, where a write may change too
+/// many to list them. Plain inheritance has no single root, so all of it is the tree zero.
+inline std::string tree_name(std::uint32_t root)
+{
+    return root == 0 ? "inheritance trees" : "partition tree " + std::to_string(root);
+}
+
+inline bool is_tree_name(std::string_view table)
+{
+    return table.find('.') == std::string_view::npos;
+}
 
 /// What the catalog says of the names in one text, in one namespace: a database with the user, role
 /// and search_path under which the names are resolved there.
@@ -64,7 +77,8 @@ struct catalog_facts {
     std::vector<std::string> tables;
     /// False: there are more tables than are kept, so any table may be among them.
     bool tables_are_all = true;
-    /// The tables that the text, its code and the actions of foreign keys write.
+    std::vector<std::string> trees{};  ///< That `tables` belong to.
+    /// The tables or trees that the text, its code and the actions of foreign keys write.
     std::vector<std::string> written_tables{};
     bool writes_are_known = false;  ///< `written_tables` is complete.
     bool reads_are_known = false;   ///< `tables` includes what functions read.

@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
+#include "routing/catalog/catalog_facts.hpp"
 #include "routing/catalog/function_body.hpp"
 #include "routing/catalog/native_effects.hpp"
 #include "routing/catalog/node_tree.hpp"
@@ -73,6 +74,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& made)
     for (const auto& row : rows) {
         if (row.what == "expression") add_node_tree(row.text, made.code);
         if (row.what == "columns") add_column_types(row.text, made.column_types, made.code);
+        if (row.what == "dependent") made.tree = tree_name(row.object);
         if (row.what == "relation") {
             made.kind = letter_at(row.text, 0);
             made.has_row_security = letter_at(row.text, 2) == 't';
@@ -258,7 +260,8 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
         if (row.what == "match" && is_temp_schema(row.name)) continue;
         const auto numbers = std::uint64_t{key.object} << 32U | row.object;
         const auto hash = hash_of(row.text, hash_of(row.name, hash_of(row.what, numbers)));
-        if (row.what == "relation" || row.what == "function" || row.what == "dependent")
+        if (row.what == "relation" || row.what == "type name" || row.what == "function" ||
+            row.what == "dependent")
             made->names |= row.name.empty() ? 0 : mask_of(row.name);
         const bool is_composite = row.what == "type" && row.name == "c";
         if (row.what == "dependent" || is_composite || row.name.ends_with("_del\""))
@@ -269,6 +272,7 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
     if (previous && previous->exists() && previous->version == made->version) return previous;
     using enum entry_kind;
     if (key.kind < converted_name) made->names = mask_of(key.name);
+    if (key.kind == environment) made->names = environment_objects;
     // Partitions, sequences and indexes are dropped with their table.
     const auto is_dependent = [](const catalog_row& row) { return row.version == "dependent"; };
     if (std::ranges::any_of(rows, is_dependent)) made->names |= dependent_objects;

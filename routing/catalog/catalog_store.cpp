@@ -15,6 +15,20 @@ std::size_t slot_bytes(const entry_key& key, const catalog_entry& entry)
     return overhead + key.name.size() + entry.bytes;
 }
 
+/// Calls `use` with an index for each possible member of a mask.
+void for_each_member(name_mask names, auto use)
+{
+    if ((names & environment_objects) != 0) use(0);
+    if ((names & dependent_objects) != 0) use(1);
+    const auto first_bit = [](name_mask bits) {
+        return static_cast<std::size_t>(std::countr_zero(bits));
+    };
+    for (auto low = names & low_name_field; low != 0; low &= low - 1) {
+        for (auto high = names >> name_field_bits & low_name_field; high != 0; high &= high - 1)
+            use(2 + first_bit(low) * name_field_bits + first_bit(high));
+    }
+}
+
 }  // namespace
 
 std::size_t catalog_store::key_hash::operator()(const entry_key& key) const
@@ -49,6 +63,7 @@ catalog_store::found catalog_store::use(const entry_key& key, revision floor)
     if (place == slots_.end()) return {};
     auto& there = place->second;
     there.used_in = period_;
+    there.is_used_since_read = true;
     by_use_.splice(by_use_.begin(), by_use_, there.place);
     return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor)};
 }
@@ -81,15 +96,16 @@ void catalog_store::invalidate(ddl_scope scope, revision now, bool is_ddl)
 
 void catalog_store::invalidate(name_mask names, revision now)
 {
-    for (; names != 0; names &= names - 1)
-        named_ddl_at_.at(static_cast<std::size_t>(std::countr_zero(names))) = now;
+    for_each_member(names, [&](std::size_t each) { named_ddl_at_.at(each) = now; });
+    last_named_ddl_ = now;
 }
 
 revision catalog_store::last_ddl_on(name_mask names) const
 {
+    if (names == all_names) return last_named_ddl_;
     revision last = 0;
-    for (; names != 0; names &= names - 1)
-        last = std::max(last, named_ddl_at_.at(static_cast<std::size_t>(std::countr_zero(names))));
+    for_each_member(names,
+                    [&](std::size_t each) { last = std::max(last, named_ddl_at_.at(each)); });
     return last;
 }
 
@@ -135,7 +151,7 @@ catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, 
     bytes_ += slot_bytes(key, *entry);
     there.entry = std::move(entry);
     there.read_at = read_at;
-    there.is_doubted = false;
+    there.is_doubted = there.is_used_since_read = false;
     return difference;
 }
 
@@ -152,8 +168,8 @@ void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) c
     for (const auto* const each : by_use_) {
         const auto& [key, there] = *each;
         if (count == 0 || !is_in_use(there)) break;
-        if (there.read_at >= stale_before(key, *there.entry) || group_of(key) == paths ||
-            !is_small(key, there))
+        if (!there.is_used_since_read || there.read_at >= stale_before(key, *there.entry) ||
+            group_of(key) == paths || !is_small(key, there))
             continue;
         keys.push_back(key);
         --count;
@@ -163,6 +179,7 @@ void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) c
 std::vector<entry_key> catalog_store::begin_check(revision since)
 {
     ++period_;
+    last_check_ = std::max(last_check_, since);
     std::vector<entry_key> keys;
     for (const auto* const each : by_use_) {
         const auto& [key, there] = *each;

@@ -27,6 +27,8 @@ public:
     /// Looks up an entry for a request that began at `floor`, and counts that as a use. Whatever
     /// was read since then is fresh for the request, so constant DDL cannot starve it.
     found use(const entry_key& key, revision floor);
+    /// Returns the floor for what no DDL changes in a way that matters to verdicts.
+    revision last_check() const { return last_check_; }
     /// Notes that a name has no object in the schemas with the hash `where`. Returns true if the
     /// entry must be read again: it was read for other schemas, and these may be newer.
     bool note_absence(const entry_key& key, std::uint64_t where);
@@ -55,7 +57,8 @@ public:
     };
     change put(const entry_key& key, entry_ptr entry, revision read_at);
 
-    /// Appends up to `count` small stale entries, the most recently used first.
+    /// Appends up to `count` small stale entries that were used since they were read, the most
+    /// recent first.
     void add_stale(std::size_t count, std::vector<entry_key>& keys) const;
     /// Starts another period of use. Returns the entries of the last periods that are stale or were
     /// read before `since`, the most recently used last.
@@ -73,6 +76,7 @@ private:
         std::uint64_t used_in = 0;  // period; zero if it was only read ahead
         std::list<const std::pair<const entry_key, slot>*>::iterator place;
         bool is_doubted = false;  // by note_absence()
+        bool is_used_since_read = false;
     };
     struct key_hash {
         std::size_t operator()(const entry_key& key) const;
@@ -97,7 +101,10 @@ private:
     std::list<const std::pair<const entry_key, slot>*> by_use_;  // the most recent first
     std::array<revision, group_count> stale_before_{};
     std::array<revision, group_count> ddl_at_{};
-    std::array<revision, 64> named_ddl_at_{};     // by bit of name_mask
+    // By the two bits of a name, and for the two other members of a name_mask.
+    std::array<revision, name_field_bits * name_field_bits + 2> named_ddl_at_{};
+    revision last_named_ddl_ = 0;
+    revision last_check_ = 0;
     std::unordered_set<std::uint64_t> absences_;  // hashes of a name and schemas
     std::uint64_t period_ = 1;
     std::size_t bytes_ = 0;

@@ -15,8 +15,10 @@ struct catalog_group {
     std::size_t catalog_count;
     ddl_scope scope;
 };
-constexpr std::array<catalog_group, 3> catalog_groups{
-    {{10, ddl_scope::relations}, {6, ddl_scope::database}, {3, ddl_scope::cluster}}};
+constexpr std::array<catalog_group, 4> catalog_groups{{{10, ddl_scope::relations},
+                                                       {1, ddl_scope::functions},
+                                                       {5, ddl_scope::database},
+                                                       {3, ddl_scope::cluster}}};
 
 std::string_view take_field(std::string_view& rest, char separator)
 {

@@ -13,9 +13,10 @@ namespace pgtorii::routing {
 
 /// The result of queries/effect_check.sql.
 struct effect_check {
-    /// The shared statistics of the catalogs of relations, of the rest of the database, and of
-    /// roles. Empty if they are of no use: before PostgreSQL 15, or if `pending` is complete.
-    using counters = std::array<std::string, 3>;
+    /// The shared statistics of the catalogs of relations, of functions, of the rest of the
+    /// database, and of roles. Empty if they are of no use: before PostgreSQL 15, or if `pending`
+    /// is complete.
+    using counters = std::array<std::string, 4>;
     counters shared;
     /// What the connection may have changed besides that which `shared` has counted.
     ddl_scope pending = ddl_scope::none;

@@ -29,8 +29,9 @@ const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
 {
     constexpr std::size_t node_bytes = 80;
     std::size_t bytes = sizeof(entry) + node_bytes;
-    for (const auto* const names : {&facts.tables, &facts.written_tables, &facts.missing_relations,
-                                    &facts.temporary_tables, &facts.searched_names}) {
+    for (const auto* const names :
+         {&facts.tables, &facts.trees, &facts.written_tables, &facts.missing_relations,
+          &facts.temporary_tables, &facts.searched_names}) {
         bytes += names->capacity() * sizeof(std::string);
         for (const auto& each : *names) bytes += each.size();
     }

@@ -19,7 +19,8 @@ unsigned effects_of_utility(const statement_facts& statement)
     if (utility == utility_kind::truncate || utility == utility_kind::refresh) return 0;
     // The resolver finds out whether these concern permanent relations.
     if (statement.concerns_only_named) return 0;
-    if (!statement.creates_temp || statement.created.empty()) return effect::unknown;
+    if (!statement.creates_temp || statement.changes_schema || statement.created.empty())
+        return effect::unknown;
     if (utility != utility_kind::evaluates && utility != utility_kind::runs_query)
         return effect::unknown;
     return statement.drops_at_commit ? 0 : effect::leaves_state;

@@ -14,6 +14,20 @@ namespace pgtorii::routing {
 
 namespace {
 
+/// PostgreSQL refuses to drop or redefine these: its catalogs, for example, but not its views.
+bool is_pinned(oid object)
+{
+    constexpr oid first_unpinned_oid = 10'000;
+    return object < first_unpinned_oid;
+}
+
+bool names_system_catalog(const entry_ptr& entry)
+{
+    const auto* const name = entry ? entry->as<name_entry>() : nullptr;
+    return name && name->matches.size() == 1 && name->matches.front().schema == "pg_catalog" &&
+           is_pinned(name->matches.front().object);
+}
+
 entry_kind entry_kind_of(name_use::kind what)
 {
     switch (what) {
@@ -46,9 +60,10 @@ bool name_scope::may_create_temporary() const
     return false;
 }
 
-const catalog_entry* name_resolver::find_entry(const entry_key& key)
+const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fixed)
 {
-    const auto found = store_.use(key, floor_);
+    is_fixed |= key.kind == entry_kind::relation && is_pinned(key.object);
+    const auto found = store_.use(key, is_fixed ? std::min(floor_, store_.last_check()) : floor_);
     if (!found.is_fresh) missing_.push_back(key);
     if (!found.entry) return nullptr;
     names_ |= found.entry->names;
@@ -86,13 +101,17 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
 {
     const auto kind = entry_kind_of(use.what);
     const entry_key key{kind, 0, use.name};
-    const auto* const entry = find<name_entry>(key);
+    const bool first_wins = scope.is_exact && kind <= entry_kind::type_name;
+    const auto schemas = use.schema.empty() ? std::span{scope.schemas} : std::span{&use.schema, 1};
+    const bool is_fixed = kind == entry_kind::relation_name && use.name.starts_with("pg_") &&
+                          first_wins && !schemas.empty() && schemas.front() == "pg_catalog" &&
+                          names_system_catalog(store_.peek(key));
+    const auto* const entry = find<name_entry>(key, is_fixed);
     candidates found;
     if (!entry) return found;
     if (use.schema.empty() || use.schema == "pg_catalog")
         found.builtin_volatility = entry->builtin_volatility;
-    const bool first_wins = scope.is_exact && kind <= entry_kind::type_name;
-    const auto schemas = use.schema.empty() ? std::span{scope.schemas} : std::span{&use.schema, 1};
+
     for (const auto& schema : schemas) {
         for (const auto& each :
              std::ranges::equal_range(entry->matches, schema, {}, &name_entry::match::schema)) {

@@ -30,11 +30,12 @@ public:
     name_resolver(catalog_store& store, revision floor) : store_(store), floor_(floor) {}
 
     /// Returns an entry even if it is stale, since it probably leads to what else must be read.
-    /// Returns null if it is missing or its object is gone.
+    /// Returns null if it is missing or its object is gone. `is_fixed`: DDL cannot change what the
+    /// caller takes from it.
     template <class Content>
-    const Content* find(const entry_key& key)
+    const Content* find(const entry_key& key, bool is_fixed = false)
     {
-        const auto* const entry = find_entry(key);
+        const auto* const entry = find_entry(key, is_fixed);
         return entry ? entry->as<Content>() : nullptr;
     }
 
@@ -58,7 +59,7 @@ public:
     std::vector<entry_key> take_missing();
 
 private:
-    const catalog_entry* find_entry(const entry_key& key);
+    const catalog_entry* find_entry(const entry_key& key, bool is_fixed);
     void read_ahead(const name_entry& name, const name_use& use, oid wanted);
 
     catalog_store& store_;

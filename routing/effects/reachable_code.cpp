@@ -259,6 +259,7 @@ void code_walk::visit_relation(const object_visit& visit)
     if (facts_.tables.size() > relation_entry::table_count_max) sort_names(facts_.tables);
     if (facts_.tables.size() <= relation_entry::table_count_max)
         std::ranges::copy(relation->tables, std::back_inserter(facts_.tables));
+    if (!relation->tree.empty()) facts_.trees.push_back(relation->tree);
     facts_.reads_system_catalog |= visit.context.is_in_text && relation->is_system;
     if (inner.decides_route()) {
         facts_.reads_unlogged_table |= relation->has_unlogged;
@@ -276,8 +277,12 @@ void code_walk::visit_relation(const object_visit& visit)
 void code_walk::add_written(const relation_entry& relation, const call_context& context)
 {
     auto& written = facts_.written_tables;
-    if (written.size() > relation_entry::table_count_max) sort_names(written);
-    if (written.size() <= relation_entry::table_count_max)
+    if (written.size() + relation.tables.size() > relation_entry::table_count_max)
+        sort_names(written);
+    if (relation.tables.size() > 1 &&
+        written.size() + relation.tables.size() > relation_entry::table_count_max)
+        written.push_back(relation.tree);
+    else if (written.size() <= relation_entry::table_count_max)
         std::ranges::copy(relation.tables, std::back_inserter(written));
     facts_.writes_unlogged_table |= relation.has_unlogged;
     if (relation.has_foreign) effects_ |= effect::writes_unknown;
@@ -392,8 +397,8 @@ void code_walk::finish()
     // CREATE TABLE AS keeps the domains of its query, whose constraints a later INSERT runs.
     if (code_creates_table_ && has_domain_) effects_ |= unknown;
 
-    for (auto* const each :
-         {&facts_.tables, &facts_.written_tables, &facts_.temporary_tables, &facts_.searched_names})
+    for (auto* const each : {&facts_.tables, &facts_.trees, &facts_.written_tables,
+                             &facts_.temporary_tables, &facts_.searched_names})
         sort_names(*each);
     facts_.tables_are_all &= facts_.tables.size() <= relation_entry::table_count_max;
     facts_.writes_are_known =

@@ -6,11 +6,17 @@
 
 namespace pgtorii::routing {
 
-/// A set of object names without their schemas, with one bit for many names. DDL concerns a catalog
-/// entry, or a statement under way, only if their masks have a bit in common.
+/// A Bloom filter of object names without their schemas: a name has one bit in each of two fields.
+/// DDL concerns a catalog entry, or a statement under way, only if their masks overlap().
 using name_mask = std::uint64_t;
 
+inline constexpr unsigned name_field_bits = 31;
+inline constexpr name_mask low_name_field = (name_mask{1} << name_field_bits) - 1;
+inline constexpr name_mask high_name_field = low_name_field << name_field_bits;
+
 inline constexpr name_mask all_names = ~name_mask{0};
+/// Stands for what every statement depends on: casts, event triggers, and the use of schemas.
+inline constexpr name_mask environment_objects = name_mask{1} << 62U;
 /// Stands for objects that can change with a table of another name: members of an inheritance tree,
 /// tables that foreign keys refer to, sequences, indexes and composite types.
 inline constexpr name_mask dependent_objects = name_mask{1} << 63U;
@@ -19,10 +25,20 @@ inline name_mask mask_of(std::string_view name)
 {
     // A name beyond ASCII differs between encodings, and one with a dot looks like a qualified one.
     name.remove_prefix(name.rfind('.') + 1);
+    auto hash = std::hash<std::string_view>{}(name);
     for (const char each : name) {
-        if (static_cast<unsigned char>(each) >= 0x80) return 1;
+        if (static_cast<unsigned char>(each) >= 0x80) hash = 0;
     }
-    return name_mask{1} << (std::hash<std::string_view>{}(name) % 63);
+    return name_mask{1} << (hash % name_field_bits) |
+           name_mask{1} << (name_field_bits + hash / name_field_bits % name_field_bits);
+}
+
+/// Returns true if two sets may have a member in common.
+inline bool overlap(name_mask one, name_mask other)
+{
+    const auto both = one & other;
+    return (both & (environment_objects | dependent_objects)) != 0 ||
+           ((both & low_name_field) != 0 && (both & high_name_field) != 0);
 }
 
 }  // namespace pgtorii::routing

@@ -214,7 +214,8 @@ struct statement_facts {
     bool begin_read_write = false;
     bool begin_deferrable = false;
     bool begin_not_deferrable = false;
-    bool chain = false;  ///< COMMIT/ROLLBACK AND CHAIN.
+    bool chain = false;          ///< COMMIT/ROLLBACK AND CHAIN.
+    bool is_atomic_ddl = false;  ///< DDL that takes one transaction, unlike CONCURRENTLY.
 
     // Where the statement stands in the text. Zero length: the whole text (facts of a normalised
     // key never have one).
@@ -235,7 +236,7 @@ struct statement_facts {
     std::vector<std::string> symbols;
     std::vector<std::string> targets;   ///< Tables that it writes or locks rows of.
     std::vector<std::string> executed;  ///< Prepared statements that an EXECUTE inside it names.
-    /// The objects that it changes, other than by CASCADE. Zero for a new role or an empty schema.
+    /// The objects that it changes, other than by CASCADE. Zero if no verdict depends on them.
     name_mask changed_names = all_names;
     std::vector<std::string> dropped;  ///< Relations; also the table of a plain CREATE INDEX.
     std::string created;               ///< The relation that it creates, or its new name.

@@ -280,6 +280,9 @@ void statement_reader::finish()
     const bool changes_nothing = !facts_.has_row_lock && !facts_.has_into &&
                                  !facts_.has_modifying_with && !facts_.calls_writing_function &&
                                  !facts_.calls_unknown_function;
+    // DDL on a permanent relation may mention pg_temp in a string, or in the name of a function.
+    const bool is_permanent =
+        !facts_.relations.empty() && !facts_.creates_temp && !facts_.reads_temp_schema;
     switch (facts_.kind) {
     case sk::select:
     case sk::copy_to:
@@ -308,7 +311,7 @@ void statement_reader::finish()
     default: break;
     }
     // Temporary objects are the session's own: they change nothing for others.
-    if (facts_.creates_temp) facts_.changes_schema = false;
+    if (facts_.creates_temp && !is_permanent) facts_.changes_schema = false;
     for (auto* const names : {&facts_.fields, &facts_.cast_types}) {
         std::ranges::sort(*names);
         names->erase(std::ranges::unique(*names).begin(), names->end());

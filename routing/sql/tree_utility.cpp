@@ -15,6 +15,7 @@ struct utility_row {
     ddl_scope scope;
     /// The field with the type of its object, which then decides the scope.
     std::string_view object_field{};
+    name_mask names = all_names;  ///< Unless the statement shows fewer.
 };
 
 /// Any other statement may run any code, and change what all databases share.
@@ -23,43 +24,63 @@ constexpr auto utility_rows = [] {
     constexpr auto relations = ddl_scope::relations;
     constexpr auto database = ddl_scope::database;
     constexpr auto cluster = ddl_scope::cluster;
+    constexpr auto environment = environment_objects;
     return std::to_array<utility_row>({
-        {"AlterDefaultPrivilegesStmt", defines, relations},
-        {"AlterDomainStmt", unknown, database},
+        {"AlterDefaultPrivilegesStmt", defines, relations, {}, 0},
+        {"AlterDomainStmt", defines, relations},
         {"AlterEnumStmt", defines, relations},
+        {"AlterEventTrigStmt", defines, database, {}, environment},
+        {"AlterFdwStmt", defines, database, {}, 0},
+        {"AlterForeignServerStmt", defines, database, {}, 0},
         {"AlterFunctionStmt", defines, ddl_scope::functions},
         {"AlterObjectSchemaStmt", defines, database},
-        {"AlterOpFamilyStmt", defines, database},
+        {"AlterOpFamilyStmt", defines, database, {}, 0},
+        {"AlterOperatorStmt", defines, database, {}, 0},
         {"AlterOwnerStmt", defines, cluster, "objectType"},
         {"AlterPolicyStmt", defines, relations},
-        {"AlterPublicationStmt", defines, relations},
-        {"AlterRoleStmt", defines, cluster},
+        {"AlterPublicationStmt", defines, relations, {}, 0},
+        {"AlterRoleStmt", defines, cluster, {}, environment},
         {"AlterSeqStmt", defines, relations},
+        {"AlterStatsStmt", defines, relations, {}, 0},
+        {"AlterSubscriptionStmt", defines, database, {}, 0},
+        {"AlterTSConfigurationStmt", defines, database, {}, 0},
         {"AlterTableStmt", evaluates, relations},
+        {"AlterUserMappingStmt", defines, database, {}, 0},
         {"CommentStmt", defines, ddl_scope::none},
         {"CompositeTypeStmt", defines, relations},
-        {"CreateCastStmt", defines, database},
+        {"CreateAmStmt", defines, database, {}, 0},
+        {"CreateCastStmt", defines, database, {}, environment},
         {"CreateDomainStmt", defines, relations},
         {"CreateEnumStmt", defines, relations},
+        {"CreateEventTrigStmt", defines, database, {}, environment},
+        {"CreateFdwStmt", defines, database, {}, 0},
+        {"CreateForeignServerStmt", defines, database, {}, 0},
+        {"CreateForeignTableStmt", evaluates, relations},
         {"CreateFunctionStmt", defines, ddl_scope::functions},
-        {"CreateOpClassStmt", defines, database},
-        {"CreateOpFamilyStmt", defines, database},
+        {"CreateOpClassStmt", defines, database, {}, 0},
+        {"CreateOpFamilyStmt", defines, database, {}, 0},
         {"CreatePolicyStmt", defines, relations},
-        {"CreatePublicationStmt", defines, relations},
+        {"CreatePublicationStmt", defines, relations, {}, 0},
         {"CreateRangeStmt", defines, database},
-        {"CreateRoleStmt", defines, cluster},
-        {"CreateSchemaStmt", defines, database},
+        {"CreateRoleStmt", defines, cluster, {}, 0},
+        {"CreateSchemaStmt", defines, database, {}, 0},
         {"CreateSeqStmt", defines, relations},
         {"CreateStatsStmt", defines, relations},
         {"CreateStmt", evaluates, relations},
+        {"CreateSubscriptionStmt", defines, database, {}, 0},
         {"CreateTableAsStmt", runs_query, relations},
         {"CreateTrigStmt", defines, relations},
+        {"CreateUserMappingStmt", defines, database, {}, 0},
         {"DefineStmt", defines, database},
-        {"DropRoleStmt", defines, cluster},
+        {"DropOwnedStmt", defines, cluster},
+        {"DropRoleStmt", defines, cluster, {}, 0},
         {"DropStmt", defines, cluster, "removeType"},
-        {"GrantRoleStmt", defines, cluster},
+        {"DropSubscriptionStmt", defines, database, {}, 0},
+        {"DropUserMappingStmt", defines, database, {}, 0},
+        {"GrantRoleStmt", defines, cluster, {}, environment},
         {"GrantStmt", defines, cluster, "objtype"},
         {"IndexStmt", evaluates, relations},
+        {"ReassignOwnedStmt", defines, cluster},
         {"RefreshMatViewStmt", refresh, ddl_scope::none},
         {"RenameStmt", defines, cluster, "renameType"},
         {"RuleStmt", defines, relations},
@@ -76,19 +97,30 @@ bool is_object(std::string_view type, std::initializer_list<std::string_view> wa
 
 bool is_relation_object(std::string_view type)
 {
-    return is_object(type, {"TABLE", "VIEW", "SEQUENCE", "INDEX"});
+    return is_object(type, {"TABLE", "VIEW", "SEQUENCE", "INDEX", "MATVIEW", "FOREIGN_TABLE"});
 }
 
 ddl_scope scope_of_object(std::string_view type)
 {
     if (is_relation_object(type) ||
-        is_object(type, {"MATVIEW", "COLUMN", "TABCONSTRAINT", "TRIGGER", "POLICY", "RULE",
-                         "DOMAIN", "STATISTIC_EXT", "PUBLICATION"}))
+        is_object(type, {"COLUMN", "TABCONSTRAINT", "TRIGGER", "POLICY", "RULE", "DOMAIN",
+                         "STATISTIC_EXT", "PUBLICATION"}))
         return ddl_scope::relations;
     if (is_object(type, {"FUNCTION", "PROCEDURE", "AGGREGATE", "TYPE"}))
         return ddl_scope::functions;
     const bool is_shared = is_object(type, {"ROLE", "DATABASE", "TABLESPACE", "PARAMETER_ACL"});
     return is_shared ? ddl_scope::cluster : ddl_scope::database;
+}
+
+/// Returns the names that DDL on any object of this type can change, other than by CASCADE.
+name_mask names_of_object(std::string_view type)
+{
+    if (is_object(type, {"CAST", "EVENT_TRIGGER"})) return environment_objects;
+    const bool has_no_entry =
+        is_object(type, {"ACCESS_METHOD", "COLLATION", "CONVERSION", "FDW", "FOREIGN_SERVER",
+                         "LARGEOBJECT", "OPCLASS", "OPFAMILY", "PUBLICATION", "SUBSCRIPTION",
+                         "TSCONFIGURATION", "TSDICTIONARY", "TSPARSER", "TSTEMPLATE"});
+    return has_no_entry ? 0 : all_names;
 }
 
 /// Returns true for an ALTER TABLE that neither scans nor rewrites its table.
@@ -144,16 +176,19 @@ name_mask mask_of_dropped(const tree_object& node)
 void statement_reader::finish_utility(std::string_view type, const tree_object& node)
 {
     auto& mask = facts_.changed_names;
+    if (mask != all_names) return;
     const bool creates_alone = !facts_.created.empty() && type != "RenameStmt" &&
                                (facts_.relations.size() == 1 || type == "ViewStmt" ||
                                 facts_.utility == utility_kind::runs_query);
     if (creates_alone) {
         mask = mask_of(facts_.created) | (flag_in(node, "replace") ? dependent_objects : 0);
+    } else if (type == "IndexStmt" && facts_.utility == utility_kind::defines) {
+        mask = mask_of(text_in(node, "idxname"));
     } else if (type == "CreateFunctionStmt") {
         mask = mask_of(name_in(node, "funcname").last());
-    } else if (type == "CreateSchemaStmt" || type == "CreateRoleStmt" || type == "DropRoleStmt") {
-        mask = 0;
-    } else if (type == "CreateEnumStmt") {
+    } else if (tree_object function; node["func"].get(function) == simdjson::SUCCESS) {
+        mask = mask_of(name_in(function, "objname").last());
+    } else if (type == "CreateEnumStmt" || type == "AlterEnumStmt" || type == "AlterDomainStmt") {
         mask = mask_of(name_in(node, "typeName").last());
     } else if (type == "DefineStmt" &&
                is_object(text_in(node, "kind"), {"AGGREGATE", "OPERATOR"})) {
@@ -176,10 +211,20 @@ void statement_reader::classify_utility(std::string_view type, const tree_object
     const auto row = std::ranges::find(utility_rows, type, &utility_row::node);
     facts_.utility = utility_kind::unknown;
     facts_.names_settings = type.ends_with("ExtensionStmt");
+    facts_.is_atomic_ddl = type != "AlterDatabaseStmt";  // SET TABLESPACE commits twice
     if (row == utility_rows.end()) return;
-    if (!has(node, "schemaElts")) facts_.utility = row->kind;
+    // ADD CONSTRAINT and VALIDATE CONSTRAINT evaluate it.
+    const bool checks_domain = text_in(node, "subtype") == "C" || text_in(node, "subtype") == "V";
+    if (!has(node, "schemaElts") && !checks_domain) facts_.utility = row->kind;
     const auto object = text_in(node, row->object_field);
     facts_.scope = object.empty() ? row->scope : scope_of_object(object);
+    if (facts_.utility != utility_kind::unknown && text_in(node, "behavior") != "DROP_CASCADE") {
+        facts_.changed_names =
+            row->names & names_of_object(type == "DefineStmt" ? text_in(node, "kind") : object);
+        // A schema that is dropped is empty.
+        if (object == "OBJECT_SCHEMA" && type != "RenameStmt")
+            facts_.changed_names = environment_objects;
+    }
     // These may concern built-in objects, whose entries outlive a narrower change.
     if ((type == "GrantStmt" && text_in(node, "targtype") != "ACL_TARGET_OBJECT") ||
         (type != "DropStmt" && !object.empty() && facts_.scope == ddl_scope::functions))
@@ -190,6 +235,7 @@ void statement_reader::classify_utility(std::string_view type, const tree_object
         (type == "CreateStmt" && node["relation"].get(created) == simdjson::SUCCESS) ||
         node["into"]["rel"].get(created) == simdjson::SUCCESS ||
         node["view"].get(created) == simdjson::SUCCESS ||
+        node["base"]["relation"].get(created) == simdjson::SUCCESS ||
         node["intoClause"]["rel"].get(created) == simdjson::SUCCESS;
     if (creates)
         facts_.created = joined(text_in(created, "schemaname"), text_in(created, "relname"));

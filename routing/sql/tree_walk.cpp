@@ -185,6 +185,8 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
         add_syntax(key, value);
     } else if (key == "sval") {
         if (std::string_view text; value.get(text) == simdjson::SUCCESS) add_string(text);
+    } else if (key == "concurrent") {
+        facts_.is_atomic_ddl = false;
     } else if (key == "behavior" && facts_.changes_schema &&
                text_in(parent, key) == "DROP_CASCADE") {
         facts_.scope = std::max(facts_.scope, ddl_scope::database);

@@ -61,3 +61,7 @@ def test_session_pooling_with_standby():
 
 def test_transaction_pooling_with_standby():
     check(1, causal_reads="session", pool_mode="transaction")
+
+
+def test_transaction_pooling_with_standby_and_cache():
+    check(1, causal_reads="session", pool_mode="transaction", memory_cache_enabled="on")

@@ -26,7 +26,7 @@ bool may_end_pin(const routing::statement_facts& facts)
     });
     return unlocks || facts.calls_set_config || routing::is_set_by_select(facts) ||
            facts.change == setting_change::reset || facts.change == setting_change::reset_all ||
-           (facts.kind == statement_kind::ddl && facts.created.empty()) ||
+           (facts.kind == statement_kind::ddl && facts.relations.empty()) ||
            facts.kind == statement_kind::listen || facts.kind == statement_kind::cursor ||
            facts.kind == statement_kind::discard || facts.kind == statement_kind::deallocate;
 }
@@ -160,6 +160,14 @@ void note_altered_tables(temporary_tables& tables, const routing::statement_fact
     tables.add(names, temporary_tables::kind::unknown);
 }
 
+bool is_rollback(pin_parts session)
+{
+    const auto& work = session.work();
+    const auto& tracker = session.record().tracker;
+    return tracker.unit_is_single() && !work.way.is_pipeline && !work.now.has_failed() &&
+           work.items.empty() && work.facts && work.facts->first().kind == statement_kind::rollback;
+}
+
 /// The statement names a setting by which servers read literals.
 bool may_change_literals(session_record& record, const routing::statement_facts& facts)
 {
@@ -227,6 +235,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
     if (!is_main && is_main_free) pinning.attribute_to_standbys();
+    link.judged_names.add(found.doubt == doubt::none ? found.used_names : routing::all_names);
     doubts.of_literals |= found.folds_settings;
     doubts.ddl = std::max(doubts.ddl, found.ddl);
     doubts.changed_names |= found.changed_names;
@@ -282,6 +291,11 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     auto& doubts = session.doubts();
     auto& now = session.work().now;
     auto& catalog = session.client().catalog();
+    if (doubts.ddl != routing::ddl_scope::none && is_rollback(session)) {
+        withdraw_ddl(session);
+        if (std::exchange(doubts.of_catalog, false)) session.record().temporary.forget();
+        ++catalog.generation;  // for the statements that it has prepared
+    }
     const bool has_ddl = doubts.ddl != routing::ddl_scope::none;
     if (std::exchange(doubts.of_setting_names, false)) catalog.settings.expire({});
     // What a statement has run may be newer than the facts that it was judged by.
@@ -292,7 +306,7 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         !table_version::is_quiet(cache->tables.of(session.client().database(), {})->now()))
         catalog.note_concurrent_write(used);
     // A deferred trigger runs after the transaction's own DDL.
-    const bool is_overtaken = relied_on != 0 && ((used & doubts.changed_names) != 0 ||
+    const bool is_overtaken = relied_on != 0 && (routing::overlap(used, doubts.changed_names) ||
                                                  catalog.has_changed_since(relied_on, used));
     if (is_overtaken) {
         session.cluster().invalidate_results(session.client().database());
@@ -312,10 +326,7 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     doubts.has_unchecked_ddl = (has_ddl || doubts.has_unchecked_ddl) && status == 'I' &&
                                !doubts.of_catalog && !doubts.has_temporary &&
                                session.pinning().must_be_asked_about();
-    if (doubts.has_unchecked_ddl) {
-        if (has_ddl && doubts.ddl_count < doubts::many_ddl) ++doubts.ddl_count;
-        return false;
-    }
+    if (doubts.has_unchecked_ddl) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
                            !session.client().is_over() && !session.work().own.is_at_work;
     if (can_check)
@@ -325,20 +336,28 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     return can_check;
 }
 
-void withdraw_verdict(pin_parts session, server_link& link)
+void withdraw_ddl(pin_parts session)
 {
     auto& doubts = session.doubts();
     doubts.ddl = routing::ddl_scope::none;
-    doubts.revision = doubts.used_names = doubts.changed_names = 0;
+    doubts.changed_names = 0;
+    if (session.work().now.has_only_doubt) doubts.of_catalog = false;
+}
+
+void withdraw_verdict(pin_parts session, server_link& link)
+{
+    withdraw_ddl(session);
+    auto& doubts = session.doubts();
+    doubts.revision = doubts.used_names = 0;
     if (!session.work().now.has_only_doubt ||
         (session.pinning().traces() & pinning::long_statement) != 0)
         return;
     link.doubt = doubt::none;
-    doubts.of_catalog = doubts.of_namespace = doubts.of_end = doubts.of_links = false;
+    doubts.of_namespace = doubts.of_end = doubts.of_links = false;
     session.pinning().unpin();
 }
 
-void publish_ddl(pin_parts session, bool has_ended, char status)
+void publish_ddl(pin_parts session, server_link& link, bool has_ended, char status)
 {
     auto& doubts = session.doubts();
     session.lease().prefer_last_links();
@@ -348,8 +367,9 @@ void publish_ddl(pin_parts session, bool has_ended, char status)
         if (session.record().tracker.unit_changes_schema()) ++catalog.generation;
         return;
     }
+    doubts.ddl_series.note_ddl();
     session.cluster().require_replay();
-    catalog.changed(doubts.ddl, doubts.changed_names);
+    catalog.changed(doubts.ddl, doubts.changed_names, &link.judged_names);
     if (catalog.take_concurrent_writes(doubts.changed_names))
         session.cluster().invalidate_results(session.client().database());
     if (doubts.ddl == routing::ddl_scope::cluster) session.cluster().generations.reread_roles();

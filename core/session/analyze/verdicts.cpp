@@ -42,7 +42,7 @@ bool do_facts_hold(const session_record& record, const doubts& doubts,
         const bool is_unknown = doubts.has_temporary &&
                                 record.temporary.kind_of(name) == temporary_tables::kind::unknown;
         return name != first.created &&
-               (is_unknown || (routing::mask_of(name) & doubts.changed_names) != 0);
+               (is_unknown || routing::overlap(routing::mask_of(name), doubts.changed_names));
     });
 }
 
@@ -112,7 +112,7 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
         known = asks && do_hold && !resembles_dump(session, *text)
                     ? find_or_request_facts(session, text)
                     : facts_of(session, text);
-    if (!do_hold || (known && (known->names & session.doubts().changed_names) != 0))
+    if (!do_hold || (known && routing::overlap(known->names, session.doubts().changed_names)))
         known = nullptr;
     std::unique_ptr<routing::catalog_facts> own_facts;
     if (known && is_on_primary && session.doubts().has_temporary) {

@@ -35,7 +35,11 @@ void for_each_written(const client& client, const routing::verdict& found, Use u
     if (is_all) use({}, {});
     if (is_all || found.writes == extent::database) use(database, {});
     if (found.writes != extent::tables) return;
-    for (const auto& each : found.written) use(database, each);
+    for (const auto& each : found.written) {
+        // Older releases that share the memcached know no trees.
+        const bool is_tree = client.cluster().cache->shared && routing::is_tree_name(each);
+        use(database, is_tree ? std::string_view{} : each);
+    }
 }
 
 /// What the unit at hand runs; null stands for what is not known.
@@ -187,8 +191,7 @@ void leave_writes(cache_parts session, const server_link& link)
 {
     const bool is_writer =
         session.lease().is_exclusive || link.node() == session.transaction().writing_node();
-    if (is_writer &&
-        (session.doubts().of_catalog || session.doubts().ddl != routing::ddl_scope::none)) {
+    if (is_writer && session.doubts().may_have_changed_catalog()) {
         session.cluster().suspect_catalog(session.client().catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
         if (auto& writes = session.caching().writes)

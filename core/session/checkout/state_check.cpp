@@ -41,11 +41,11 @@ constexpr std::array<look, 4> looks{{
     {pinning::listening,
      ", (SELECT 'LISTEN' WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels()))"},
     {pinning::advisory_locks,
-     ", (SELECT 'advisory locks' WHERE EXISTS (SELECT FROM pg_catalog.pg_locks WHERE"
+     ", (SELECT 'advisory locks' WHERE EXISTS (SELECT FROM pg_catalog.pg_lock_status() WHERE"
      " locktype OPERATOR(pg_catalog.=) 'advisory' AND"
      " pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()))"},
     {pinning::held_cursors,
-     ", (SELECT 'a cursor WITH HOLD' WHERE EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE"
+     ", (SELECT 'a cursor WITH HOLD' WHERE EXISTS (SELECT FROM pg_catalog.pg_cursor() WHERE"
      " is_holdable))"},
 }};
 
@@ -54,13 +54,14 @@ constexpr std::string_view settings_and_names =
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', session_user, current_user,"
     " (SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
-    " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name) FROM pg_catalog.pg_settings WHERE"
+    " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name) FROM "
+    "pg_catalog.pg_show_all_settings() WHERE"
     " source OPERATOR(pg_catalog.=) 'session' AND"
     " name OPERATOR(pg_catalog.!~) "
     " '^(application_name|transaction_(isolation|read_only|deferrable))$'){})"
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', (SELECT pg_catalog.string_agg(name, E'\\x01') FROM"
-    " pg_catalog.pg_prepared_statements WHERE from_sql))";
+    " pg_catalog.pg_prepared_statement() WHERE from_sql))";
 
 /// Asks for everything, or only for what may be there by `traces`; the other parts are empty then.
 std::string state_query(std::uint8_t traces, std::string_view custom_sql)
@@ -301,7 +302,8 @@ std::vector<std::string> due_state_queries(check_parts session, const server_lin
     const auto& pinning = session.pinning();
     const bool is_wanted =
         session.lease().shares_links()
-            ? pinning.must_be_asked_about() && (pinning.traces() & pinning::anything) != 0
+            ? pinning.must_be_asked_about() && !session.doubts().ddl_series.is_under_way() &&
+                  (pinning.traces() & pinning::anything) != 0
             : link.doubt != routing::doubt::none && !record.tracker.is_pinned_for_certain();
     const bool is_due = is_wanted && !has_lasting_tables(session.pinning(), session.doubts()) &&
                         record.settings.is_certain() &&
@@ -314,9 +316,8 @@ std::vector<std::string> due_state_queries(check_parts session, const server_lin
     return queries;
 }
 
-bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work)
+bool expects_more_ddl(client& client, unit_at_work& work)
 {
-    if (doubts.ddl_count < doubts::many_ddl) return false;
     const auto pause = fixed_limits.ddl_pause;
     if (!work.deferral_limit)
         client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), pause);

@@ -11,10 +11,9 @@ namespace pgtorii::core {
 
 /// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(inspect_parts session);
-/// Returns true for a moment after DDL, if the session has run much of it: a restore or a migration
-/// then needs one state check for a whole series of statements. Requires unchecked DDL; arms a
-/// timer.
-bool expects_more_ddl(client& client, const doubts& doubts, unit_at_work& work);
+/// Returns true for a moment after a request of a ddl_series, which keeps its connections and so
+/// needs one state check for many statements. Arms a timer.
+bool expects_more_ddl(client& client, unit_at_work& work);
 /// Returns the queries that a session state check will run on `link` after the current request.
 std::vector<std::string> due_state_queries(check_parts session, const server_link& link);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.

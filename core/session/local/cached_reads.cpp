@@ -34,8 +34,10 @@ std::optional<std::vector<seen_table>> read_table_versions(const client& client,
         return table_version::is_quiet(state);
     };
     if (!add({}, {}) || !add(database, {})) return std::nullopt;
-    for (const auto& each : catalog.tables) {
-        if (!add(database, each)) return std::nullopt;
+    for (const auto* const names : {&catalog.tables, &catalog.trees}) {
+        for (const auto& each : *names) {
+            if (!add(database, each)) return std::nullopt;
+        }
     }
     return seen;
 }

@@ -80,7 +80,8 @@ void lease::note_taken_over(server_link& link)
 {
     link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
-    bool needs_reset = link.notice_catalog_change();
+    bool needs_reset =
+        link.notice_catalog_change() && client_.catalog().take_outdated(link.judged_names);
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
         link.previous_holder_left = link.returned_at;
         link.has_foreign_numbers = true;

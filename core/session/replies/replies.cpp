@@ -260,6 +260,10 @@ bool on_ready(reply_parts session, server_link& link, char status)
         record.tracker.ready(status);
         return true;
     }
+    // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
+    if (status != 'I' && !work.now.has_ended_transaction && record.tracker.unit_may_commit() &&
+        session.doubts().may_have_changed_catalog()) [[unlikely]]
+        session.cluster().suspect_catalog(client.catalog());
     const char before = record.tracker.status();
     record.tracker.ready(status);
     if (before == 'I') {
@@ -283,7 +287,9 @@ bool on_ready(reply_parts session, server_link& link, char status)
     const bool is_held = has_ended && is_main && session.doubts().are_open() &&
                          close_verdicts(session, link, status);
     if (session.doubts().ddl != routing::ddl_scope::none) [[unlikely]]
-        publish_ddl(session, has_ended, status);
+        publish_ddl(session, link, has_ended, status);
+    else if (has_ended)
+        session.doubts().ddl_series.note_other_transaction();
     if (session.caching().writes && has_ended && !is_held)
         end_writes(session.client(), session.doubts(), session.caching());
     if (has_ended && transaction.touches_data) {

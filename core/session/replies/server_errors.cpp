@@ -10,6 +10,7 @@
 #include "protocol/server_messages.hpp"
 
 #include <algorithm>
+#include <array>
 #include <memory>
 #include <string>
 
@@ -157,6 +158,19 @@ bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields
            std::ranges::count(work.items, 'E', &unit_item::type) == 1;
 }
 
+/// Returns true if the error rolls back a transaction that consists of one DDL statement. Other
+/// classes of errors, such as a cancellation, can also follow the commit.
+bool rolls_back_ddl(inspect_parts session, std::string_view sqlstate, const protocol::step& reply)
+{
+    constexpr std::array<std::string_view, 7> classes{"0A", "22", "23", "2B", "3F", "42", "55"};
+    const auto& work = session.work();
+    return session.transaction().status() == 'I' && session.record().tracker.unit_is_single() &&
+           reply.kind == protocol::expected_kind::query &&
+           reply.what != protocol::verdict::swallow && !work.now.has_query_within &&
+           work.now.statement_index == 0 && work.facts && work.facts->first().is_atomic_ddl &&
+           std::ranges::count(classes, sqlstate.substr(0, 2)) > 0;
+}
+
 }  // namespace
 
 bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
@@ -189,6 +203,8 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     if (has_run_nothing(session, fields, reply)) {
         withdraw_verdict(session, link);
         if (session.caching().writes) session.caching().writes->cancel();
+    } else if (rolls_back_ddl(session, code, reply)) {
+        withdraw_ddl(session);
     }
     work.now.fail();
     session.client().note_error(code);

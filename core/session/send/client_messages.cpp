@@ -219,6 +219,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
                            routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
     if (is_plain) {
         session.record().tracker.sent_plain_read();
+        link.judged_names.add(routing::all_names);
         if (session.record().tracker.unit_writes()) work.repair.forbid_repetition();
         session.transaction().reader_has_queried |= !is_main;
         session.transaction().needs_primary |= is_main;
@@ -229,6 +230,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         !needs_verdicts(session.client(), session.lease()) && !session.cluster().cache &&
         !work.commit.is_enabled()) {
         session.record().tracker.sent_plain_read();
+        link.judged_names.add(routing::all_names);
         work.repair.forbid_repetition();
         work.reads.note_effect();
         session.transaction().needs_primary = session.transaction().touches_data = true;

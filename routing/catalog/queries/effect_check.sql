@@ -16,11 +16,13 @@ SELECT pg_catalog.concat_ws(E'\x01',
         THEN pg_catalog.concat_ws(' ', pg_catalog.pg_stat_get_tuples_inserted(c),
             pg_catalog.pg_stat_get_tuples_updated(c), pg_catalog.pg_stat_get_tuples_deleted(c)) END), ',')
      FROM pg_catalog.unnest(
-        -- effect_check.cpp knows the lengths of these three groups.
+        -- effect_check.cpp knows the lengths of these four groups.
         -- pg_class, pg_attribute, pg_attrdef, pg_inherits, pg_index, pg_policy, pg_rewrite, pg_trigger, pg_constraint, pg_type
         '{1259,1249,2604,2611,2610,3256,2618,2620,2606,1247,'
-        -- pg_proc, pg_operator, pg_cast, pg_enum, pg_namespace, pg_event_trigger
-        '1255,2617,2605,3501,2615,3466,'
+        -- pg_proc
+        '1255,'
+        -- pg_operator, pg_cast, pg_enum, pg_namespace, pg_event_trigger
+        '2617,2605,3501,2615,3466,'
         -- pg_authid, pg_auth_members, pg_db_role_setting
         '1260,1261,2964}'::pg_catalog.oid[]) AS c),
     -- The names of the temporary objects, in hexadecimal.

@@ -20,6 +20,7 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
     CHECK_FALSE(catalog.is_due(start + 59min));
     CHECK(catalog.claim_check(start + 1h));
     CHECK_FALSE(catalog.claim_check(start + 1h));
+    CHECK(catalog.claim_check(start + 1h + 1s));
     CHECK(catalog.is_confirmed(start + 119min));
     CHECK_FALSE(catalog.is_confirmed(start + 2h));
 
@@ -66,6 +67,40 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         catalog.suspect(routing::ddl_scope::relations);
         CHECK(catalog.has_changed_since(begun, ~names));
         CHECK(catalog.floor_for(begun) == begun);
+    }
+    SECTION("DDL outdates the other connections that have used its names, once")
+    {
+        const auto names = routing::mask_of("t");
+        core::judged_names own;
+        core::judged_names other;
+        core::judged_names unrelated;
+        own.add(names);
+        other.add(names);
+        unrelated.add(~names);
+        catalog.changed(routing::ddl_scope::relations, names, &own);
+        CHECK_FALSE(catalog.take_outdated(own));
+        CHECK_FALSE(catalog.take_outdated(unrelated));
+        catalog.changed(routing::ddl_scope::relations, names, &other);
+        CHECK(catalog.take_outdated(other));
+        CHECK_FALSE(catalog.take_outdated(other));
+        CHECK(catalog.take_outdated(own));
+    }
+    SECTION("a search path expires")
+    {
+        const auto lacks_path = [&catalog] {
+            const auto missing =
+                catalog.resolve({}, *routing::analyze("SELECT 1", {}), catalog.revision()).missing;
+            const std::vector<routing::catalog_row> rows{{"version"}};
+            for (const auto& key : missing)
+                catalog.put({{key, routing::make_entry(key, rows)}}, catalog.revision(), true,
+                            [] {});
+            return !missing.empty() && missing.back().kind == routing::entry_kind::search_path;
+        };
+        (void)lacks_path();  // reads the environment
+        CHECK(lacks_path());
+        CHECK_FALSE(lacks_path());
+        keys_to_check("1:1:");
+        CHECK(lacks_path());
     }
     SECTION("a new version in memcached concerns the requests under way, too")
     {

@@ -129,7 +129,7 @@ TEST_CASE("DDL costs what it has changed")
     row_source source;
     source.table(20'001, "a", "t");
     const auto version = source.facts("TABLE t").version;
-    source.store.invalidate(~mask_of("t"), ++source.now);
+    source.store.invalidate(~(mask_of("t") | environment_objects), ++source.now);
     CHECK(source.facts("TABLE t").version == version);
     CHECK(source.read_count == 0);
 

@@ -45,6 +45,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.updates_on_conflict);
     add(facts.keeps_rows);
     add(facts.scope);
+    add(facts.is_atomic_ddl);
     add(facts.utility);
     add(facts.concerns_only_named);
     add(facts.names_settings);

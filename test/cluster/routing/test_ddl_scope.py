@@ -1,0 +1,167 @@
+"""DDL makes only a part of the catalog cache stale. That part must include all that it has changed."""
+
+import stage as stages
+import wire
+from gate import keeps_link
+from server_cost import Meter
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, NO_CATALOG_CHECKS, ON_PRIMARY, READ, TRANSACTIONS, expect,
+                   follow_writes, outcome, play, run)
+
+STANDBYS = 1
+prepare = stages.prepare
+
+SCHEMA = COUNTER + """
+CREATE TABLE log (v int);
+CREATE FUNCTION logged(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES ($1) RETURNING v';
+CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM logged(1); RETURN NEW; END';
+CREATE FUNCTION on_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.logged(1); END';
+CREATE DOMAIN amount int; CREATE DOMAIN price amount; CREATE TABLE prices (v price, w amount);
+CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE moods (v mood);
+CREATE FUNCTION rank_of(mood) RETURNS int LANGUAGE sql AS 'SELECT logged(1)';
+CREATE TABLE parted (v int) PARTITION BY LIST (v); CREATE TABLE part1 PARTITION OF parted FOR VALUES IN (1);
+CREATE TABLE parent (v int PRIMARY KEY); CREATE TABLE child (v int);
+CREATE TABLE "a.b" (v int); CREATE VIEW shown AS TABLE t;
+CREATE SCHEMA app; CREATE SCHEMA closed; REVOKE ALL ON SCHEMA closed FROM PUBLIC; CREATE TABLE closed.log (v int);
+CREATE FOREIGN DATA WRAPPER wrapper; CREATE SERVER remote FOREIGN DATA WRAPPER wrapper;
+"""
+PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DEFAULT VALUES", "SELECT v::int FROM moods",
+          "TABLE parted", "INSERT INTO parted VALUES (1)", "INSERT INTO part1 VALUES (1)", "DELETE FROM parent",
+          'DELETE FROM "a.b"', "TABLE shown", "TABLE log", "TABLE pg_class", "CREATE TABLE later ()"]
+# Each step changes the effects of a probe.
+STEPS = [
+    "ALTER DOMAIN amount SET DEFAULT logged(1)", "ALTER DOMAIN amount DROP DEFAULT",
+    "ALTER DOMAIN amount ADD CONSTRAINT c CHECK (logged(VALUE) > 0)", "ALTER DOMAIN amount DROP CONSTRAINT c",
+    "CREATE CAST (mood AS int) WITH FUNCTION rank_of", "DROP CAST (mood AS int)",
+    "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION on_ddl()", "ALTER EVENT TRIGGER e DISABLE",
+    "ALTER EVENT TRIGGER e ENABLE", "DROP EVENT TRIGGER e",
+    "ALTER FUNCTION logged SET search_path = closed", "ALTER FUNCTION logged RESET ALL",
+    "GRANT USAGE ON SCHEMA closed TO app", "REVOKE USAGE ON SCHEMA closed FROM app",
+    "ALTER SCHEMA closed OWNER TO app", "ALTER SCHEMA closed OWNER TO readers",
+    "GRANT readers TO app", "REVOKE readers FROM app", "ALTER ROLE app SUPERUSER", "ALTER ROLE app NOSUPERUSER",
+    "CREATE MATERIALIZED VIEW app.t AS SELECT 1 AS v", "ALTER MATERIALIZED VIEW app.t RENAME TO shown",
+    "DROP MATERIALIZED VIEW app.shown",
+    "CREATE FOREIGN TABLE app.t (v int) SERVER remote", "DROP FOREIGN TABLE app.t",
+    "CREATE FOREIGN TABLE part2 PARTITION OF parted FOR VALUES IN (2) SERVER remote",
+    "DROP FOREIGN DATA WRAPPER wrapper CASCADE",
+    "CREATE TRIGGER g AFTER INSERT ON parted FOR EACH ROW EXECUTE FUNCTION fired()",
+    "ALTER TABLE parted DETACH PARTITION part1 CONCURRENTLY",
+    "ALTER TABLE parted ATTACH PARTITION part1 DEFAULT", "DROP TRIGGER g ON parted",
+    "ALTER TABLE child ADD FOREIGN KEY (v) REFERENCES parent ON DELETE CASCADE", "DROP TABLE child",
+    'CREATE TRIGGER g AFTER DELETE ON "a.b" EXECUTE FUNCTION fired()', 'DROP TRIGGER g ON "a.b"',
+    "CREATE OR REPLACE VIEW shown AS SELECT v FROM parent WHERE v::text NOT LIKE 'pg_temp%'",
+    "CREATE TABLE app.pg_class ()", "DROP SCHEMA app CASCADE",
+]
+WIDEST = "DO 'BEGIN CREATE SCHEMA scratch; DROP SCHEMA scratch; END'"
+SERIES = [f"CREATE TABLE step{n} ()" for n in range(20)]
+NEVER = {"ddl_pause": 3_600_000}
+
+
+def test_effects_after_ddl_are_those_of_a_catalog_that_is_read_anew(cluster):
+    def story(stage):
+        stage.define(SCHEMA)
+        client = stage.client(user="app", options="-c search_path=app,closed,public,pg_catalog")
+        changer = stage.client()
+
+        def effects() -> dict[str, list[str]]:
+            return {each: [row[0] for row in client.query(f"EXPLAIN (ROUTE) {each}").rows
+                           if row[0].startswith(("Reads:", "Writes:", "Session state:", "Catalog:"))] for each in PROBES}
+
+        before = effects()
+        for step in STEPS:
+            run(changer, step if int(stage.truth("SHOW server_version_num")) >= 140000
+                else step.removesuffix(" CONCURRENTLY"))
+            after = effects()
+            run(changer, WIDEST)
+            wanted = effects()
+            assert after == wanted, (step, [(each, after[each], wanted[each]) for each in PROBES
+                                            if after[each] != wanted[each]])
+            assert after != before, f"no probe shows {step}"
+            before = after
+
+    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
+
+
+def test_a_renamed_enum_value_invalidates_results(cluster):
+    def story(stage):
+        stage.define("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t AS SELECT '{ok}'::mood[] AS v")
+        reader = stage.client()
+        stage.caches(reader, READ)
+        run(stage.client(), "ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'")
+        expect(reader, READ, "{fine}")
+
+    play(cluster, story, CACHED, **NO_CATALOG_CHECKS)
+
+
+def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster):
+    def story(stage, *requests):
+        stage.define(COUNTER + "CREATE TABLE u AS SELECT 2 AS v; CREATE VIEW shown AS TABLE t;"
+                     f"CREATE PROCEDURE replace_view() LANGUAGE plpgsql AS 'BEGIN {replace}; COMMIT; END'")
+        reader, changer = stage.client(), stage.client()
+        stage.caches(reader, "TABLE shown")
+        for each in requests:
+            outcome(changer, each)
+        expect(reader, "TABLE shown", "2")
+        follow_writes(stage, reader, stage.client(), "TABLE shown", ["UPDATE u SET v = v + 1"])
+
+    replace = "CREATE OR REPLACE VIEW shown AS TABLE u"
+    call = wire.parse("CALL replace_view()") + wire.bind() + wire.execute()
+    play(cluster, story, CACHED, variants={
+        "an error": (f"BEGIN; {replace}; COMMIT; SELECT 1 / 0",),
+        "AND CHAIN": ("BEGIN", replace, "COMMIT AND CHAIN", "CREATE TABLE undone ()", "ROLLBACK"),
+        "a pipeline": (call + wire.ask("BEGIN"), "CREATE TABLE undone ()", "ROLLBACK"),
+    }, **NO_CATALOG_CHECKS)
+
+
+def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
+    def story(stage):
+        stage.define(COUNTER + "CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN amount int")
+        meter = Meter(stage)
+        reader, changer = stage.client(user="app"), stage.client()
+        read = ON_PRIMARY + "SELECT v, now() FROM t"
+        meter.steady_cost(lambda: meter.run(reader, read))
+        for request, wanted in (("ALTER TABLE t ADD v int", "42701"), ("DROP SCHEMA nowhere CASCADE", "3F000"),
+                                ("CREATE INDEX ON t (v)", ""), ("ALTER TYPE mood ADD VALUE 'sad'", ""),
+                                ("ALTER DOMAIN amount SET DEFAULT 1", "")):
+            expect(changer, request, wanted)
+            with meter.counting() as cost:
+                meter.run(reader, read)
+            assert not cost.statements, (request, cost)
+
+    play(cluster, story, CACHED_TRANSACTIONS)
+
+
+def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
+    def story(stage):
+        stage.define(stages.TENANTS)
+        migration, other = stage.client(), stage.client()
+        pid = ON_PRIMARY + "SELECT pg_backend_pid()"
+        run(migration, *SERIES, "DO 'BEGIN SET search_path = s1; SET work_mem = 777; END'")
+        for _ in range(stages.READS):
+            expect(migration, READ, "s1")
+            expect(other, READ, "public")
+        run(migration, "DO 'BEGIN RESET search_path; END'")
+        expect(migration, "SELECT v, current_setting('work_mem') FROM t", "public,777kB")
+        run(migration, "DO 'BEGIN RESET work_mem; END'")
+        assert keeps_link(migration, other, pid)
+        run(migration, *[pid] * 300)
+        assert not keeps_link(migration, other, pid)
+
+    play(cluster, story, TRANSACTIONS | CACHED_TRANSACTIONS, limits=NEVER, worker_threads=1, **NO_CATALOG_CHECKS)
+
+
+def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
+    def story(stage, parent, child):
+        stage.define(COUNTER + f"CREATE TABLE big (k int, v int) {parent};"
+                     + "".join(f"CREATE TABLE part{n} {child.format(n)};" for n in range(1010))
+                     + "INSERT INTO part1009 VALUES (1009, 0); CREATE TABLE small (k int) PARTITION BY LIST (k)")
+        reader, writer = stage.client(), stage.client()
+        write = "UPDATE big SET v = v + 1 WHERE k = 1009"
+        follow_writes(stage, reader, writer, "TABLE part1009", [write])
+        for read in (READ, "TABLE small"):
+            stage.caches(reader, read)
+            run(writer, write)
+            assert stage.is_hit(reader, read), read
+
+    play(cluster, story, CACHED, variants={
+        "partitions": ("PARTITION BY LIST (k)", "PARTITION OF big FOR VALUES IN ({})"),
+        "inheritance": ("", "() INHERITS (big)")}, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
