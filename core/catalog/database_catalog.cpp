@@ -183,8 +183,9 @@ void database_catalog::add_stale(std::vector<routing::entry_key>& keys)
                              [this](const auto& each) { return store_.peek(each) != nullptr; }))
         return;
     // A migration misses a few after each statement, and never needs the rest.
-    constexpr std::array<std::size_t, 5> counts{0, 0, 0, 64, 256};
-    store_.add_stale(counts.at(std::min(stale_miss_count_++, counts.size() - 1)), keys);
+    constexpr std::size_t few = 8;
+    constexpr std::size_t batch_size = 256;
+    if (++stale_miss_count_ > few) store_.add_stale(batch_size, keys);
 }
 
 routing::catalog_store::change database_catalog::put(entry_list entries, routing::revision read_at,

@@ -111,7 +111,7 @@ public:
     // For the catalog_reader.
 
     routing::entry_ptr peek(const routing::entry_key& key) const;
-    /// Adds stale entries that are likely to be needed soon: the more, the more have been missed.
+    /// Adds stale entries that are likely to be needed soon, once several have been missed.
     void add_stale(std::vector<routing::entry_key>& keys);
     using entry_list = std::vector<std::pair<routing::entry_key, routing::entry_ptr>>;
     /// Stores entries, and returns the most serious change. If there is one, `before_use` runs

@@ -22,9 +22,9 @@ struct position_questions {
 constexpr position_questions texts_since_10 = {
     "SELECT l, w.file_name, w.file_offset, pg_catalog.current_setting('wal_block_size')"
     " FROM pg_catalog.pg_current_wal_insert_lsn() l, pg_catalog.pg_walfile_name_offset(l) w",
-    "SELECT pg_catalog.pg_last_wal_replay_lsn(), COALESCE((SELECT received_tli"
-    " FROM pg_catalog.pg_stat_wal_receiver), (SELECT timeline_id"
-    " FROM pg_catalog.pg_control_checkpoint())) WHERE pg_catalog.pg_is_in_recovery()",
+    "SELECT pg_catalog.pg_last_wal_replay_lsn(),"
+    " COALESCE((pg_catalog.pg_stat_get_wal_receiver()).received_tli,"
+    " (pg_catalog.pg_control_checkpoint()).timeline_id) WHERE pg_catalog.pg_is_in_recovery()",
 };
 constexpr position_questions texts_before_10 = {
     "SELECT l, w.file_name, w.file_offset, pg_catalog.current_setting('wal_block_size')"

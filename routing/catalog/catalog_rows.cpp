@@ -74,7 +74,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& made)
     for (const auto& row : rows) {
         if (row.what == "expression") add_node_tree(row.text, made.code);
         if (row.what == "columns") add_column_types(row.text, made.column_types, made.code);
-        if (row.what == "dependent") made.tree = tree_name(row.object);
+        if (row.what == "in tree") made.tree = tree_name(row.object);
         if (row.what == "relation") {
             made.kind = letter_at(row.text, 0);
             made.has_row_security = letter_at(row.text, 2) == 't';
@@ -243,6 +243,24 @@ std::size_t read_rows(row_list rows, oid /*object*/, path_entry& made)
     return bytes;
 }
 
+/// Returns the names whose DDL can change a row.
+name_mask names_in(const catalog_row& row)
+{
+    const auto is = [&row](std::string_view what) {
+        return row.what == what || row.version == what;
+    };
+    name_mask names = 0;
+    if (!row.name.empty() &&
+        (is("relation") || is("type name") || is("function") || row.what == "in tree"))
+        names = mask_of(row.name);
+    if (is("in tree")) names |= tree_members;
+    // An index, a sequence or a row type may be that of a partition.
+    if (is("dependent") || (is("type") && row.name == "c"))
+        names |= dependent_objects | tree_members;
+    if (row.name.ends_with("_del\"")) names |= dependent_objects;  // see add_foreign_key()
+    return names;
+}
+
 template <class Content>
 void fill_entry(catalog_entry& entry, row_list rows, oid object)
 {
@@ -260,22 +278,14 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
         if (row.what == "match" && is_temp_schema(row.name)) continue;
         const auto numbers = std::uint64_t{key.object} << 32U | row.object;
         const auto hash = hash_of(row.text, hash_of(row.name, hash_of(row.what, numbers)));
-        if (row.what == "relation" || row.what == "type name" || row.what == "function" ||
-            row.what == "dependent")
-            made->names |= row.name.empty() ? 0 : mask_of(row.name);
-        const bool is_composite = row.what == "type" && row.name == "c";
-        if (row.what == "dependent" || is_composite || row.name.ends_with("_del\""))
-            made->names |= dependent_objects;
+        made->names |= names_in(row);
         made->definition += hash;
         made->version += hash_of(row.version, hash);
     }
     if (previous && previous->exists() && previous->version == made->version) return previous;
     using enum entry_kind;
-    if (key.kind < converted_name) made->names = mask_of(key.name);
+    if (key.kind < converted_name) made->names |= mask_of(key.name);
     if (key.kind == environment) made->names = environment_objects;
-    // Partitions, sequences and indexes are dropped with their table.
-    const auto is_dependent = [](const catalog_row& row) { return row.version == "dependent"; };
-    if (std::ranges::any_of(rows, is_dependent)) made->names |= dependent_objects;
     // A table that is gone has nothing but its first row, without a name.
     if (key.kind == relation_writes && made->names == 0) return std::make_shared<catalog_entry>();
     if (rows.empty() && key.kind >= relation) return made;

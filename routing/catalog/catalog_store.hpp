@@ -101,8 +101,8 @@ private:
     std::list<const std::pair<const entry_key, slot>*> by_use_;  // the most recent first
     std::array<revision, group_count> stale_before_{};
     std::array<revision, group_count> ddl_at_{};
-    // By the two bits of a name, and for the two other members of a name_mask.
-    std::array<revision, name_field_bits * name_field_bits + 2> named_ddl_at_{};
+    // By the two bits of a name, and for the three other members of a name_mask.
+    std::array<revision, name_field_bits * name_field_bits + 3> named_ddl_at_{};
     revision last_named_ddl_ = 0;
     revision last_check_ = 0;
     std::unordered_set<std::uint64_t> absences_;  // hashes of a name and schemas

@@ -74,6 +74,14 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
     return found.entry;
 }
 
+bool name_resolver::is_large_and_stale(oid relation)
+{
+    constexpr std::size_t many_tables = 100;
+    const auto found = store_.use({entry_kind::relation, relation}, floor_);
+    const auto* const known = found.entry ? found.entry->as<relation_entry>() : nullptr;
+    return known && !found.is_fresh && known->tables.size() > many_tables;
+}
+
 bool name_resolver::convert(std::string& name, std::string_view encoding)
 {
     if (encoding.empty() || std::ranges::none_of(name, is_high)) return true;

@@ -39,6 +39,9 @@ public:
         return entry ? entry->as<Content>() : nullptr;
     }
 
+    /// Returns true for a relation whose many descendants would have to be read again.
+    bool is_large_and_stale(oid relation);
+
     /// Converts a name from a client's encoding. Returns false if that must be looked up first.
     bool convert(std::string& name, std::string_view encoding);
 

@@ -105,6 +105,7 @@ private:
     resolution result_;
     catalog_facts& facts_ = result_.facts;
     unsigned effects_ = 0;
+    bool is_ddl_ = false;  // the text
     bool code_writes_ = false;
     bool code_creates_table_ = false;
     bool may_store_calls_ = false;
@@ -232,6 +233,9 @@ void code_walk::add_name(const name_use& use, const call_context& context)
             if (each >= first_user_oid) reach(entry_kind::type, each, context, table_event::insert);
         } else if (!is_relation) {
             reach(entry_kind::function, each, context.below(origin::call));
+        } else if (use.what == relation && is_ddl_ && names_.is_large_and_stale(each)) {
+            // A restore would read all partitions again for each one that it attaches.
+            facts_.has_unresolved_name = true;
         } else if (use.what == relation) {
             reach(use.events == 0 ? entry_kind::relation : entry_kind::relation_writes, each,
                   context, use.events);
@@ -434,6 +438,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     code_summary code;
     for (const auto& each : text.statements) add_names(each, code);
     code.compact();
+    is_ddl_ = !text.is_multi() && text.first().utility == utility_kind::evaluates;
     if (path) {
         scopes_.push_back({path->setting, path->user, path->schemas, true});
         result_.signature = std::hash<std::string>{}(path->signature);

@@ -160,7 +160,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
         found.reads = named;
     if (facts.calls_unknown_function && !catalog->reads_are_known) found.reads = extent::database;
     found.may_write_unlogged = catalog->writes_unlogged_table;
-    found.used_names = catalog->names;
+    found.used_names = catalog->names & ~dependent_objects;
     found.folds_settings = catalog->folds_settings;
     if (writes) found.writes = extent_of_writes(*catalog);
     const bool may_write = writes || facts.utility != utility_kind::none;
@@ -219,6 +219,11 @@ verdict of_utility(const statement_facts& facts, const catalog_facts* catalog)
         found.writes = std::max(found.writes, extent::tables);
     else if (facts.changes_schema)
         add_ddl(facts, found);
+    const bool has_resolved_tables =
+        facts.utility == utility_kind::evaluates || facts.concerns_only_named;
+    if (has_resolved_tables && found.changed_names != all_names &&
+        (catalog->names & tree_members) == 0)
+        found.changed_names &= ~tree_members;
     return found;
 }
 

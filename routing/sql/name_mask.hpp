@@ -10,14 +10,16 @@ namespace pgtorii::routing {
 /// DDL concerns a catalog entry, or a statement under way, only if their masks overlap().
 using name_mask = std::uint64_t;
 
-inline constexpr unsigned name_field_bits = 31;
+inline constexpr unsigned name_field_bits = 30;
 inline constexpr name_mask low_name_field = (name_mask{1} << name_field_bits) - 1;
 inline constexpr name_mask high_name_field = low_name_field << name_field_bits;
 
 inline constexpr name_mask all_names = ~name_mask{0};
 /// Stands for what every statement depends on: casts, event triggers, and the use of schemas.
 inline constexpr name_mask environment_objects = name_mask{1} << 62U;
-/// Stands for objects that can change with a table of another name: members of an inheritance tree,
+/// Stands for partitions, inheritance children and their parents, which change with each other.
+inline constexpr name_mask tree_members = name_mask{1} << 61U;
+/// Stands for objects that can change with a table of another name, but gain no code that way:
 /// tables that foreign keys refer to, sequences, indexes and composite types.
 inline constexpr name_mask dependent_objects = name_mask{1} << 63U;
 
@@ -37,7 +39,7 @@ inline name_mask mask_of(std::string_view name)
 inline bool overlap(name_mask one, name_mask other)
 {
     const auto both = one & other;
-    return (both & (environment_objects | dependent_objects)) != 0 ||
+    return (both & (environment_objects | tree_members | dependent_objects)) != 0 ||
            ((both & low_name_field) != 0 && (both & high_name_field) != 0);
 }
 

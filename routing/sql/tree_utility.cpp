@@ -106,7 +106,7 @@ ddl_scope scope_of_object(std::string_view type)
         is_object(type, {"COLUMN", "TABCONSTRAINT", "TRIGGER", "POLICY", "RULE", "DOMAIN",
                          "STATISTIC_EXT", "PUBLICATION"}))
         return ddl_scope::relations;
-    if (is_object(type, {"FUNCTION", "PROCEDURE", "AGGREGATE", "TYPE"}))
+    if (is_object(type, {"FUNCTION", "PROCEDURE", "AGGREGATE", "OPERATOR", "TYPE"}))
         return ddl_scope::functions;
     const bool is_shared = is_object(type, {"ROLE", "DATABASE", "TABLESPACE", "PARAMETER_ACL"});
     return is_shared ? ddl_scope::cluster : ddl_scope::database;
@@ -163,7 +163,7 @@ name_mask mask_of_dropped(const tree_object& node)
         else if (each["TypeName"].get(name) == simdjson::SUCCESS)
             mask |= mask_of(name_in(name, "names").last()) | dependent_objects;
         else if (is_of_table && each["List"].get(name) == simdjson::SUCCESS)
-            mask |= mask_of(name_in(name, "items").schema()) | dependent_objects;
+            mask |= mask_of(name_in(name, "items").schema()) | dependent_objects | tree_members;
         else
             return all_names;
     }
@@ -191,7 +191,7 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
     } else if (type == "CreateEnumStmt" || type == "AlterEnumStmt" || type == "AlterDomainStmt") {
         mask = mask_of(name_in(node, "typeName").last());
     } else if (type == "DefineStmt" &&
-               is_object(text_in(node, "kind"), {"AGGREGATE", "OPERATOR"})) {
+               is_object(text_in(node, "kind"), {"AGGREGATE", "OPERATOR", "TYPE"})) {
         facts_.scope = ddl_scope::functions;
         mask = mask_of(name_in(node, "defnames").last());
     } else if (type == "CreateDomainStmt") {
@@ -199,7 +199,7 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
     } else if (type == "DropStmt" && !facts_.concerns_only_named) {
         mask = mask_of_dropped(node);
     } else if (!facts_.relations.empty() || !facts_.dropped.empty()) {
-        mask = dependent_objects;
+        mask = dependent_objects | tree_members;
         if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
         for (const auto& each : facts_.relations) mask |= mask_of(each);
         for (const auto& each : facts_.dropped) mask |= mask_of(each);

@@ -248,7 +248,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
         (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none);
     const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
     if (is_by_facts) doubts.used_names |= found.used_names;
-    if (is_by_facts && doubts.revision == 0)
+    if ((is_by_facts || found.changed_names != 0) && doubts.revision == 0)
         doubts.revision = session.client().catalog().floor_for(session.work().way.catalog_revision);
 }
 
@@ -305,9 +305,13 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         cache && used != 0 &&
         !table_version::is_quiet(cache->tables.of(session.client().database(), {})->now()))
         catalog.note_concurrent_write(used);
+    // The tables of the DDL may have got a parent or a child since their lookup.
+    if (has_ddl && (doubts.changed_names & routing::dependent_objects) != 0 &&
+        catalog.has_changed_since(relied_on, doubts.changed_names & ~routing::dependent_objects))
+        doubts.changed_names |= routing::tree_members;
     // A deferred trigger runs after the transaction's own DDL.
-    const bool is_overtaken = relied_on != 0 && (routing::overlap(used, doubts.changed_names) ||
-                                                 catalog.has_changed_since(relied_on, used));
+    const bool is_overtaken = used != 0 && (routing::overlap(used, doubts.changed_names) ||
+                                            catalog.has_changed_since(relied_on, used));
     if (is_overtaken) {
         session.cluster().invalidate_results(session.client().database());
         doubts.is_overtaken = true;

@@ -3,7 +3,7 @@ WITH RECURSIVE family(key, member) AS (
     SELECT key, key FROM unnest($1::oid[]) AS key
     UNION
     SELECT key, inhrelid FROM family, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = member OFFSET 0) AS i)
-SELECT key, CASE WHEN count(*) > 1 OR (SELECT true FROM pg_inherits WHERE inhrelid = key LIMIT 1) THEN 'dependent' ELSE 'relation' END,
+SELECT key, CASE WHEN count(*) > 1 OR (SELECT true FROM pg_inherits WHERE inhrelid = key LIMIT 1) THEN 'in tree' ELSE 'relation' END,
        0::oid, (SELECT relname::text FROM pg_class WHERE oid = key) COLLATE "default", sum(member::int8)::text, ''
 FROM family GROUP BY key
 UNION

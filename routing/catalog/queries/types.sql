@@ -5,7 +5,7 @@ FROM unnest($1::oid[]) AS key, (SELECT 0::oid AS rngmultitypid) AS before_versio
     FROM pg_type WHERE oid = key OFFSET 0) AS t, LATERAL (
     SELECT 'type', typinput::oid, typtype::text, concat(typbasetype, ' ', typelem)
     UNION ALL
-    SELECT 'type name', 0, typname::text, '' WHERE typtype IN ('d', 'e')
+    SELECT 'type name', 0, typname::text, '' WHERE typelem = 0
     UNION ALL
     SELECT 'default', 0, '', typdefaultbin::text WHERE typtype = 'd'
     UNION ALL

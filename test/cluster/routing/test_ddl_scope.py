@@ -26,12 +26,17 @@ CREATE FOREIGN DATA WRAPPER wrapper; CREATE SERVER remote FOREIGN DATA WRAPPER w
 """
 PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DEFAULT VALUES", "SELECT v::int FROM moods",
           "TABLE parted", "INSERT INTO parted VALUES (1)", "INSERT INTO part1 VALUES (1)", "DELETE FROM parent",
-          'DELETE FROM "a.b"', "TABLE shown", "TABLE log", "TABLE pg_class", "CREATE TABLE later ()"]
+          'DELETE FROM "a.b"', "TABLE shown", "TABLE log", "TABLE pg_class", "CREATE TABLE later ()",
+          "SELECT -v FROM t"]
 # Each step changes the effects of a probe.
 STEPS = [
     "ALTER DOMAIN amount SET DEFAULT logged(1)", "ALTER DOMAIN amount DROP DEFAULT",
     "ALTER DOMAIN amount ADD CONSTRAINT c CHECK (logged(VALUE) > 0)", "ALTER DOMAIN amount DROP CONSTRAINT c",
     "CREATE CAST (mood AS int) WITH FUNCTION rank_of", "DROP CAST (mood AS int)",
+    "CREATE OPERATOR - (RIGHTARG = int, FUNCTION = logged)", "DROP OPERATOR public.- (NONE, int)",
+    "ALTER TABLE parted ADD w int DEFAULT logged(1)", "ALTER TABLE parted DROP w",
+    "CREATE TABLE heir () INHERITS (t)", "CREATE TABLE grandchild () INHERITS (heir)", "DROP TABLE grandchild",
+    "ALTER TABLE heir ADD CHECK (logged(v) > 0)", "DROP TABLE heir",
     "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION on_ddl()", "ALTER EVENT TRIGGER e DISABLE",
     "ALTER EVENT TRIGGER e ENABLE", "DROP EVENT TRIGGER e",
     "ALTER FUNCTION logged SET search_path = closed", "ALTER FUNCTION logged RESET ALL",
@@ -100,6 +105,7 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
         stage.caches(reader, "TABLE shown")
         for each in requests:
             outcome(changer, each)
+        assert "public.u" in outcome(reader, "EXPLAIN (ROUTE) TABLE shown")
         expect(reader, "TABLE shown", "2")
         follow_writes(stage, reader, stage.client(), "TABLE shown", ["UPDATE u SET v = v + 1"])
 
@@ -114,14 +120,16 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
 
 def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
     def story(stage):
-        stage.define(COUNTER + "CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN amount int")
+        stage.define(COUNTER + "CREATE TABLE heir () INHERITS (t); CREATE TABLE staging ();"
+                     "CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN amount int")
         meter = Meter(stage)
         reader, changer = stage.client(user="app"), stage.client()
         read = ON_PRIMARY + "SELECT v, now() FROM t"
         meter.steady_cost(lambda: meter.run(reader, read))
         for request, wanted in (("ALTER TABLE t ADD v int", "42701"), ("DROP SCHEMA nowhere CASCADE", "3F000"),
                                 ("CREATE INDEX ON t (v)", ""), ("ALTER TYPE mood ADD VALUE 'sad'", ""),
-                                ("ALTER DOMAIN amount SET DEFAULT 1", "")):
+                                ("ALTER DOMAIN amount SET DEFAULT 1", ""), ("ALTER TABLE staging ADD v int", ""),
+                                ("DROP TABLE staging", "")):
             expect(changer, request, wanted)
             with meter.counting() as cost:
                 meter.run(reader, read)
@@ -165,3 +173,17 @@ def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
     play(cluster, story, CACHED, variants={
         "partitions": ("PARTITION BY LIST (k)", "PARTITION OF big FOR VALUES IN ({})"),
         "inheritance": ("", "() INHERITS (big)")}, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
+
+
+def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
+    def story(stage):
+        stage.define("CREATE TABLE big (k int) PARTITION BY LIST (k);" + ";".join(parts[:110]))
+        meter = Meter(stage)
+        client = stage.client()
+        with meter.counting() as cost:
+            meter.run(client, *parts[110:])
+        assert sum("pg_attrdef WHERE" in each for each in cost.statements) == 1, cost
+        assert "and 121 more" in outcome(client, "EXPLAIN (ROUTE) TABLE big")
+
+    parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(130)]
+    play(cluster, story, CACHED_TRANSACTIONS)
