@@ -67,9 +67,9 @@ std::string begin_sql(const internal_connection& connection)
     return sql;
 }
 
-/// The planner does not know how few rows are wanted, and a wrong guess reads a whole catalog or
-/// builds a large hash table. All users share the results, so the last statement makes sure that no
-/// function has replaced a query by DEALLOCATE and PREPARE.
+/// The planner does not know how few rows are wanted, and a wrong guess reads a whole catalog,
+/// builds a large hash table or starts parallel workers. All users share the results, so the last
+/// statement makes sure that no function has replaced a query by DEALLOCATE and PREPARE.
 void begin_lookup_transaction(internal_connection& connection)
 {
     connection.query(
@@ -77,6 +77,7 @@ void begin_lookup_transaction(internal_connection& connection)
             "{} SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL client_encoding = {};"
             " SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL "
             "enable_hashagg = off;"
+            " SET LOCAL max_parallel_workers_per_gather = 0;"
             " SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan;"
             " SELECT FROM pg_prepared_statement() WHERE from_sql AND name ^@ '{}'",
             begin_sql(connection), catalog_encoding(*connection.link()), catalog_statement_prefix),

@@ -43,8 +43,6 @@ struct doubts {
     bool of_literals = false;
     /// The session may have temporary objects, which hide permanent ones of the same name.
     bool has_temporary = false;
-    /// DDL has made a state check due, which more DDL and SET need not wait for.
-    bool has_unchecked_ddl = false;
     core::ddl_series ddl_series;
 
     bool may_have_changed_catalog() const { return of_catalog || ddl != routing::ddl_scope::none; }

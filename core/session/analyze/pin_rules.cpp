@@ -326,11 +326,6 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         session.record().temporary.forget();
     }
     if (!doubts.void_facts()) return false;
-    // The state check that is due also shows what has become of search_path and the role.
-    doubts.has_unchecked_ddl = (has_ddl || doubts.has_unchecked_ddl) && status == 'I' &&
-                               !doubts.of_catalog && !doubts.has_temporary &&
-                               session.pinning().must_be_asked_about();
-    if (doubts.has_unchecked_ddl) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
                            !session.client().is_over() && !session.work().own.is_at_work;
     if (can_check)

@@ -45,11 +45,7 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     const auto replay_until = start + client.settings->causal_reads_timeout;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         if (must_check_state(session, route)) {
-            if (std::exchange(session.doubts().has_unchecked_ddl, false) &&
-                is_state_check_due(session))
-                co_await check_session_state(session);
-            else
-                co_await check_state_for_request(session, route);
+            co_await check_state_for_request(session, route);
         } else if (work.question) {
             ++work.lookup_count;
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);

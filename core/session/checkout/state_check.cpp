@@ -329,7 +329,6 @@ task<> check_session_state(check_parts session)
     auto& lease = session.lease();
     auto& record = session.record();
     session.pinning().note_asked();
-    session.doubts().has_unchecked_ddl = false;
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
     // While temporary tables keep the pin, the rest is not worth its cost.

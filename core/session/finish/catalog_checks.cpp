@@ -8,6 +8,8 @@
 #include "routing/catalog/catalog_rows.hpp"
 #include "routing/catalog/queries.hpp"
 
+#include <fmt/format.h>
+
 #include <array>
 #include <utility>
 
@@ -17,31 +19,55 @@ using runtime::task;
 
 namespace {
 
-/// A Query would end the client's unnamed statement, which may be too long to be made again.
-task<bool> ask_beside_client(query_parts session, server_link& link,
-                             std::span<const std::string> queries)
+/// Sends the effect check, which is the first query, and the others. A Query would end the client's
+/// unnamed statement, which may be too long to be made again. `name` is empty to prepare nothing.
+void send_checks(session_home& home, server_link& link, std::span<const std::string> queries,
+                 bool has_limit, const std::string& name)
+{
+    std::string first = "SELECT 1";
+    // The client has committed, and must not wait for somebody's lock on a catalog.
+    if (has_limit) first += ", pg_catalog.set_config('lock_timeout', '1s', true)";
+    // This fails if the unknown code has dropped or replaced the statement.
+    if (!name.empty() && link.statements[name].id == catalog_statement) {
+        first += fmt::format(
+            ", pg_catalog.int8div(1, pg_catalog.count(*)) FROM pg_catalog.pg_prepared_statement()"
+            " WHERE pg_catalog.texteq(name, '{}') AND NOT from_sql",
+            name);
+    }
+    run_within(home, link, first, internal_tag);
+    if (name.empty())
+        run_within(home, link, queries.front(), internal_tag);
+    else
+        run_prepared_within(home, link, name, queries.front());
+    // The state check must not see the limit, and must be skipped if that was reached.
+    if (has_limit && queries.size() > 1) {
+        for (const auto* const sql : {"BEGIN", "COMMIT"}) run_within(home, link, sql, internal_tag);
+    }
+    for (const auto& sql : queries.subspan(1)) run_within(home, link, sql, internal_tag);
+    send_internal_sync(home, link);
+}
+
+task<bool> run_checks(loss_parts session, server_link& link, std::span<const std::string> queries)
 {
     auto& refuses_limit = session.client().catalog().refuses_set_config;
-    // The client has committed, and must not wait for somebody's lock on a catalog.
-    for (bool has_limit = !refuses_limit;; has_limit = false) {
-        if (has_limit)
-            run_within(session.home(), link,
-                       "SELECT pg_catalog.set_config('lock_timeout', '1s', true)", internal_tag);
-        run_within(session.home(), link, queries.front(), internal_tag);
-        // The state check must not see the limit, and must be skipped if that was reached.
-        if (has_limit && queries.size() > 1) {
-            for (const auto* const sql : {"BEGIN", "COMMIT"})
-                run_within(session.home(), link, sql, internal_tag);
-        }
-        for (const auto& sql : queries.subspan(1))
-            run_within(session.home(), link, sql, internal_tag);
-        send_internal_sync(session.home(), link);
+    auto name = fmt::format("{}effects", catalog_statement_prefix);
+    // It would have to be closed before the next DO, which could list it.
+    const bool follows_do =
+        link.doubt == routing::doubt::hidden_text && !session.doubts().ddl_series.is_under_way();
+    if (follows_do || session.record().prepared.find(name)) name.clear();
+    for (bool has_limit = !refuses_limit;;) {
+        send_checks(session.home(), link, queries, has_limit, name);
         if (co_await finish_internal(session, link, query_purpose::state_check)) {
             if (!has_limit) refuses_limit = true;
             co_return true;
         }
         const auto& error = session.work().own.error;
-        if (!has_limit || !error || error->sqlstate != "42501") co_return false;
+        const auto sqlstate = error ? error->sqlstate : std::string{};
+        if (!name.empty()) link.statements[name] = {};
+        if (sqlstate == "22012" && !name.empty())
+            name.clear();
+        else if (sqlstate != "42501" || !std::exchange(has_limit, false))
+            co_return false;
     }
 }
 
@@ -52,7 +78,7 @@ task<std::optional<routing::effect_check>> check_effects(loss_parts session, ser
     auto queries = due_state_queries(session, link);
     queries.emplace(queries.begin(), routing::queries::effect_check);
     own.rows.emplace();
-    const bool has_answer = co_await ask_beside_client(session, link, queries);
+    const bool has_answer = co_await run_checks(session, link, queries);
     const auto rows = std::exchange(own.rows, std::nullopt).value_or(std::vector<std::string>{});
     if (!has_answer || rows.size() < queries.size()) co_return std::nullopt;
     std::optional<routing::effect_check> found;

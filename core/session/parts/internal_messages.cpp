@@ -48,6 +48,22 @@ void run_within(session_home& home, server_link& link, std::string_view sql, std
         link.ledger.expect(kind, tag, true);
 }
 
+void run_prepared_within(session_home& home, server_link& link, const std::string& name,
+                         std::string_view sql)
+{
+    using protocol::expected_kind;
+    auto& out = home.replies;
+    if (auto& there = link.statements[name]; there.id != catalog_statement) {
+        out.close_statement(name).parse(name, sql);
+        for (const auto kind : {expected_kind::close, expected_kind::parse})
+            link.ledger.expect(kind, internal_tag, true);
+        there = {.id = catalog_statement};
+    }
+    out.bind(internal_name, name).execute(internal_name).close_portal(internal_name);
+    for (const auto kind : {expected_kind::bind, expected_kind::execute, expected_kind::close})
+        link.ledger.expect(kind, internal_tag, true);
+}
+
 void parse_within(session_home& home, server_link& link, std::string_view sql)
 {
     using protocol::expected_kind;

@@ -30,6 +30,9 @@ void send_internal_query(session_home& home, server_link& link, std::string_view
 void send_internal_sync(session_home& home, server_link& link);
 /// Adds an internal statement to the reply buffer, as part of an extended request.
 void run_within(session_home& home, server_link& link, std::string_view sql, std::uint32_t tag);
+/// Works like run_within(), but keeps the statement prepared as a catalog query under `name`.
+void run_prepared_within(session_home& home, server_link& link, const std::string& name,
+                         std::string_view sql);
 /// Works like run_within(), but only parses the statement.
 void parse_within(session_home& home, server_link& link, std::string_view sql);
 /// Opens the unnamed portal and runs it to its end, as part of an extended request. `arguments` are

@@ -85,15 +85,6 @@ bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
     }
 }
 
-/// Returns true for DDL and SET, which are routed without the catalog's facts.
-bool continues_ddl(const unit_at_work& work)
-{
-    return work.facts && (work.items.empty() || !work.way.is_pipeline) &&
-           std::ranges::all_of(work.facts->statements, [](const auto& each) {
-               return each.kind == statement_kind::ddl || each.kind == statement_kind::set;
-           });
-}
-
 routing::session_traits traits_for(route_parts session, const routing::query_facts_ptr& facts,
                                    std::string_view sql, const routing::query_facts_ptr& prepared,
                                    bool is_extended)
@@ -228,7 +219,6 @@ bool must_check_state(analysis_parts session, const unit_route& route)
     if (!session.doubts().of_links || session.work().way.has_audited ||
         session.lease().is_exclusive)
         return false;
-    if (session.doubts().has_unchecked_ddl && !continues_ddl(session.work())) return true;
     return has_standby_to_check(session.transaction(), session.lease()) ||
            wants_primary_checked(session, route);
 }

@@ -230,6 +230,16 @@ def test_cached_results_survive_changes_of_other_objects(cluster):
     play(cluster, story, CACHED, {"the same database": ("postgres",), "another one": ("other",)}, **NO_CATALOG_CHECKS)
 
 
+def test_lookups_start_no_parallel_workers(cluster):
+    def story(stage):
+        stage.define(COUNTER + "ANALYZE")
+        mark = cluster.primary.log.mark()
+        run(stage.client(options="-c session_preload_libraries=auto_explain -c auto_explain.log_min_duration=0"), WRITE)
+        assert "Append" in (plans := cluster.primary.log.since(mark)) and "Gather" not in plans
+
+    play(cluster, story, TRANSACTIONS)
+
+
 def test_a_slow_lookup_finishes_in_the_background(cluster):
     def story(stage):
         def wait_for_balancing(read):

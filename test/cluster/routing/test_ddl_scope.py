@@ -187,3 +187,19 @@ def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
 
     parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(130)]
     play(cluster, story, CACHED_TRANSACTIONS)
+
+
+def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):
+    def story(stage, tampering):
+        stage.define(COUNTER + "CREATE TABLE u (v int); CREATE VIEW shown AS TABLE t; CREATE FUNCTION dynamic(s text)"
+                     " RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END'")
+        client = stage.client()
+        run(client, "TABLE shown", "SELECT dynamic('SELECT 1')",
+            f"SELECT dynamic('CREATE OR REPLACE VIEW shown AS TABLE u; DEALLOCATE {name}; {tampering}')")
+        assert "public.u" in outcome(client, "EXPLAIN (ROUTE) TABLE shown")
+        run(client, "SELECT dynamic('SELECT 1')")
+        expect(client, "TABLE u", "")
+
+    name = "pgtorii_catalog_effects"
+    play(cluster, story, stages.SESSIONS, {"dropped": ("",), "replaced": (f"PREPARE {name} AS INSERT INTO u VALUES (1)",)},
+         **NO_CATALOG_CHECKS)
