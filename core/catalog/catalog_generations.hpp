@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -25,6 +26,7 @@ public:
     void doubt_all()
     {
         const std::lock_guard guard{mutex_};
+        snapshot_ = {};
         for (const auto& [database, catalog] : catalogs_) catalog->doubt();
     }
 
@@ -35,8 +37,25 @@ public:
         for (const auto& [database, catalog] : catalogs_) catalog->reread_roles();
     }
 
+    /// The value of queries/snapshot.sql, which is the same in all databases.
+    struct snapshot {
+        std::string value;
+        clock::time_point asked_at = clock::time_point::min();
+    };
+    snapshot last_snapshot()
+    {
+        const std::lock_guard guard{mutex_};
+        return snapshot_;
+    }
+    void note_snapshot(snapshot taken)
+    {
+        const std::lock_guard guard{mutex_};
+        snapshot_ = std::move(taken);
+    }
+
 private:
     std::mutex mutex_;
+    snapshot snapshot_;
     std::unordered_map<std::string, std::shared_ptr<database_catalog>> catalogs_;
 };
 

@@ -173,10 +173,20 @@ task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& requ
 
 task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& request)
 {
-    if (auto failure = co_await connect(request, true)) co_return failure;
     database_catalog::check made{clock::now(), check_interval(*home_.settings), {}};
     if (const auto expire = home_.settings->relcache_expire; expire.count() > 0)
         made.path_lifetime = std::min<clock::duration>(made.path_lifetime, expire / 2);
+    // Another database's check may just have taken the snapshot.
+    if (auto last = all_.last_snapshot();
+        catalog_.is_confirmed(made.began) &&
+        last.asked_at >= std::max(request.asked_at, made.began - made.interval / 10)) {
+        made.began = last.asked_at;
+        made.snapshot = std::move(last.value);
+        catalog_.begin_check(check_.emplace(std::move(made)));
+        co_return std::nullopt;
+    }
+    if (auto failure = co_await connect(request, true)) co_return failure;
+    made.began = clock::now();
     const auto take_snapshot = [&](std::uint32_t tag, std::span<const std::byte> body) {
         std::array<std::string_view, 1> value;
         if (!routing::read_row(body, value)) return false;
@@ -193,8 +203,8 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     auto failure = co_await connection_.exchange(take_snapshot);
     observers_.counters.count_internal(query_purpose::catalog_check, clock::now() - made.began);
     if (failure) co_return failure;
-    catalog_.begin_check(made);
-    check_ = std::move(made);
+    if (!made.snapshot.empty()) all_.note_snapshot({made.snapshot, made.began});
+    catalog_.begin_check(check_.emplace(std::move(made)));
     co_return std::nullopt;
 }
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/catalog/catalog_fetch.hpp"
-#include "core/catalog/database_catalog.hpp"
+#include "core/catalog/catalog_generations.hpp"
 #include "core/state/node_counters.hpp"
 
 #include <deque>
@@ -23,11 +23,12 @@ struct catalog_observers {
 /// that wait, so a slow lookup finishes without them. Home worker only.
 class catalog_reader {
 public:
-    catalog_reader(link_home& home, internal_connection& connection, database_catalog& catalog,
+    catalog_reader(link_home& home, internal_connection& connection, catalog_generations& all,
                    std::string database, const catalog_observers& observers)
         : home_(home),
           connection_(connection),
-          catalog_(catalog),
+          all_(all),
+          catalog_(*all.of(database)),
           database_(std::move(database)),
           observers_(observers)
     {
@@ -64,6 +65,7 @@ private:
 
     link_home& home_;
     internal_connection& connection_;
+    catalog_generations& all_;
     database_catalog& catalog_;
     std::string database_;
     const catalog_observers& observers_;

@@ -191,17 +191,16 @@ bool catalog_service::submit(database_catalog& catalog, lookup_request request)
     const auto outcome =
         catalog.lookups.add(std::move(request), home_.settings->catalog_wait_timeout, notify);
     if (outcome == lookup_queue::outcome::needs_reader) {
-        start([this, &catalog, database = std::move(database)](internal_connection& connection) {
-            return read_catalog(connection, catalog, database);
+        start([this, database = std::move(database)](internal_connection& connection) {
+            return read_catalog(connection, database);
         });
     }
     return outcome != lookup_queue::outcome::refused;
 }
 
-task<> catalog_service::read_catalog(internal_connection& connection, database_catalog& catalog,
-                                     std::string database)
+task<> catalog_service::read_catalog(internal_connection& connection, std::string database)
 {
-    catalog_reader reader{home_, connection, catalog, std::move(database), observers_};
+    catalog_reader reader{home_, connection, generations_, std::move(database), observers_};
     co_await reader.run();
 }
 

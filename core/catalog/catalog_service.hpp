@@ -78,8 +78,7 @@ private:
     bool submit(database_catalog& catalog, lookup_request request);
     void start(job_function work);
     runtime::task<> run(std::uint64_t id, job_function work);
-    runtime::task<> read_catalog(internal_connection& connection, database_catalog& catalog,
-                                 std::string database);
+    runtime::task<> read_catalog(internal_connection& connection, std::string database);
     runtime::task<> check_soon(internal_connection& timer, database_catalog& catalog,
                                lookup_request request);
 
