@@ -14,7 +14,7 @@ struct time_limits {
     milliseconds deferred_begin = from("PGTORII_TEST_DEFERRED_BEGIN_MS", 10);
     /// The same for a transaction that reads from a standby.
     milliseconds deferred_read = from("PGTORII_TEST_DEFERRED_READ_MS", 200);
-    /// The pause that ends a series of DDL statements, after which the session state is checked.
+    /// The pause after which a session that runs much DDL releases its connections.
     milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);
     /// How long a session waits for memcached.
     milliseconds memcached = from("PGTORII_TEST_MEMCACHED_MS", 100);

@@ -75,9 +75,8 @@ void begin_lookup_transaction(internal_connection& connection)
     connection.query(
         fmt::format(
             "{} SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL client_encoding = {};"
-            " SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL "
-            "enable_hashagg = off;"
-            " SET LOCAL max_parallel_workers_per_gather = 0;"
+            " SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;"
+            " SET LOCAL enable_hashagg = off; SET LOCAL max_parallel_workers_per_gather = 0;"
             " SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan;"
             " SELECT FROM pg_prepared_statement() WHERE from_sql AND name ^@ '{}'",
             begin_sql(connection), catalog_encoding(*connection.link()), catalog_statement_prefix),

@@ -33,7 +33,8 @@ routing::revision database_catalog::last_change_of(routing::name_mask names) con
 bool database_catalog::take_outdated(judged_names& judged) const
 {
     const std::lock_guard guard{mutex_};
-    if (last_change_of(judged.names_) <= std::exchange(judged.valid_at_, revision_)) return false;
+    const auto last = std::max(last_change_of(judged.names_), store_.last_wide_ddl());
+    if (last <= std::exchange(judged.valid_at_, revision_)) return false;
     return std::exchange(judged.names_, 0) != 0;
 }
 
@@ -45,10 +46,9 @@ routing::revision database_catalog::invalidate(ddl_scope scope, bool is_ddl)
     return now;
 }
 
-void database_catalog::changed(ddl_scope scope, routing::name_mask names, judged_names* own)
+void database_catalog::changed(ddl_scope scope, routing::name_mask names)
 {
     const std::lock_guard guard{mutex_};
-    const bool is_own_valid = own && last_change_of(own->names_) <= own->valid_at_;
     const bool is_wide = scope > ddl_scope::functions;
     if (is_wide && (names & ~routing::environment_objects) == 0)
         store_.invalidate_environment(++revision_);
@@ -62,7 +62,6 @@ void database_catalog::changed(ddl_scope scope, routing::name_mask names, judged
         store_.invalidate(names, revision_);
     stale_miss_count_ = 0;
     altered_at_ = changed_at_ = revision_.load();
-    if (is_own_valid) own->valid_at_ = revision_;
     ++generation;
     change_time_ = clock::now();
 }

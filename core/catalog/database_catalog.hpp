@@ -39,7 +39,9 @@ public:
     /// Returns true if a definition may have changed after this revision.
     bool has_changed_since(routing::revision since) const { return changed_at_ > since; }
     bool has_changed_since(routing::revision since, routing::name_mask names) const;
-    /// Returns true, and empties `judged`, if one of its definitions may have changed.
+    /// Returns true, and empties `judged`, if one of its definitions may have changed. That
+    /// includes all entries that DDL has made stale, since a direct change of those no longer shows
+    /// as such.
     bool take_outdated(judged_names& judged) const;
     /// Returns the last revision at which the version of any object may have changed.
     routing::revision altered_at() const { return altered_at_; }
@@ -49,9 +51,8 @@ public:
 
     // Reports of changes.
 
-    /// DDL has been committed, or may have been. `own` belongs to the connection that ran it, whose
-    /// earlier statements cannot have seen it.
-    void changed(routing::ddl_scope scope, routing::name_mask names, judged_names* own = nullptr);
+    /// DDL has been committed, or may have been.
+    void changed(routing::ddl_scope scope, routing::name_mask names);
     /// A write has ended while DDL may have been committed, but not yet reported.
     void note_concurrent_write(routing::name_mask names) { concurrent_writes_ |= names; }
     /// Returns true if such a write has used one of these names. The caller then invalidates all

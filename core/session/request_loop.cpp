@@ -132,6 +132,7 @@ task<bool> serve_request(session_state& session, unit what)
     }
 
     if (bypasses_primary || work.is_timeout_suspended) restart_idle_timeout(session);
+    if (!session.transaction.is_open()) work.deferral_limit.reset();
     co_return finish_request(client, session.transaction, *session.work, result);
 }
 

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 struct doubts {
     /// The revision of the catalog on which a verdict of this transaction first relied, or zero.
     std::uint64_t revision = 0;
-    routing::name_mask used_names = 0;     ///< By such verdicts.
+    routing::name_mask used_names = 0;     ///< By its writes and its code.
     routing::name_mask changed_names = 0;  ///< By the DDL of the transaction.
     /// Of what memcached said of all databases then.
     std::uint32_t shared_version = 0;

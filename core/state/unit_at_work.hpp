@@ -190,7 +190,7 @@ struct unit_at_work {
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
 
     clock::time_point transaction_began{};            ///< While there is one.
-    std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, state check or keepalive.
+    std::optional<runtime::deadline> deferral_limit;  ///< Of a BEGIN, ddl_series or keepalive.
     bool is_timeout_suspended = false;                ///< See suspend_idle_timeout().
     /// A message for a standby's portal goes to the primary to be refused: see is_still_failed().
     bool refuses_portal = false;

@@ -63,10 +63,12 @@ catalog_store::found catalog_store::use(const entry_key& key, revision floor)
     const auto place = slots_.find(key);
     if (place == slots_.end()) return {};
     auto& there = place->second;
+    if (there.used_in != period_) there.read_count = 0;
     there.used_in = period_;
     there.is_used_since_read = true;
     by_use_.splice(by_use_.begin(), by_use_, there.place);
-    return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor)};
+    return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor),
+            there.read_count};
 }
 
 bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
@@ -152,6 +154,7 @@ catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, 
     bytes_ += slot_bytes(key, *entry);
     there.entry = std::move(entry);
     there.read_at = read_at;
+    ++there.read_count;
     there.is_doubted = there.is_used_since_read = false;
     return difference;
 }

@@ -23,6 +23,7 @@ public:
     struct found {
         const catalog_entry* entry = nullptr;  ///< Valid until the next put() or trim().
         bool is_fresh = false;
+        std::size_t read_count = 0;  ///< Since the last catalog check.
     };
     /// Looks up an entry for a request that began at `floor`, and counts that as a use. Whatever
     /// was read since then is fresh for the request, so constant DDL cannot starve it.
@@ -42,6 +43,8 @@ public:
     void invalidate(name_mask names, revision now);
     /// Returns the revision of the last such DDL on one of these names.
     revision last_ddl_on(name_mask names) const;
+    /// Returns the revision of the last DDL that has made a whole scope stale.
+    revision last_wide_ddl() const { return ddl_at_[relations]; }
     /// Makes only the environment stale, which has the roles.
     void invalidate_environment(revision now);
     /// Makes the search paths stale, whose defaults may come from a file or an older connection.
@@ -77,6 +80,7 @@ private:
         std::list<const std::pair<const entry_key, slot>*>::iterator place;
         bool is_doubted = false;  // by note_absence()
         bool is_used_since_read = false;
+        std::uint32_t read_count = 0;  // in the period of its last use
     };
     struct key_hash {
         std::size_t operator()(const entry_key& key) const;

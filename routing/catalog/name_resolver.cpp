@@ -74,12 +74,12 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
     return found.entry;
 }
 
-bool name_resolver::is_large_and_stale(oid relation)
+bool name_resolver::is_read_too_often(oid relation)
 {
-    constexpr std::size_t many_tables = 100;
+    constexpr std::size_t row_count_max = 10'000;
     const auto found = store_.use({entry_kind::relation, relation}, floor_);
     const auto* const known = found.entry ? found.entry->as<relation_entry>() : nullptr;
-    return known && !found.is_fresh && known->tables.size() > many_tables;
+    return known && !found.is_fresh && known->tables.size() * found.read_count > row_count_max;
 }
 
 bool name_resolver::convert(std::string& name, std::string_view encoding)

@@ -39,8 +39,8 @@ public:
         return entry ? entry->as<Content>() : nullptr;
     }
 
-    /// Returns true for a relation whose many descendants would have to be read again.
-    bool is_large_and_stale(oid relation);
+    /// Returns true for a stale relation whose many descendants have just been read many times.
+    bool is_read_too_often(oid relation);
 
     /// Converts a name from a client's encoding. Returns false if that must be looked up first.
     bool convert(std::string& name, std::string_view encoding);

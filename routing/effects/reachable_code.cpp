@@ -233,7 +233,7 @@ void code_walk::add_name(const name_use& use, const call_context& context)
             if (each >= first_user_oid) reach(entry_kind::type, each, context, table_event::insert);
         } else if (!is_relation) {
             reach(entry_kind::function, each, context.below(origin::call));
-        } else if (use.what == relation && is_ddl_ && names_.is_large_and_stale(each)) {
+        } else if (use.what == relation && is_ddl_ && names_.is_read_too_often(each)) {
             // A restore would read all partitions again for each one that it attaches.
             facts_.has_unresolved_name = true;
         } else if (use.what == relation) {

@@ -160,7 +160,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
         found.reads = named;
     if (facts.calls_unknown_function && !catalog->reads_are_known) found.reads = extent::database;
     found.may_write_unlogged = catalog->writes_unlogged_table;
-    found.used_names = catalog->names & ~dependent_objects;
+    found.used_names = catalog->names;
     found.folds_settings = catalog->folds_settings;
     if (writes) found.writes = extent_of_writes(*catalog);
     const bool may_write = writes || facts.utility != utility_kind::none;

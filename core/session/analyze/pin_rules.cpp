@@ -247,7 +247,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
         found.catalog == routing::catalog_effect::unknown ||
         (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none);
     const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
-    if (is_by_facts) doubts.used_names |= found.used_names;
+    if (is_by_facts) doubts.used_names |= found.used_names & ~routing::dependent_objects;
     if ((is_by_facts || found.changed_names != 0) && doubts.revision == 0)
         doubts.revision = session.client().catalog().floor_for(session.work().way.catalog_revision);
 }
@@ -291,6 +291,8 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     auto& doubts = session.doubts();
     auto& now = session.work().now;
     auto& catalog = session.client().catalog();
+    // A deferred trigger runs after the transaction's own DDL.
+    const bool precedes_own_ddl = routing::overlap(doubts.used_names, doubts.changed_names);
     if (doubts.ddl != routing::ddl_scope::none && is_rollback(session)) {
         withdraw_ddl(session);
         if (std::exchange(doubts.of_catalog, false)) session.record().temporary.forget();
@@ -309,9 +311,8 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     if (has_ddl && (doubts.changed_names & routing::dependent_objects) != 0 &&
         catalog.has_changed_since(relied_on, doubts.changed_names & ~routing::dependent_objects))
         doubts.changed_names |= routing::tree_members;
-    // A deferred trigger runs after the transaction's own DDL.
-    const bool is_overtaken = used != 0 && (routing::overlap(used, doubts.changed_names) ||
-                                            catalog.has_changed_since(relied_on, used));
+    const bool is_overtaken =
+        used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used));
     if (is_overtaken) {
         session.cluster().invalidate_results(session.client().database());
         doubts.is_overtaken = true;
@@ -356,7 +357,7 @@ void withdraw_verdict(pin_parts session, server_link& link)
     session.pinning().unpin();
 }
 
-void publish_ddl(pin_parts session, server_link& link, bool has_ended, char status)
+void publish_ddl(pin_parts session, bool has_ended, char status)
 {
     auto& doubts = session.doubts();
     session.lease().prefer_last_links();
@@ -368,7 +369,7 @@ void publish_ddl(pin_parts session, server_link& link, bool has_ended, char stat
     }
     doubts.ddl_series.note_ddl();
     session.cluster().require_replay();
-    catalog.changed(doubts.ddl, doubts.changed_names, &link.judged_names);
+    catalog.changed(doubts.ddl, doubts.changed_names);
     if (catalog.take_concurrent_writes(doubts.changed_names))
         session.cluster().invalidate_results(session.client().database());
     if (doubts.ddl == routing::ddl_scope::cluster) session.cluster().generations.reread_roles();

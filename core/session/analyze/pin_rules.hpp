@@ -34,12 +34,12 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait for check_catalog().
 bool close_verdicts(pin_parts session, server_link& link, char status);
-/// Records that the only statement of a transaction has left the catalog unchanged.
+/// Records that the DDL of the transaction has been rolled back.
 void withdraw_ddl(pin_parts session);
 /// Undoes note_verdict() for the only statement of a transaction, which has not begun to run.
 void withdraw_verdict(pin_parts session, server_link& link);
 /// Reports the DDL of a transaction to the catalog cache, before the client gets ReadyForQuery.
-void publish_ddl(pin_parts session, server_link& link, bool has_ended, char status);
+void publish_ddl(pin_parts session, bool has_ended, char status);
 /// Returns true if one of the session's servers may have unrecorded settings.
 bool is_in_doubt(const lease& lease, const doubts& doubts);
 /// Returns true if a request may start a state check on the primary. With shared connections that

@@ -64,7 +64,7 @@ task<bool> run_checks(loss_parts session, server_link& link, std::span<const std
         const auto& error = session.work().own.error;
         const auto sqlstate = error ? error->sqlstate : std::string{};
         if (!name.empty()) link.statements[name] = {};
-        if (sqlstate == "22012" && !name.empty())
+        if ((sqlstate == "22012" || sqlstate == "42501") && !name.empty())
             name.clear();
         else if (sqlstate != "42501" || !std::exchange(has_limit, false))
             co_return false;

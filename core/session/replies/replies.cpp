@@ -287,7 +287,7 @@ bool on_ready(reply_parts session, server_link& link, char status)
     const bool is_held = has_ended && is_main && session.doubts().are_open() &&
                          close_verdicts(session, link, status);
     if (session.doubts().ddl != routing::ddl_scope::none) [[unlikely]]
-        publish_ddl(session, link, has_ended, status);
+        publish_ddl(session, has_ended, status);
     else if (has_ended)
         session.doubts().ddl_series.note_other_transaction();
     if (session.caching().writes && has_ended && !is_held)

@@ -158,7 +158,7 @@ bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields
            std::ranges::count(work.items, 'E', &unit_item::type) == 1;
 }
 
-/// Returns true if the error rolls back a transaction that consists of one DDL statement. Other
+/// Returns true if the error rolls back a Query that consists of one DDL statement. Other
 /// classes of errors, such as a cancellation, can also follow the commit.
 bool rolls_back_ddl(inspect_parts session, std::string_view sqlstate, const protocol::step& reply)
 {

@@ -1,11 +1,11 @@
 -- The types $1: what their values consist of, and what runs when a value is made.
 SELECT key, r.*, ''
 FROM unnest($1::oid[]) AS key, (SELECT 0::oid AS rngmultitypid) AS before_version_14, LATERAL (
-    SELECT typname, typtype, typbasetype, typelem, typrelid, typinput, typdefaultbin
+    SELECT typname, typnotnull, typtype, typbasetype, typelem, typrelid, typinput, typdefaultbin
     FROM pg_type WHERE oid = key OFFSET 0) AS t, LATERAL (
     SELECT 'type', typinput::oid, typtype::text, concat(typbasetype, ' ', typelem)
     UNION ALL
-    SELECT 'type name', 0, typname::text, '' WHERE typelem = 0
+    SELECT 'type name', 0, typname::text, typnotnull::text WHERE typelem = 0
     UNION ALL
     SELECT 'default', 0, '', typdefaultbin::text WHERE typtype = 'd'
     UNION ALL

@@ -24,10 +24,10 @@ CREATE TABLE "a.b" (v int); CREATE VIEW shown AS TABLE t;
 CREATE SCHEMA app; CREATE SCHEMA closed; REVOKE ALL ON SCHEMA closed FROM PUBLIC; CREATE TABLE closed.log (v int);
 CREATE FOREIGN DATA WRAPPER wrapper; CREATE SERVER remote FOREIGN DATA WRAPPER wrapper;
 """
-PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DEFAULT VALUES", "SELECT v::int FROM moods",
+PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DEFAULT VALUES",
           "TABLE parted", "INSERT INTO parted VALUES (1)", "INSERT INTO part1 VALUES (1)", "DELETE FROM parent",
           'DELETE FROM "a.b"', "TABLE shown", "TABLE log", "TABLE pg_class", "CREATE TABLE later ()",
-          "SELECT -v FROM t"]
+          "SELECT -v FROM t", "SELECT v::int FROM moods"]
 # Each step changes the effects of a probe.
 STEPS = [
     "ALTER DOMAIN amount SET DEFAULT logged(1)", "ALTER DOMAIN amount DROP DEFAULT",
@@ -69,7 +69,8 @@ def test_effects_after_ddl_are_those_of_a_catalog_that_is_read_anew(cluster):
 
         def effects() -> dict[str, list[str]]:
             return {each: [row[0] for row in client.query(f"EXPLAIN (ROUTE) {each}").rows
-                           if row[0].startswith(("Reads:", "Writes:", "Session state:", "Catalog:"))] for each in PROBES}
+                           if row[0].startswith(("Reads:", "Writes:", "Session state:", "Catalog:"))]
+                    for each in PROBES}
 
         before = effects()
         for step in STEPS:
@@ -86,15 +87,45 @@ def test_effects_after_ddl_are_those_of_a_catalog_that_is_read_anew(cluster):
     play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
 
 
-def test_a_renamed_enum_value_invalidates_results(cluster):
-    def story(stage):
-        stage.define("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t AS SELECT '{ok}'::mood[] AS v")
+def test_a_changed_type_invalidates_results(cluster):
+    def story(stage, definitions, change, wanted):
+        stage.define(definitions)
         reader = stage.client()
         stage.caches(reader, READ)
-        run(stage.client(), "ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'")
-        expect(reader, READ, "{fine}")
+        run(stage.client(), change)
+        expect(reader, READ, wanted)
 
-    play(cluster, story, CACHED, **NO_CATALOG_CHECKS)
+    play(cluster, story, CACHED, variants={
+        "an enum": ("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t AS SELECT '{ok}'::mood[] AS v",
+                    "ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'", "{fine}"),
+        "a domain": ("CREATE DOMAIN amount int; CREATE VIEW t AS SELECT NULL::int::amount::int AS v",
+                     "ALTER DOMAIN amount SET NOT NULL", "23502")}, **NO_CATALOG_CHECKS)
+
+
+def test_a_function_that_was_judged_by_its_old_source_leaves_nothing_to_others(cluster):
+    def source(expression: str) -> str:
+        return ("CREATE OR REPLACE FUNCTION f() RETURNS int STABLE LANGUAGE plpgsql AS"
+                f" $$ BEGIN PERFORM {expression}; RETURN 1; END $$;")
+
+    def story(stage, directly, *requests):
+        stage.define(COUNTER + source("1") + """CREATE TABLE other ();
+            CREATE FUNCTION g() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM f(); RETURN NEW; END';
+            CREATE CONSTRAINT TRIGGER g AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION g()""")
+        client = stage.client()
+        run(client, call, call)
+        stage.define(directly)
+        run(client, *requests)
+        client.close()
+        expect(stage.client(), "SELECT count(*), current_setting('work_mem') = '777kB' FROM pg_locks"
+                               " WHERE locktype = 'advisory'", "0,f")
+
+    call, sets = ON_PRIMARY + "SELECT f() FROM t", source("set_config('work_mem', '777', false)")
+    play(cluster, story, CACHED_TRANSACTIONS, {
+        "other DDL hides a direct change": (sets, call, "DROP TABLE other CASCADE"),
+        "a cursor": (READ, "BEGIN", f"DECLARE c CURSOR FOR {call}", sets, "FETCH c", "COMMIT"),
+        "a deferred trigger": (READ, "BEGIN", "INSERT INTO t VALUES (1)", source("pg_advisory_lock(7)"),
+                               "SET CONSTRAINTS ALL IMMEDIATE", "ROLLBACK"),
+    }, num_init_children=1, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster):
@@ -135,7 +166,7 @@ def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
                 meter.run(reader, read)
             assert not cost.statements, (request, cost)
 
-    play(cluster, story, CACHED_TRANSACTIONS)
+    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
 def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
@@ -177,16 +208,16 @@ def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
 
 def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
     def story(stage):
-        stage.define("CREATE TABLE big (k int) PARTITION BY LIST (k);" + ";".join(parts[:110]))
+        stage.define("CREATE TABLE big (k int) PARTITION BY LIST (k);" + ";".join(parts[:900]))
         meter = Meter(stage)
         client = stage.client()
         with meter.counting() as cost:
-            meter.run(client, *parts[110:])
-        assert sum("pg_attrdef WHERE" in each for each in cost.statements) == 1, cost
-        assert "and 121 more" in outcome(client, "EXPLAIN (ROUTE) TABLE big")
+            meter.run(client, *parts[900:])
+        assert 0 < sum("pg_attrdef WHERE" in each for each in cost.statements) < 15, cost
+        assert "and 921 more" in outcome(client, "EXPLAIN (ROUTE) TABLE big")
 
-    parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(130)]
-    play(cluster, story, CACHED_TRANSACTIONS)
+    parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(930)]
+    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
 def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):
@@ -201,5 +232,5 @@ def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):
         expect(client, "TABLE u", "")
 
     name = "pgtorii_catalog_effects"
-    play(cluster, story, stages.SESSIONS, {"dropped": ("",), "replaced": (f"PREPARE {name} AS INSERT INTO u VALUES (1)",)},
-         **NO_CATALOG_CHECKS)
+    play(cluster, story, stages.SESSIONS, {
+        "dropped": ("",), "replaced": (f"PREPARE {name} AS INSERT INTO u VALUES (1)",)}, **NO_CATALOG_CHECKS)

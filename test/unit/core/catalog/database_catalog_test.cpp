@@ -68,22 +68,19 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         CHECK(catalog.has_changed_since(begun, ~names));
         CHECK(catalog.floor_for(begun) == begun);
     }
-    SECTION("DDL outdates the other connections that have used its names, once")
+    SECTION("DDL outdates the connections that have used an entry which it makes stale, once")
     {
         const auto names = routing::mask_of("t");
-        core::judged_names own;
-        core::judged_names other;
+        core::judged_names related;
         core::judged_names unrelated;
-        own.add(names);
-        other.add(names);
+        related.add(names);
         unrelated.add(~names);
-        catalog.changed(routing::ddl_scope::relations, names, &own);
-        CHECK_FALSE(catalog.take_outdated(own));
+        catalog.changed(routing::ddl_scope::relations, names);
         CHECK_FALSE(catalog.take_outdated(unrelated));
-        catalog.changed(routing::ddl_scope::relations, names, &other);
-        CHECK(catalog.take_outdated(other));
-        CHECK_FALSE(catalog.take_outdated(other));
-        CHECK(catalog.take_outdated(own));
+        CHECK(catalog.take_outdated(related));
+        CHECK_FALSE(catalog.take_outdated(related));
+        catalog.changed(routing::ddl_scope::database, names);
+        CHECK(catalog.take_outdated(unrelated));
     }
     SECTION("a search path expires")
     {
