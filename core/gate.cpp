@@ -110,6 +110,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
       look_ups_(look_up_thread_count, look_up_count_max),
       names_(look_up_thread_count, look_up_count_max)
 {
+    open_listeners();  // may throw, so it comes before anything that starts a task
     if (first.watchdog) join_watchdog(*first.watchdog);
     cluster_ = std::make_unique<core::cluster>(
         core::cluster::process_parts{
@@ -120,7 +121,6 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
             .synchronize_workers = [this] { return synchronize_workers(); }},
         status, settings_, login_, tls_, first.discards_status);
     derive_ahead(login_, calculations_);
-    open_listeners();
     for (int i = 0; i < services_.worker_count; ++i) {
         auto made = std::make_unique<lane>(i);
         made->home = std::make_unique<session_home>(made->loop, services_, settings_, login_, tls_);
