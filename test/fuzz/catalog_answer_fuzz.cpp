@@ -48,7 +48,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     catalog_store store;
     for (int round = 0; round < 6; ++round) {
         const auto missing = resolve_text(store, 1, "key", *text).missing;
-        for (const auto& key : missing) pgtorii::fuzz::require(!store.peek(key));
+        // Only a name may be read again: see catalog_store::note_absence().
+        for (const auto& key : missing)
+            pgtorii::fuzz::require(key.kind < entry_kind::converted_name || !store.peek(key));
         for (const auto& key : std::span{missing}.first(std::min<std::size_t>(missing.size(), 8)))
             (void)store.put(key, make_entry(key, rows), 1);
     }
