@@ -130,7 +130,8 @@ void add_names(const statement_facts& statement, code_summary& into)
     using enum name_use::kind;
     name_collector names{statement, into};
     const auto utility = statement.utility;
-    if (utility != utility_kind::none && utility != utility_kind::truncate)
+    if ((utility != utility_kind::none && utility != utility_kind::truncate) ||
+        statement.is_reindex)
         into.effects |= effect::runs_ddl;
     for (const auto& each : statement.dropped) names.add(dropped_relation, each, true);
     if (utility == utility_kind::defines || utility == utility_kind::unknown) return;
@@ -156,7 +157,9 @@ void add_names(const statement_facts& statement, code_summary& into)
     for (const auto& each : statement.functions) names.add(function, each, may_be_syntax(each));
     for (const auto& each : statement.operators) names.add(operator_, each, false);
     for (const auto& each : statement.symbols) names.add(operator_, each, true);
-    for (const auto& each : statement.cast_types) names.add(type, each, is_ddl);
+    // ADD COLUMN evaluates the default of a domain.
+    for (const auto& each : statement.cast_types)
+        names.add(type, each, is_ddl, is_ddl ? table_event::defaults : 0);
     for (const auto& each : statement.fields) into.names.push_back({field, {}, each, 0, true});
     if (statement.names_objects) into.effects |= effect::varies;
 }

@@ -230,7 +230,8 @@ void code_walk::add_name(const name_use& use, const call_context& context)
 
     for (const auto each : found.objects) {
         if (use.what == type) {
-            if (each >= first_user_oid) reach(entry_kind::type, each, context, table_event::insert);
+            if (each >= first_user_oid)
+                reach(entry_kind::type, each, context, table_event::insert | use.events);
         } else if (!is_relation) {
             reach(entry_kind::function, each, context.below(origin::call));
         } else if (use.what == relation && is_ddl_ && names_.is_read_too_often(each)) {

@@ -237,6 +237,8 @@ verdict of_maintenance(const statement_facts& facts, const catalog_facts* catalo
     if (facts.keeps_rows && (facts.relations.empty() || has_no_writing_code)) {
         found.writes = extent::nothing;
         found.catalog = catalog_effect::none;
+    } else if (facts.is_reindex) {
+        found = {.doubt = doubt::event_trigger};
     }
     return found;
 }

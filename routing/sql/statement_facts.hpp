@@ -201,6 +201,7 @@ struct statement_facts {
     /// CHECKPOINT, or VACUUM, ANALYZE or REINDEX of named tables: only code that those tables run
     /// could change a row.
     bool keeps_rows = false;
+    bool is_reindex = false;    ///< Which fires event triggers from PostgreSQL 17 on.
     bool copies_table = false;  ///< COPY TO STDOUT of a table, not of a query.
 
     // Transaction control.

@@ -243,6 +243,7 @@ void statement_reader::classify(std::string_view type, const tree_object& node)
         break;
     case sk::maintenance:
         if (type == "RefreshMatViewStmt") classify_utility(type, node);
+        facts_.is_reindex = type == "ReindexStmt";
         facts_.keeps_rows = type == "CheckPointStmt" || has(node, "rels") ||
                             text_in(node, "kind") == "REINDEX_OBJECT_TABLE";
         break;

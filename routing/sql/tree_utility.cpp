@@ -199,7 +199,9 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
     } else if (type == "DropStmt" && !facts_.concerns_only_named) {
         mask = mask_of_dropped(node);
     } else if (!facts_.relations.empty() || !facts_.dropped.empty()) {
-        mask = dependent_objects | tree_members;
+        const bool spares_others =
+            type == "GrantStmt" || type == "RuleStmt" || type.ends_with("PolicyStmt");
+        mask = spares_others ? 0 : dependent_objects | tree_members;
         if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
         for (const auto& each : facts_.relations) mask |= mask_of(each);
         for (const auto& each : facts_.dropped) mask |= mask_of(each);

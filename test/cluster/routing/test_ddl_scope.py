@@ -33,6 +33,7 @@ STEPS = [
     "ALTER DOMAIN amount SET DEFAULT logged(1)", "ALTER DOMAIN amount DROP DEFAULT",
     "ALTER DOMAIN amount ADD CONSTRAINT c CHECK (logged(VALUE) > 0)", "ALTER DOMAIN amount DROP CONSTRAINT c",
     "CREATE CAST (mood AS int) WITH FUNCTION rank_of", "DROP CAST (mood AS int)",
+    "CREATE RULE r AS ON UPDATE TO t DO ALSO DELETE FROM log", "DROP RULE r ON t",
     "CREATE OPERATOR - (RIGHTARG = int, FUNCTION = logged)", "DROP OPERATOR public.- (NONE, int)",
     "ALTER TABLE parted ADD w int DEFAULT logged(1)", "ALTER TABLE parted DROP w",
     "CREATE TABLE heir () INHERITS (t)", "CREATE TABLE grandchild () INHERITS (heir)", "DROP TABLE grandchild",
@@ -160,7 +161,7 @@ def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
         for request, wanted in (("ALTER TABLE t ADD v int", "42701"), ("DROP SCHEMA nowhere CASCADE", "3F000"),
                                 ("CREATE INDEX ON t (v)", ""), ("ALTER TYPE mood ADD VALUE 'sad'", ""),
                                 ("ALTER DOMAIN amount SET DEFAULT 1", ""), ("ALTER TABLE staging ADD v int", ""),
-                                ("DROP TABLE staging", "")):
+                                ("GRANT SELECT ON staging TO readers", ""), ("DROP TABLE staging", "")):
             expect(changer, request, wanted)
             with meter.counting() as cost:
                 meter.run(reader, read)

@@ -243,3 +243,22 @@ def test_set_config_without_a_lookup_shows_no_custom_setting_of_an_earlier_sessi
                 backends.append(outcome(client, "SELECT pg_backend_pid()"))
                 run(client, "COMMIT")
         assert backends[0] == backends[1]
+
+
+def test_code_that_ddl_runs_without_naming_it_ends_cached_results(cluster):
+    def story(stage, definitions, *requests):
+        stage.define(COUNTER + "CREATE TABLE other (k int PRIMARY KEY); INSERT INTO other VALUES (1);" + definitions)
+        reader, changer = stage.client(), stage.client()
+        for each in requests:
+            stage.caches(reader, READ)
+            run(changer, each)
+            expect(reader, READ, stage.truth(READ))
+
+    play(cluster, story, CACHED, variants={
+        "the default of a domain": (
+            function("counted() RETURNS int", f"{WRITE}; RETURN 1") + "CREATE DOMAIN d int DEFAULT counted()",
+            "ALTER TABLE other ADD c d"),
+        "REINDEX, from PostgreSQL 17 on": (
+            function("counted() RETURNS event_trigger", "UPDATE public.t SET v = v + 1")
+            + "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION counted()",
+            "REINDEX TABLE other", "REINDEX INDEX other_pkey", "DROP EVENT TRIGGER e")}, **NO_CATALOG_CHECKS)

@@ -44,6 +44,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.writes_unknown);
     add(facts.updates_on_conflict);
     add(facts.keeps_rows);
+    add(facts.is_reindex);
     add(facts.scope);
     add(facts.is_atomic_ddl);
     add(facts.utility);
