@@ -81,7 +81,8 @@ def test_a_start_where_nothing_can_be_listened_on(cluster):
             told = call("-n", "-f", file_with(lines))
             assert told.returncode == 3, told
             return told.stdout + told.stderr
-        for said in (refused(unix_socket_directories=""), refused(), refused(auth_user="postgres", causal_reads="global")):
+        for said in (refused(unix_socket_directories=""), refused(),
+                     refused(auth_user="postgres", causal_reads="global")):
             assert 'FATAL:  could not bind IPv4 address "127.0.0.1": Address already in use' in said, said
             assert f"Is another postmaster already running on port {gate.port}?" in said, said
         assert ".s.PGSQL" in refused(unix_socket_directories=gate.directory)
