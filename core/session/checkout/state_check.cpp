@@ -41,7 +41,7 @@ constexpr std::array<look, 4> looks{{
     {pinning::listening,
      ", (SELECT 'LISTEN' WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels()))"},
     {pinning::advisory_locks,
-     ", (SELECT 'advisory locks' WHERE EXISTS (SELECT FROM pg_catalog.pg_lock_status() WHERE"
+     ", (SELECT 'advisory locks' WHERE EXISTS (SELECT FROM pg_catalog.pg_locks WHERE"
      " locktype OPERATOR(pg_catalog.=) 'advisory' AND"
      " pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()))"},
     {pinning::held_cursors,
