@@ -44,6 +44,7 @@ struct name_entry {
     };
     std::vector<match> matches;   ///< Sorted by schema.
     char builtin_volatility = 0;  ///< The highest one; zero if nothing built in has the name.
+    bool has_domain = false;      ///< With the name of these functions.
     std::string converted;        ///< For entry_kind::converted_name.
 };
 

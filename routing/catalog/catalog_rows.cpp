@@ -59,7 +59,9 @@ std::size_t read_rows(row_list rows, oid /*object*/, name_entry& made)
     std::size_t bytes = 0;
     for (const auto& row : rows) {
         bytes += sizeof(name_entry::match) + row.name.size();
-        if (row.what == "built-in") made.builtin_volatility = letter_at(row.text, 0);
+        if (row.what == "built-in")
+            made.builtin_volatility = std::max(made.builtin_volatility, letter_at(row.text, 0));
+        made.has_domain |= row.what == "domain";
         if (row.what == "name") made.converted = row.name;
         if (row.what == "match" && !is_temp_schema(row.name))
             made.matches.push_back({row.name, row.object, row.text == "true"});

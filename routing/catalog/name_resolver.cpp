@@ -117,6 +117,7 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
     const auto* const entry = find<name_entry>(key, is_fixed);
     candidates found;
     if (!entry) return found;
+    found.has_domain = entry->has_domain;
     if (use.schema.empty() || use.schema == "pg_catalog")
         found.builtin_volatility = entry->builtin_volatility;
 

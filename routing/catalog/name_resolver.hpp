@@ -48,6 +48,7 @@ public:
     struct candidates {
         std::vector<oid> objects;
         char builtin_volatility = 0;  ///< See name_entry.
+        bool has_domain = false;
     };
     /// Returns what a name may mean. Argument types are not known, so all overloads count.
     candidates resolve(const name_use& use, const name_scope& scope);

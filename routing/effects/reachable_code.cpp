@@ -209,6 +209,12 @@ void code_walk::add_name(const name_use& use, const call_context& context)
     if (use.what == field && found.builtin_volatility == 'v')  // (1).pg_advisory_lock
         add_effects(effects_of_builtin(use.name), context);
     if (found.objects.empty() && found.builtin_volatility == 0) add_unresolved(use, context);
+    if (found.has_domain)
+        add_name({type, use.schema, use.name, 0, true}, context.below(origin::call));
+    // These create the temporary schema if it comes first in the path.
+    if (use.what == function && use.name.starts_with("current_schema") &&
+        scopes_[context.scope].may_create_temporary())
+        add_effects(effect::needs_primary, context);
 
     const bool is_relation = use.what == relation || use.what == dropped_relation;
     if ((use.what == relation || use.what == type) &&

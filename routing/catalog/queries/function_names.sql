@@ -1,11 +1,11 @@
--- The functions with the names $1, in all schemas. Built-in ones differ only in their volatility.
--- The text is "true" if a function can be called as a field: t.f.
-SELECT key, p.*
+-- The functions with the names $1, in all schemas. The text is the volatility of a built-in function. For the others
+-- it is "true" if they can be called as a field: t.f.
+SELECT key, p.*, ''
 FROM unnest($1::text[]) AS key, LATERAL (
-    SELECT 'match', oid, (SELECT nspname FROM pg_namespace WHERE oid = pronamespace),
-           (pronargs > 0 AND pronargs - pronargdefaults <= 1)::text, ''
-    FROM pg_proc WHERE proname = key::name AND (oid >= 16384 OR pronamespace <> 11)
+    SELECT CASE WHEN is_builtin THEN 'built-in' ELSE 'match' END, oid,
+           CASE WHEN NOT is_builtin THEN (SELECT nspname FROM pg_namespace WHERE oid = pronamespace) END,
+           CASE WHEN is_builtin THEN provolatile::text ELSE (pronargs > 0 AND pronargs - pronargdefaults <= 1)::text END
+    FROM pg_proc, LATERAL (SELECT oid < 16384 AND pronamespace = 11 AS is_builtin) AS b WHERE proname = key::name
     UNION ALL
-    SELECT 'built-in', 0, '', max(provolatile::text), ''
-    FROM pg_proc WHERE proname = key::name AND oid < 16384 AND pronamespace = 11
-    HAVING count(*) > 0 OFFSET 0) AS p
+    -- If no function fits its argument, f(x) is a cast.
+    SELECT 'domain', 0, '', '' FROM pg_type WHERE typname = key::name AND typtype = 'd' OFFSET 0) AS p

@@ -262,3 +262,10 @@ def test_code_that_ddl_runs_without_naming_it_ends_cached_results(cluster):
             function("counted() RETURNS event_trigger", "UPDATE public.t SET v = v + 1")
             + "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION counted()",
             "REINDEX TABLE other", "REINDEX INDEX other_pkey", "DROP EVENT TRIGGER e")}, **NO_CATALOG_CHECKS)
+
+
+def test_a_call_may_be_a_cast_to_a_domain_although_functions_have_its_name(cluster):
+    domain = function("w() RETURNS bool", f"{WRITE}; RETURN true") + "CREATE DOMAIN length int CHECK (w())"
+    play(cluster, stages.write_is_seen, DIRECT | CACHED, variants={
+        "a call": (domain, ON_PRIMARY + "SELECT length(1)"),
+        "a field": (domain, ON_PRIMARY + "SELECT (1).length")}, **NO_CATALOG_CHECKS)
