@@ -5,6 +5,7 @@
 
 #include <array>
 #include <string_view>
+#include <utility>
 
 namespace pgtorii::ha {
 namespace {
@@ -72,7 +73,18 @@ std::optional<causal_board::floor> position_of_standby(std::span<const reply_col
 void position_talk::ask(bool of_primary)
 {
     const auto& texts = is_older_than_10() ? texts_before_10 : texts_since_10;
-    begin_question().query(of_primary ? texts.of_primary : texts.of_standby);
+    const auto sql = of_primary ? texts.of_primary : texts.of_standby;
+    // A pooler in front of the server may not keep prepared statements.
+    may_prepare_ = may_prepare_ && refusal().empty();
+    auto& out = begin_question();
+    if (may_prepare_) {
+        const auto* const name = of_primary ? "pgtorii_insert_lsn" : "pgtorii_replay_lsn";
+        if (!std::exchange(of_primary ? has_insert_query_ : has_replay_query_, true))
+            out.parse(name, sql);
+        out.bind({}, name).execute({}).sync();
+    } else {
+        out.query(sql);
+    }
     asks_primary_ = of_primary;
     position_.reset();
 }

@@ -27,6 +27,10 @@ private:
     void on_refusal() override { position_.reset(); }
 
     bool asks_primary_ = false;
+    bool may_prepare_ = true;
+    // Prepared on this connection.
+    bool has_insert_query_ = false;
+    bool has_replay_query_ = false;
     std::optional<causal_board::floor> position_;
 };
 

@@ -89,6 +89,25 @@ TEST_CASE("One connection serves many questions, and answers have position and t
     CHECK(talk.position() == position{.lsn = 0xff, .timeline = 12});
 }
 
+TEST_CASE("The query for a position is prepared once, unless the server has refused it")
+{
+    position_talk talk(monitor);
+    log_in(talk);
+    const auto ask = [&talk](const message_buffer& answer) {
+        talk.ask(true);
+        auto sent = question_in(talk);
+        talk.on_bytes(answer.bytes());
+        return sent;
+    };
+    const auto answer = answer_of({"1/10", "000000030000000100000000", "16", "8192"});
+    auto refusal = error_of("ERROR");
+    refusal.ready_for_query('I');
+    CHECK(ask(answer).front() == 'P');
+    CHECK(ask(refusal).front() == 'B');
+    CHECK(ask(answer).front() == 'Q');
+    CHECK(ask(answer).front() == 'Q');
+}
+
 TEST_CASE("Right behind a page's header nothing has been written: the page's start counts")
 {
     struct row_of_case {
