@@ -55,52 +55,62 @@ void reset_user(internal_connection& connection)
     connection.link()->note_discard_all();
 }
 
-std::string begin_sql(const internal_connection& connection)
+/// Returns the settings under which names are read. A return to the savepoint undoes them.
+std::string name_settings(const server_link& link)
 {
-    const auto& link = *connection.link();
-    auto sql = fmt::format(
-        "BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY; SET LOCAL statement_timeout = {};",
-        connection.time_limit().count());
-    // What a login event trigger has set is not the default.
-    if (!link.is_fresh()) sql += " SET LOCAL role TO DEFAULT;";
-    if (link.settings) sql += " SET LOCAL idle_in_transaction_session_timeout = 0;";
-    return sql;
+    return fmt::format(
+        "SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL client_encoding = {}",
+        catalog_encoding(link));
 }
 
 /// The planner does not know how few rows are wanted, and a wrong guess reads a whole catalog,
 /// builds a large hash table or starts parallel workers. All users share the results, so the last
 /// statement makes sure that no function has replaced a query by DEALLOCATE and PREPARE.
-void begin_lookup_transaction(internal_connection& connection)
+void begin_lookup_transaction(internal_connection& connection, bool commits = false)
 {
+    const auto& link = *connection.link();
+    auto sql = fmt::format(
+        "{}BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY; SET LOCAL statement_timeout = {};",
+        commits ? "COMMIT; " : "", connection.time_limit().count());
+    // What a login event trigger has set is not the default.
+    if (!link.is_fresh()) sql += " SET LOCAL role TO DEFAULT;";
+    if (link.settings) sql += " SET LOCAL idle_in_transaction_session_timeout = 0;";
     connection.query(
         fmt::format(
-            "{} SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL client_encoding = {};"
-            " SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;"
+            "{} SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;"
             " SET LOCAL enable_hashagg = off; SET LOCAL max_parallel_workers_per_gather = 0;"
             " SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan;"
+            " SAVEPOINT pgtorii; {};"
             " SELECT FROM pg_prepared_statement() WHERE from_sql AND name ^@ '{}'",
-            begin_sql(connection), catalog_encoding(*connection.link()), catalog_statement_prefix),
+            sql, name_settings(link), catalog_statement_prefix),
         forgery_tag);
 }
 
-/// Takes a transaction of its own. A savepoint keeps it out of the server's count of rollbacks.
-void add_path_query(internal_connection& connection, const routing::catalog_namespace& space)
+void add_query(internal_connection& connection, entry_kind kind,
+               std::optional<std::string_view> parameter)
+{
+    connection.execute(fmt::format("{}{}", catalog_statement_prefix, query_tag(kind)),
+                       query_of_kind(kind), parameter, query_tag(kind));
+}
+
+/// Runs under the settings of `space`, between two returns to the savepoint. Returns false if it
+/// has had to end the transaction.
+bool add_path_query(internal_connection& connection, const routing::catalog_namespace& space)
 {
     const auto& link = *connection.link();
     constexpr auto defaults =
-        " RESET search_path; RESET client_encoding; RESET standard_conforming_strings";
-    connection.query(fmt::format("{}{} SAVEPOINT pgtorii;{}", link.status == 'I' ? "" : "COMMIT; ",
-                                 begin_sql(connection), link.is_fresh() ? "" : defaults));
+        "; RESET search_path; RESET client_encoding; RESET standard_conforming_strings";
+    connection.query(fmt::format("ROLLBACK TO pgtorii{}", link.is_fresh() ? "" : defaults));
     bool changes_user = false;
     for (const auto& each : space.statements) {
         connection.query(each);
         changes_user |= lower_case(each).find("authorization") != std::string::npos;
     }
-    connection.execute({}, routing::queries::search_path, catalog_encoding(link),
-                       query_tag(entry_kind::search_path));
+    add_query(connection, entry_kind::search_path, catalog_encoding(link));
     connection.sync();
-    connection.query("ROLLBACK TO pgtorii; COMMIT");
+    connection.query("ROLLBACK TO pgtorii; " + (changes_user ? "COMMIT" : name_settings(link)));
     if (changes_user && !link.has_login_trigger) reset_user(connection);
+    return !changes_user;
 }
 
 void append_element(std::string& array, const routing::entry_key& key)
@@ -144,13 +154,14 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
                                             &session_settings::setting::name) > 0)
         reset_user(connection);
     const bool has_path = arrays.erase(entry_kind::search_path) > 0;
-    if (has_path) add_path_query(connection, space);
-    if (!arrays.empty() && (has_path || link.status == 'I')) begin_lookup_transaction(connection);
+    // The path comes from the server's caches, which an open transaction may not have updated.
+    if (link.status == 'I' || has_path) begin_lookup_transaction(connection, link.status != 'I');
+    if (has_path && !add_path_query(connection, space) && !arrays.empty())
+        begin_lookup_transaction(connection);
     for (auto& [kind, array] : arrays) {
         std::optional<std::string_view> parameter;
         if (kind != entry_kind::environment) parameter = array += '}';
-        connection.execute(fmt::format("{}{}", catalog_statement_prefix, query_tag(kind)),
-                           query_of_kind(kind), parameter, query_tag(kind));
+        add_query(connection, kind, parameter);
     }
     if (!arrays.empty()) connection.sync();
     return connection.exchange([&into](std::uint32_t tag, std::span<const std::byte> body) {

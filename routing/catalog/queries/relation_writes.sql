@@ -23,9 +23,10 @@ FROM family, (SELECT NULL::pg_node_tree AS stxexprs) AS before_version_14, LATER
     UNION ALL
     SELECT 'expression', 0, '', concat(polqual, polwithcheck) FROM pg_policy WHERE member = key AND polrelid = key
     UNION ALL
-    -- A partition checks the keys of its ancestors.
+    -- A partition checks the keys of its ancestors. The server's caches may not know yet that it is one.
     SELECT 'expression', 0, '', partexprs::text FROM pg_partitioned_table
-    WHERE partrelid = ANY (member || ARRAY(SELECT pg_partition_ancestors(key)::oid WHERE member = key))
+    WHERE partrelid = ANY (member || ARRAY(SELECT pg_partition_ancestors(inhparent)::oid FROM pg_inherits
+                                           WHERE member = key AND inhrelid = key))
     UNION ALL
     -- TRUNCATE follows a foreign key even if its triggers are disabled.
     SELECT CASE WHEN tgfoid >= 16384 THEN 'trigger' ELSE 'built-in trigger' END,

@@ -10,8 +10,11 @@ FROM unnest($1::oid[]) AS key, LATERAL (
            -- GROUP BY may rely on the primary key.
            concat(c.xmin, (SELECT true FROM pg_index WHERE indrelid = key AND indisprimary LIMIT 1))
     UNION ALL
-    SELECT CASE WHEN relkind IN ('r', 'p', 'f') THEN 'in tree' ELSE 'dependent' END, pg_partition_root(key)::oid, '', '', ''
-    WHERE relhassubclass OR relkind NOT IN ('r', 'v', 'm') OR (SELECT true FROM pg_inherits WHERE inhrelid = key LIMIT 1)
+    -- The server's caches may not know yet that it is a partition.
+    SELECT CASE WHEN relkind IN ('r', 'p', 'f') THEN 'in tree' ELSE 'dependent' END,
+           pg_partition_root(coalesce(parent, key))::oid, '', '', ''
+    FROM (SELECT (SELECT inhparent FROM pg_inherits WHERE inhrelid = key LIMIT 1) OFFSET 0) AS i(parent)
+    WHERE relhassubclass OR relkind NOT IN ('r', 'v', 'm') OR parent IS NOT NULL
     UNION ALL
     -- The types after 16384 are user-defined. The others are regclass and its like.
     SELECT 'columns', 0, sum(xmin::text::int8)::text,
