@@ -50,7 +50,7 @@ void database_catalog::changed(ddl_scope scope, routing::name_mask names)
 {
     const std::lock_guard guard{mutex_};
     const bool is_wide = scope > ddl_scope::functions;
-    if (is_wide && (names & ~routing::environment_objects) == 0)
+    if (is_wide && (names & ~(routing::environment_objects | routing::droppable_objects)) == 0)
         store_.invalidate_environment(++revision_);
     else if (is_wide || names == routing::all_names)
         invalidate(scope, true);

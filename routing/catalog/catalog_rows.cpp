@@ -256,6 +256,7 @@ name_mask names_in(const catalog_row& row)
         (is("relation") || is("type name") || is("function") || row.what == "in tree"))
         names = mask_of(row.name);
     if (is("in tree")) names |= tree_members;
+    if (is("match") || is("domain")) names |= droppable_objects;
     // An index, a sequence or a row type may be that of a partition.
     if (is("dependent") || (is("type") && row.name == "c"))
         names |= dependent_objects | tree_members;
@@ -291,6 +292,7 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
     // A table that is gone has nothing but its first row, without a name.
     if (key.kind == relation_writes && made->names == 0) return std::make_shared<catalog_entry>();
     if (rows.empty() && key.kind >= relation) return made;
+    if (key.kind >= relation && key.kind != search_path) made->names |= droppable_objects;
     switch (key.kind) {
     case relation: fill_entry<relation_entry>(*made, rows, key.object); break;
     case relation_writes: fill_entry<writes_entry>(*made, rows, key.object); break;

@@ -21,12 +21,13 @@ void for_each_member(name_mask names, auto use)
     if ((names & environment_objects) != 0) use(0);
     if ((names & dependent_objects) != 0) use(1);
     if ((names & tree_members) != 0) use(2);
+    if ((names & droppable_objects) != 0) use(3);
     const auto first_bit = [](name_mask bits) {
         return static_cast<std::size_t>(std::countr_zero(bits));
     };
     for (auto low = names & low_name_field; low != 0; low &= low - 1) {
         for (auto high = names >> name_field_bits & low_name_field; high != 0; high &= high - 1)
-            use(3 + first_bit(low) * name_field_bits + first_bit(high));
+            use(4 + first_bit(low) * name_field_bits + first_bit(high));
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "routing/catalog/catalog_entry.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <list>
@@ -43,8 +44,11 @@ public:
     void invalidate(name_mask names, revision now);
     /// Returns the revision of the last such DDL on one of these names.
     revision last_ddl_on(name_mask names) const;
-    /// Returns the revision of the last DDL that has made a whole scope stale.
-    revision last_wide_ddl() const { return ddl_at_[relations]; }
+    /// Returns the revision of the last DDL that has made entries stale whatever their names.
+    revision last_wide_ddl() const
+    {
+        return std::max(ddl_at_[relations], last_ddl_on(droppable_objects));
+    }
     /// Makes only the environment stale, which has the roles.
     void invalidate_environment(revision now);
     /// Makes the search paths stale, whose defaults may come from a file or an older connection.
@@ -105,8 +109,8 @@ private:
     std::list<const std::pair<const entry_key, slot>*> by_use_;  // the most recent first
     std::array<revision, group_count> stale_before_{};
     std::array<revision, group_count> ddl_at_{};
-    // By the two bits of a name, and for the three other members of a name_mask.
-    std::array<revision, name_field_bits * name_field_bits + 3> named_ddl_at_{};
+    // By the two bits of a name, and for the four other members of a name_mask.
+    std::array<revision, name_field_bits * name_field_bits + 4> named_ddl_at_{};
     revision last_named_ddl_ = 0;
     revision last_check_ = 0;
     std::unordered_set<std::uint64_t> absences_;  // hashes of a name and schemas

@@ -66,7 +66,7 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
     const auto found = store_.use(key, is_fixed ? std::min(floor_, store_.last_check()) : floor_);
     if (!found.is_fresh) missing_.push_back(key);
     if (!found.entry) return nullptr;
-    names_ |= found.entry->names;
+    names_ |= found.entry->names & ~droppable_objects;
     has_gap_ |= !found.entry->exists();
     // A name matters only through the objects that it resolves to.
     if (key.kind >= entry_kind::relation && key.kind != entry_kind::search_path)
@@ -122,12 +122,14 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
         found.builtin_volatility = entry->builtin_volatility;
 
     for (const auto& schema : schemas) {
+        const bool is_hidden = first_wins && !found.objects.empty();
         for (const auto& each :
              std::ranges::equal_range(entry->matches, schema, {}, &name_entry::match::schema)) {
-            if (use.what != name_use::kind::field || each.is_simple)
+            if (is_hidden)
+                names_ |= droppable_objects;
+            else if (use.what != name_use::kind::field || each.is_simple)
                 found.objects.push_back(each.object);
         }
-        if (first_wins && !found.objects.empty()) break;
     }
     if (found.objects.empty() && found.builtin_volatility == 0 && !use.is_optional &&
         !entry->matches.empty() && !schemas.empty()) {

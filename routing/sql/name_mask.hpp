@@ -22,6 +22,11 @@ inline constexpr name_mask tree_members = name_mask{1} << 61U;
 /// Stands for objects that can change with a table of another name, but gain no code that way:
 /// tables that foreign keys refer to, sequences, indexes and composite types.
 inline constexpr name_mask dependent_objects = name_mask{1} << 63U;
+/// Stands for whatever a DROP ... CASCADE can remove or change. That adds no code to a statement,
+/// unless it uncovers an object of the same name later in the search_path.
+inline constexpr name_mask droppable_objects = name_mask{1} << 60U;
+/// The members that are no names.
+inline constexpr name_mask object_classes = ~(low_name_field | high_name_field);
 
 inline name_mask mask_of(std::string_view name)
 {
@@ -39,7 +44,7 @@ inline name_mask mask_of(std::string_view name)
 inline bool overlap(name_mask one, name_mask other)
 {
     const auto both = one & other;
-    return (both & (environment_objects | tree_members | dependent_objects)) != 0 ||
+    return (both & object_classes) != 0 ||
            ((both & low_name_field) != 0 && (both & high_name_field) != 0);
 }
 

@@ -149,12 +149,13 @@ bool is_index_of_columns(const tree_object& node)
            });
 }
 
-/// Returns the names of the functions, types, or tables of triggers and the like in a DROP.
+/// Returns the names of the functions, types, or tables of triggers and the like in a DROP. For
+/// other objects, returns their class.
 name_mask mask_of_dropped(const tree_object& node)
 {
     const bool is_of_table = is_object(text_in(node, "removeType"), {"TRIGGER", "RULE", "POLICY"});
     tree_array objects;
-    if (node["objects"].get(objects) != simdjson::SUCCESS) return all_names;
+    if (node["objects"].get(objects) != simdjson::SUCCESS) return droppable_objects;
     name_mask mask = 0;
     for (const tree_element each : objects) {
         tree_object name;
@@ -165,7 +166,7 @@ name_mask mask_of_dropped(const tree_object& node)
         else if (is_of_table && each["List"].get(name) == simdjson::SUCCESS)
             mask |= mask_of(name_in(name, "items").schema()) | dependent_objects | tree_members;
         else
-            return all_names;
+            return droppable_objects;
     }
     return mask;
 }
@@ -177,6 +178,11 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
 {
     auto& mask = facts_.changed_names;
     if (mask != all_names) return;
+    if (type == "DropOwnedStmt" ||
+        (type == "DropStmt" && text_in(node, "behavior") == "DROP_CASCADE")) {
+        mask = droppable_objects;
+        return;
+    }
     const bool creates_alone = !facts_.created.empty() && type != "RenameStmt" &&
                                (facts_.relations.size() == 1 || type == "ViewStmt" ||
                                 facts_.utility == utility_kind::runs_query);

@@ -129,7 +129,8 @@ TEST_CASE("DDL costs what it has changed")
     row_source source;
     source.table(20'001, "a", "t");
     const auto version = source.facts("TABLE t").version;
-    source.store.invalidate(~(mask_of("t") | environment_objects), ++source.now);
+    source.store.invalidate(~(mask_of("t") | environment_objects | droppable_objects),
+                            ++source.now);
     CHECK(source.facts("TABLE t").version == version);
     CHECK(source.read_count == 0);
 
@@ -138,6 +139,30 @@ TEST_CASE("DDL costs what it has changed")
                             ++source.now);
     CHECK(resolve_text(source.store, 1, "key", *analyze("TABLE t", {})).missing.empty());
     CHECK(source.facts("TABLE t").version != version);
+    CHECK(source.worst == catalog_store::change::none);
+}
+
+TEST_CASE("CASCADE outdates user-defined objects, but no built-in name")
+{
+    const std::string drop = GENERATE("DROP TABLE x CASCADE", "DROP SCHEMA x CASCADE",
+                                      "DROP OWNED BY x", "DROP EXTENSION x");
+    const auto dropped = analyze(drop, {})->first().changed_names;
+    row_source source;
+    source.rows[{entry_kind::search_path}].push_back({"schema", 2, "62"});  // "b"
+    source.rows[{entry_kind::function_name, 0, "lower"}] = {{"built-in", 870, "", "i"}};
+    source.table(20'001, "a", "t");
+    source.table(20'002, "a", "hiding");
+    source.table(20'003, "b", "hiding");
+    // Only a statement whose name may then mean another table can run other code.
+    CHECK_FALSE(overlap(source.facts("SELECT lower(v) FROM t").names, dropped));
+    CHECK(overlap(source.facts("TABLE hiding").names, dropped));
+
+    source.store.invalidate(dropped, ++source.now);
+    CHECK(source.store.last_wide_ddl() == source.now);
+    CHECK(source.store.use({entry_kind::function_name, 0, "lower"}, source.now).is_fresh);
+    source.rows[{entry_kind::relation_name, 0, "hiding"}] = {{"match", 20'003, "b"}};
+    CHECK(source.facts("TABLE hiding").tables == name_list{"b.hiding"});
+    CHECK_FALSE(source.store.use({entry_kind::relation, 20'001}, source.now).is_fresh);
     CHECK(source.worst == catalog_store::change::none);
 }
 
