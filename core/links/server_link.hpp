@@ -3,10 +3,12 @@
 #include "core/base/clock.hpp"
 #include "core/links/pending_output.hpp"
 #include "core/runtime/transport.hpp"
+#include "core/state/catalog_counters.hpp"
 #include "core/state/catalog_signs.hpp"
 #include "core/state/census.hpp"
 #include "core/state/commit_rule.hpp"
 #include "core/state/custom_names.hpp"
+#include "core/state/listed_settings.hpp"
 #include "core/state/message_run.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/session_key.hpp"
@@ -101,7 +103,8 @@ public:
     /// No audit finds a custom setting whose name it can't guess: another session gets a reset.
     bool may_hide_settings = false;
     bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
-    std::uint64_t effect_mark = 0;  ///< See routing::effect_check.
+    core::catalog_counters catalog_counters;
+    core::listed_settings listed_settings;
 
     /// Called when it is first shared. `catalog` outlives the link.
     void watch_catalog(const catalog_signs& catalog)

@@ -6,6 +6,7 @@
 #include "routing/sql/fact_table.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 namespace pgtorii::routing {
 
@@ -27,9 +28,42 @@ std::string_view take_field(std::string_view& rest, char separator)
     return field;
 }
 
+std::uint64_t take_count(std::string_view& rest)
+{
+    const auto digits = take_field(rest, ' ');
+    std::uint64_t count = 0;
+    std::from_chars(digits.data(), digits.data() + digits.size(), count);
+    return count;
+}
+
+struct group_counters {
+    std::string pending;
+    std::string shared;       // empty before PostgreSQL 15
+    std::uint64_t total = 0;  // a hash that stays the same when pending rows are reported
+    bool has_pending = false;
+};
+
+group_counters take_group(std::string_view& catalogs, std::size_t catalog_count)
+{
+    group_counters group;
+    for (std::size_t i = 0; i < catalog_count; ++i) {
+        auto numbers = take_field(catalogs, ',');
+        std::array<std::uint64_t, 3> pending{};  // inserted, updated, deleted
+        for (auto& each : pending) {
+            each = take_count(numbers);
+            group.pending.append(std::to_string(each)).push_back(' ');
+            group.has_pending |= each != 0;
+        }
+        if (!numbers.empty()) group.shared.append(numbers).push_back(',');
+        for (const auto each : pending)
+            group.total = hash_of(std::to_string(each + take_count(numbers)), group.total);
+    }
+    return group;
+}
+
 }  // namespace
 
-std::optional<effect_check> effect_check::read(std::string_view value, std::uint64_t mark)
+std::optional<effect_check> effect_check::read(std::string_view value, const counter_baseline& last)
 {
     constexpr char separator = '\x01';
     constexpr std::ptrdiff_t separator_count = 9;
@@ -42,21 +76,19 @@ std::optional<effect_check> effect_check::read(std::string_view value, std::uint
     const auto server_start = take_field(value, separator);
     auto catalogs = take_field(value, separator);
     for (std::size_t i = 0; i < catalog_groups.size(); ++i) {
-        auto& shared = made.shared.at(i);
-        for (std::size_t k = 0; k < catalog_groups.at(i).catalog_count; ++k) {
-            auto numbers = take_field(catalogs, ',');
-            for (int column = 0; column < 3; ++column) {
-                const auto rows = take_field(numbers, ' ');
-                pending_rows.append(rows).push_back(' ');
-                if (rows != "0") made.pending = catalog_groups.at(i).scope;
-            }
-            if (!numbers.empty()) shared.append(numbers).push_back(',');
+        const auto group = take_group(catalogs, catalog_groups.at(i).catalog_count);
+        pending_rows += group.pending;
+        if (!group.shared.empty()) {
+            made.shared.at(i).append(group.shared).append(server_start);
+            made.baseline.totals.at(i) = group.total;
+            made.is_unchanged.at(i) = group.total == last.totals.at(i);
         }
-        if (!shared.empty()) shared.append(server_start);
+        if (group.has_pending) made.pending = catalog_groups.at(i).scope;
     }
     // Rows stay pending for a second, and the last check has accounted for those that it saw.
-    if (!has_reported && mark == hash_of(pending_rows, scan_count)) made.pending = ddl_scope::none;
-    made.next_mark = hash_of(pending_rows, scan_count + 1);
+    if (!has_reported && last.pending == hash_of(pending_rows, scan_count))
+        made.pending = ddl_scope::none;
+    made.baseline.pending = hash_of(pending_rows, scan_count + 1);
     if (!is_counting || (has_reported && made.shared.front().empty()))
         made.pending = ddl_scope::cluster;
     if (!has_reported) made.shared = {};
@@ -78,7 +110,7 @@ ddl_scope effect_check::changes_since(const counters& before) const
 {
     auto scope = pending;
     for (std::size_t i = 0; i < catalog_groups.size(); ++i) {
-        if (!shared.at(i).empty() && shared.at(i) != before.at(i))
+        if (!is_unchanged.at(i) && !shared.at(i).empty() && shared.at(i) != before.at(i))
             scope = std::max(scope, catalog_groups.at(i).scope);
     }
     return scope;

@@ -11,6 +11,14 @@
 
 namespace pgtorii::routing {
 
+/// What one run of queries/effect_check.sql leaves for the next run on the same connection.
+struct counter_baseline {
+    /// A hash of the pending counters that the next run finds if it follows no write to a catalog.
+    std::uint64_t pending = 0;
+    /// Hashes of the pending plus the shared counters, by group of catalogs. Zero if unknown.
+    std::array<std::uint64_t, 4> totals{};
+};
+
 /// The result of queries/effect_check.sql.
 struct effect_check {
     /// The shared statistics of the catalogs of relations, of functions, of the rest of the
@@ -26,11 +34,14 @@ struct effect_check {
     /// The settings by which names resolve, in an order in which they can be set.
     std::vector<std::pair<std::string_view, std::string>> names_settings;
 
-    /// What the next check on this connection finds if no catalog is written until then.
-    std::uint64_t next_mark = 0;
+    counter_baseline baseline;
+    /// True for the groups whose shared counters have only gained what was pending at the last
+    /// check.
+    std::array<bool, 4> is_unchanged{};
 
-    /// `mark` is the last `next_mark` of the connection. Returns nullopt if the value is malformed.
-    static std::optional<effect_check> read(std::string_view value, std::uint64_t mark = 0);
+    /// `last` is the connection's last `baseline`. Returns nullopt if the value is malformed.
+    static std::optional<effect_check> read(std::string_view value,
+                                            const counter_baseline& last = {});
     /// Returns what the connection may have changed since any connection reported `before`.
     ddl_scope changes_since(const counters& before) const;
 };

@@ -220,8 +220,14 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     if (found.state != 0) {
         link.may_hold_state |= found.state != verdict::recorded_settings;
         link.is_for_one |= found.leaves(verdict::connections);
-        if (found.leaves(verdict::temporary_tables)) note_temporary(session, found);
+        if (found.leaves(verdict::temporary_tables)) {
+            note_temporary(session, found);
+            link.catalog_counters.note_known_write(session.home().loop.now());
+        }
         pin_for_state(session, found);
+        if (found.leaves(verdict::settings | verdict::set_by_code) ||
+            found.doubt >= doubt::unparsed)
+            link.listed_settings.expect_change();
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
             link.has_run_code = true;
             doubts.of_literals |= found.leaves(verdict::namespace_);  // set by an unknown name, too

@@ -9,6 +9,7 @@
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
 #include "core/state/settings_check.hpp"
+#include "routing/catalog/catalog_rows.hpp"
 
 #include <algorithm>
 #include <array>
@@ -49,22 +50,25 @@ constexpr std::array<look, 4> looks{{
      " is_holdable))"},
 }};
 
-/// In its gap: custom_settings. With its 1 ms this is the expensive part.
-constexpr std::string_view settings_and_names =
-    " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
-    " pg_catalog.concat_ws(E'\\x01', session_user, current_user,"
-    " (SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
+/// With its 1 ms this is the expensive part; see listed_settings.
+constexpr std::string_view changed_settings =
+    "SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
     " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name)"
     " FROM pg_catalog.pg_show_all_settings() WHERE"
     " source OPERATOR(pg_catalog.=) 'session' AND"
     " name OPERATOR(pg_catalog.!~) "
-    " '^(application_name|transaction_(isolation|read_only|deferrable))$'){})"
+    " '^(application_name|transaction_(isolation|read_only|deferrable))$'";
+
+/// In its gap: changed_settings and custom_settings.
+constexpr std::string_view settings_and_names =
+    " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
+    " pg_catalog.concat_ws(E'\\x01', session_user, current_user{})"
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', (SELECT pg_catalog.string_agg(name, E'\\x01') FROM"
     " pg_catalog.pg_prepared_statement() WHERE from_sql))";
 
 /// Asks for everything, or only for what may be there by `traces`; the other parts are empty then.
-std::string state_query(std::uint8_t traces, std::string_view custom_sql)
+std::string state_query(std::uint8_t traces, std::string_view settings_sql)
 {
     const bool asks_all = (traces & pinning::anything) != 0;
     std::string sql = "SELECT pg_catalog.concat_ws(', '";
@@ -72,7 +76,7 @@ std::string state_query(std::uint8_t traces, std::string_view custom_sql)
         if (asks_all || (traces & each.what) != 0) sql += each.sql;
     }
     sql += ')';
-    if (asks_all) return sql + fmt::format(fmt::runtime(settings_and_names), custom_sql);
+    if (asks_all) return sql + fmt::format(fmt::runtime(settings_and_names), settings_sql);
     return sql + " OPERATOR(pg_catalog.||) E'\\n\\n'";
 }
 
@@ -110,10 +114,21 @@ std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
     return custom_settings::values_sql(names);
 }
 
-std::string full_state_query(session_record& record, const custom_settings::known& custom)
+std::string full_state_query(session_record& record, const custom_settings::known& custom,
+                             bool lists_settings = true)
 {
+    const auto listed = lists_settings ? fmt::format(", ({})", changed_settings) : std::string{};
     return state_query(pinning::anything,
-                       custom.sql + own_custom_sql(record.settings.link_settings()));
+                       listed + custom.sql + own_custom_sql(record.settings.link_settings()));
+}
+
+/// Completes the answer to a full_state_query() that has not listed the settings.
+void insert_settings(std::string& value, std::string_view list)
+{
+    const auto first_user = value.find('\x01', value.find('\n'));
+    if (list.empty() || first_user == std::string::npos) return;
+    const auto end = std::min(value.find('\x01', first_user + 1), value.rfind('\n'));
+    value.insert(end, fmt::format("\x01{}", list));
 }
 
 /// How the record's settings look when nothing else is set. The link is brought to them from the
@@ -206,6 +221,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.doubts().has_temporary = has_tables;
     const auto expected = co_await expected_settings(session, link, question);
+    link.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
         co_return finding::state;
@@ -296,7 +312,7 @@ bool is_state_check_due(inspect_parts session)
            });
 }
 
-std::vector<std::string> due_state_queries(check_parts session, const server_link& link)
+state_prefetch due_state_queries(check_parts session, const server_link& link)
 {
     auto& record = session.record();
     const auto& pinning = session.pinning();
@@ -311,9 +327,39 @@ std::vector<std::string> due_state_queries(check_parts session, const server_lin
                         !has_long_statement(session.pinning(), record);
     const auto custom = is_due ? session.client().catalog().settings.find(clock::now()) : nullptr;
     if (!custom) return {};
-    std::vector queries{full_state_query(record, *custom)};
-    if (!custom->names_sql.empty()) queries.push_back(custom->names_sql);
-    return queries;
+    using enum listed_settings::source;
+    state_prefetch due{.full_query = full_state_query(record, *custom),
+                       .source = link.listed_settings.source_for(link.settings),
+                       .reads_names = !custom->names_sql.empty()};
+    due.queries = {due.source == view ? due.full_query : full_state_query(record, *custom, false)};
+    if (due.reads_names) due.queries.push_back(custom->names_sql);
+    if (due.source == both) due.queries.emplace_back(changed_settings);
+    if (due.source != view) due.queries.emplace_back("SHOW ALL");
+    return due;
+}
+
+void keep_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
+                     std::span<const std::string> rows)
+{
+    using enum listed_settings::source;
+    if (sent.queries.empty() || rows.size() < sent.queries.size()) return;
+    std::vector<std::string> results;  // of the queries before SHOW ALL
+    for (const auto& each : rows.first(sent.queries.size() - (sent.source == view ? 0 : 1))) {
+        std::array<std::string_view, 1> value;
+        if (!routing::read_row(std::as_bytes(std::span{each}), value)) return;
+        results.emplace_back(value[0]);
+    }
+    if (sent.reads_names) work.own.prefetched.emplace_back(sent.queries[1], results[1]);
+    const auto values = rows.subspan(results.size());
+    if (sent.source == both) {
+        link.listed_settings.remember(link.settings, values, results.back());
+        insert_settings(results.front(), results.back());
+    } else if (sent.source == show_all) {
+        const auto list = link.listed_settings.confirm(link.settings, values);
+        if (!list) return;  // the state check will run the full query
+        insert_settings(results.front(), *list);
+    }
+    work.own.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
 }
 
 bool expects_more_ddl(client& client, unit_at_work& work)

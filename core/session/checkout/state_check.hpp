@@ -3,6 +3,10 @@
 #include "core/runtime/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
+#include <span>
+#include <string>
+#include <vector>
+
 namespace pgtorii::core {
 
 // Asks servers for unrecorded state that a session may have left. The check runs before the
@@ -14,8 +18,18 @@ bool is_state_check_due(inspect_parts session);
 /// Returns true for a moment after a request of a ddl_series, which keeps its connections and so
 /// needs one state check for many statements. Arms a timer.
 bool expects_more_ddl(client& client, unit_at_work& work);
-/// Returns the queries that a session state check will run on `link` after the current request.
-std::vector<std::string> due_state_queries(check_parts session, const server_link& link);
+/// Queries that answer a session state check ahead of time, in the round trip of the effect check.
+struct state_prefetch {
+    std::vector<std::string> queries{};
+    std::string full_query{};  ///< The one that they replace.
+    listed_settings::source source = listed_settings::source::view;
+    bool reads_names = false;  ///< Of custom settings.
+};
+/// Returns no queries unless a session state check will run on `link` after the current request.
+state_prefetch due_state_queries(check_parts session, const server_link& link);
+/// Keeps the rows of those queries for that check.
+void keep_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
+                     std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(check_parts session);
 /// Adds settings found on a standby to the record. Ends the session if the check fails, because it

@@ -3,12 +3,10 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/state_check.hpp"
-#include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/send/effect_checks.hpp"
 #include "routing/catalog/catalog_rows.hpp"
 #include "routing/catalog/queries.hpp"
-
-#include <fmt/format.h>
 
 #include <array>
 #include <utility>
@@ -19,54 +17,28 @@ using runtime::task;
 
 namespace {
 
-/// Sends the effect check, which is the first query, and the others. A Query would end the client's
-/// unnamed statement, which may be too long to be made again. `name` is empty to prepare nothing.
-void send_checks(session_home& home, server_link& link, std::span<const std::string> queries,
-                 bool has_limit, const std::string& name)
-{
-    std::string first = "SELECT 1";
-    // The client has committed, and must not wait for somebody's lock on a catalog.
-    if (has_limit) first += ", pg_catalog.set_config('lock_timeout', '1s', true)";
-    // This fails if the unknown code has dropped or replaced the statement.
-    if (!name.empty() && link.statements[name].id == catalog_statement) {
-        first += fmt::format(
-            ", pg_catalog.int8div(1, pg_catalog.count(*)) FROM pg_catalog.pg_prepared_statement()"
-            " WHERE pg_catalog.texteq(name, '{}') AND NOT from_sql",
-            name);
-    }
-    run_within(home, link, first, internal_tag);
-    if (name.empty())
-        run_within(home, link, queries.front(), internal_tag);
-    else
-        run_prepared_within(home, link, name, queries.front());
-    // The state check must not see the limit, and must be skipped if that was reached.
-    if (has_limit && queries.size() > 1) {
-        for (const auto* const sql : {"BEGIN", "COMMIT"}) run_within(home, link, sql, internal_tag);
-    }
-    for (const auto& sql : queries.subspan(1)) run_within(home, link, sql, internal_tag);
-    send_internal_sync(home, link);
-}
-
-task<bool> run_checks(loss_parts session, server_link& link, std::span<const std::string> queries)
+task<bool> run_checks(loss_parts session, server_link& link,
+                      std::span<const std::string> state_queries)
 {
     auto& refuses_limit = session.client().catalog().refuses_set_config;
-    auto name = fmt::format("{}effects", catalog_statement_prefix);
-    // It would have to be closed before the next DO, which could list it.
+    // Prepared checks would have to be closed before the next DO, which could list them.
     const bool follows_do =
         link.doubt == routing::doubt::hidden_text && !session.doubts().ddl_series.is_under_way();
-    if (follows_do || session.record().prepared.find(name)) name.clear();
-    for (bool has_limit = !refuses_limit;;) {
-        send_checks(session.home(), link, queries, has_limit, name);
+    check_options options{.limits_lock_waits = !refuses_limit,
+                          .prepares = !follows_do && may_prepare_checks(session.record())};
+    for (;;) {
+        session.work().own.rows.emplace();
+        send_checks(session.home(), link, state_queries, options);
         if (co_await finish_internal(session, link, query_purpose::state_check)) {
-            if (!has_limit) refuses_limit = true;
+            if (!options.limits_lock_waits) refuses_limit = true;
             co_return true;
         }
         const auto& error = session.work().own.error;
         const auto sqlstate = error ? error->sqlstate : std::string{};
-        if (!name.empty()) link.statements[name] = {};
-        if ((sqlstate == "22012" || sqlstate == "42501") && !name.empty())
-            name.clear();
-        else if (sqlstate != "42501" || !std::exchange(has_limit, false))
+        if (options.prepares) forget_prepared_checks(link);
+        if ((sqlstate == "22012" || sqlstate == "42501") && options.prepares)
+            options.prepares = false;
+        else if (sqlstate != "42501" || !std::exchange(options.limits_lock_waits, false))
             co_return false;
     }
 }
@@ -75,22 +47,16 @@ task<bool> run_checks(loss_parts session, server_link& link, std::span<const std
 task<std::optional<routing::effect_check>> check_effects(loss_parts session, server_link& link)
 {
     auto& own = session.work().own;
-    auto queries = due_state_queries(session, link);
-    queries.emplace(queries.begin(), routing::queries::effect_check);
-    own.rows.emplace();
-    const bool has_answer = co_await run_checks(session, link, queries);
+    auto state = due_state_queries(session, link);
+    const bool has_answer = co_await run_checks(session, link, state.queries);
     const auto rows = std::exchange(own.rows, std::nullopt).value_or(std::vector<std::string>{});
-    if (!has_answer || rows.size() < queries.size()) co_return std::nullopt;
-    std::optional<routing::effect_check> found;
-    for (std::size_t i = 0; i < queries.size(); ++i) {
-        std::array<std::string_view, 1> value;
-        const std::span row{rows[rows.size() - queries.size() + i]};
-        if (!routing::read_row(std::as_bytes(row), value)) continue;
-        if (i == 0) found = routing::effect_check::read(value[0], link.effect_mark);
-        own.prefetched.emplace_back(std::move(queries[i]), value[0]);
-    }
-    if (found) link.effect_mark = found->next_mark;
-    co_return found;
+    std::array<std::string_view, 1> value;
+    if (!has_answer || rows.size() < 2 ||
+        !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
+        co_return std::nullopt;
+    own.prefetched.emplace_back(routing::queries::effect_check, value[0]);
+    keep_state_rows(session.work(), link, std::move(state), std::span{rows}.subspan(2));
+    co_return link.catalog_counters.take(value[0], session.home().loop.now());
 }
 
 /// Returns true if the transaction may have changed the catalog, whose entries are then stale.

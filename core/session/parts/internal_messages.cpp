@@ -2,6 +2,7 @@
 
 #include "core/base/always_assert.hpp"
 
+#include <functional>
 #include <utility>
 
 namespace pgtorii::core {
@@ -49,19 +50,21 @@ void run_within(session_home& home, server_link& link, std::string_view sql, std
 }
 
 void run_prepared_within(session_home& home, server_link& link, const std::string& name,
-                         std::string_view sql)
+                         std::string_view sql, std::uint32_t tag)
 {
     using protocol::expected_kind;
     auto& out = home.replies;
-    if (auto& there = link.statements[name]; there.id != catalog_statement) {
+    const std::uint64_t content = std::hash<std::string_view>{}(sql);
+    if (auto& there = link.statements[name];
+        there.id != catalog_statement || there.content != content) {
         out.close_statement(name).parse(name, sql);
         for (const auto kind : {expected_kind::close, expected_kind::parse})
             link.ledger.expect(kind, internal_tag, true);
-        there = {.id = catalog_statement};
+        there = {.id = catalog_statement, .content = content};
     }
     out.bind(internal_name, name).execute(internal_name).close_portal(internal_name);
     for (const auto kind : {expected_kind::bind, expected_kind::execute, expected_kind::close})
-        link.ledger.expect(kind, internal_tag, true);
+        link.ledger.expect(kind, tag, true);
 }
 
 void parse_within(session_home& home, server_link& link, std::string_view sql)

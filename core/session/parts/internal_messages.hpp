@@ -21,6 +21,8 @@ inline constexpr std::uint32_t begin_tag = 0xffff'fffd;
 inline constexpr std::uint32_t mark_tag = 0xffff'fffc;
 /// Tags the extended messages that stand for a client's Query.
 inline constexpr std::uint32_t converted_tag = 0xffff'fffb;
+/// Tags an effect check that precedes a client's request. Its result is only a baseline.
+inline constexpr std::uint32_t baseline_tag = 0xffff'fffa;
 
 /// Sends and clears the reply buffer.
 void send_built(session_home& home, server_link& link);
@@ -32,7 +34,7 @@ void send_internal_sync(session_home& home, server_link& link);
 void run_within(session_home& home, server_link& link, std::string_view sql, std::uint32_t tag);
 /// Works like run_within(), but keeps the statement prepared as a catalog query under `name`.
 void run_prepared_within(session_home& home, server_link& link, const std::string& name,
-                         std::string_view sql);
+                         std::string_view sql, std::uint32_t tag);
 /// Works like run_within(), but only parses the statement.
 void parse_within(session_home& home, server_link& link, std::string_view sql);
 /// Opens the unnamed portal and runs it to its end, as part of an extended request. `arguments` are

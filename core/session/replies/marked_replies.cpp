@@ -23,7 +23,8 @@ void note_mark(unit_at_work& work, server_link& link, char type, std::span<const
                const protocol::step& reply)
 {
     const bool is_mark = reply.tag == mark_tag;
-    if (!work.commit.awaits_mark() || link.node() != work.now.node()) return;
+    if (!work.commit.awaits_mark() || link.node() != work.now.node() || reply.tag == baseline_tag)
+        return;
     if (!reply.failed && !(is_mark && (type == 'D' || type == 'C'))) return;
     work.commit.on_mark(type == 'D' ? commit_mark::read(body) : std::nullopt);
     link.stop_withholding();

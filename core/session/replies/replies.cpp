@@ -332,6 +332,10 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     case 'D':
         if (!is_ours) return true;
         note_internal_value(work, body);
+        if (reply.tag == baseline_tag) {
+            (void)link.catalog_counters.take(work.own.value, session.home().loop.now());
+            return false;
+        }
         if (auto* const listener = session.lease().listener(); listener && listener->rows)
             listener->rows->push_back(work.own.value);
         return false;
@@ -340,6 +344,8 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         if (!status) return false;
         link.status = *status;
         link.note_unit_end(work.now.has_failed());
+        // The names of a request that follows an internal query have been noted, but not yet set.
+        if (is_ours && !link.ledger.is_idle() && !work.now.has_failed()) return false;
         if (work.now.has_failed())
             link.custom_names.doubt(link.names_before, session.record().custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;

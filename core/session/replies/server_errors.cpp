@@ -184,8 +184,13 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     const bool prepares =
         reply.kind == protocol::expected_kind::parse ||
         (reply.kind == protocol::expected_kind::describe_statement && !work.own.is_at_work);
-    const bool is_brought =
-        reply.tag == replay_tag || reply.tag == mark_tag || (prepares && reply.tag != internal_tag);
+    if (reply.tag == baseline_tag && !reply.is_fatal) {
+        // The cancel request was meant for the client's statement, which the server runs next.
+        session.client().wants_cancel |= code == "57014";
+        return false;
+    }
+    const bool is_brought = reply.tag == replay_tag || reply.tag == mark_tag ||
+                            reply.tag == baseline_tag || (prepares && reply.tag != internal_tag);
     if (is_ours && !is_brought) {
         work.own.has_failed = true;
         work.own.value = fields.message.value_or(std::string_view{});

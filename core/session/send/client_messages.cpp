@@ -265,6 +265,8 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
             session.transaction().needs_primary = true;
         if (!facts->is_stateless) note_names_told(session, link, each);
         if (!is_main && takes_snapshot(each)) session.transaction().reader_has_queried = true;
+        if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
+            link.catalog_counters.note_known_write(session.home().loop.now());
     }
     act_on(session, link,
            verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));

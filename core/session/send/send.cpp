@@ -7,6 +7,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/send/client_messages.hpp"
+#include "core/session/send/effect_checks.hpp"
 #include "core/session/send/single_statement.hpp"
 #include "protocol/writer.hpp"
 
@@ -118,6 +119,9 @@ void send_request(send_parts session, server_link& link, const unit& what)
     if (!link.names_to_close.empty() && link.ledger.is_idle())
         close_forgotten(session.home(), session.record(), link, what.type != unit::kind::extended);
     const bool is_idle = link.ledger.is_idle();
+    if (link.catalog_counters.wants_baseline(session.home().loop.now()) && is_new && is_idle &&
+        link.node() == main && transaction.status() == 'I' && what.is_whole) [[unlikely]]
+        queue_counter_baseline(session, link);
     if (what.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
     work.now.send_to(link.node());

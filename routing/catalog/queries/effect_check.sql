@@ -1,5 +1,6 @@
--- Runs on a session's connection after a transaction with unknown effects. Its cost does not depend on the size of the
--- catalog. Rows that the connection has written are either still pending there, or part of the shared counters.
+-- Runs on a session's connection after a transaction with unknown effects, and sometimes before it. Its cost does not
+-- depend on the size of the catalog. Rows that the connection has written are either still pending there, or part of the
+-- shared counters.
 SELECT pg_catalog.concat_ws(E'\x01',
     pg_catalog.current_setting('track_counts'),
     -- Zero if the pending counters have been reported since the last run, which has scanned the indexes of pg_depend

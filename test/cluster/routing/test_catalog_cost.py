@@ -121,6 +121,44 @@ def test_dynamic_sql_adds_one_round_trip(cluster):
     play(cluster, story, UNCACHED)
 
 
+def test_repeated_dynamic_sql_does_not_read_pg_settings_but_finds_changed_settings(cluster):
+    def story(stage, settings, change, name, wanted):
+        stage.define(COUNTER + DYNAMIC + "CREATE EXTENSION pg_trgm")
+        meter = Meter(stage)
+        client, other = stage.client(user="app"), stage.client(user="app")
+        show = ON_PRIMARY + f"SELECT current_setting('{name}', true) IS NOT DISTINCT FROM '{wanted}'"
+        meter.run(client, *settings)
+        cost = meter.steady_cost(lambda: meter.run(client, DYNAMIC_CALL))
+        assert cost.statements and not any("pg_show_all_settings" in each for each in cost.statements), cost
+        assert not client.query("SHOW POOL_PINS").rows
+        run(client, f"SELECT dynamic($${change}$$)")
+        expect(other, show, "f")
+        expect(client, show, "t")
+        expect(client, show.removeprefix(ON_PRIMARY), "t")
+
+    play(cluster, story, TRANSACTIONS, {
+        "a new setting": ((), "SET work_mem = 777", "work_mem", "777kB"),
+        "a recorded setting": (("SET work_mem = 666", "SET app.n = 1"), "SET work_mem = 777", "work_mem", "777kB"),
+        "a library that it loads": ((), "SELECT set_limit(0.75)", "pg_trgm.similarity_threshold", "0.75")})
+
+
+def test_a_setting_that_code_gives_the_value_of_the_primary_applies_to_later_reads(cluster):
+    def story(stage, change):
+        stage.define(COUNTER + DYNAMIC + "CREATE FUNCTION prepare() RETURNS void LANGUAGE plpgsql AS"
+                     " $$BEGIN SET work_mem = '4MB'; END$$")
+        client = stage.client()
+        run(client, *[DYNAMIC_CALL] * 3, change)
+        expect(client, "SELECT current_setting('work_mem')", "4MB")
+
+    cluster.standbys[0].set("work_mem", "5MB")
+    try:
+        play(cluster, story, TRANSACTIONS, {
+            "DO": ("DO $$BEGIN SET work_mem = '4MB'; END$$",),
+            "a function": ("SELECT prepare(), dynamic('SELECT 1')",)}, worker_threads=1)
+    finally:
+        cluster.standbys[0].set("work_mem", "4MB")
+
+
 def test_clients_that_disconnect_at_once_cost_no_connections(cluster):
     def story(stage, definitions, request):
         def visit():

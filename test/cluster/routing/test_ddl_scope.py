@@ -1,5 +1,6 @@
 """DDL makes only a part of the catalog cache stale. That part must include all that it has changed."""
 
+import harness
 import stage as stages
 import wire
 from gate import keeps_link
@@ -55,9 +56,14 @@ STEPS = [
     "ALTER TABLE child ADD FOREIGN KEY (v) REFERENCES parent ON DELETE CASCADE", "DROP TABLE child",
     'CREATE TRIGGER g AFTER DELETE ON "a.b" EXECUTE FUNCTION fired()', 'DROP TRIGGER g ON "a.b"',
     "CREATE OR REPLACE VIEW shown AS SELECT v FROM parent WHERE v::text NOT LIKE 'pg_temp%'",
+    "CREATE TRIGGER g AFTER UPDATE ON t EXECUTE FUNCTION fired()", "DROP FUNCTION fired CASCADE",
+    "CREATE VIEW app.log AS TABLE parent", "DROP TABLE parent CASCADE",
+    "CREATE CAST (mood AS int) WITH FUNCTION rank_of", "DROP FUNCTION rank_of CASCADE",
+    "CREATE TABLE app.t (v int); ALTER TABLE app.t OWNER TO readers", "DROP OWNED BY readers CASCADE",
     "CREATE TABLE app.pg_class ()", "DROP SCHEMA app CASCADE",
 ]
 WIDEST = "DO 'BEGIN CREATE SCHEMA scratch; DROP SCHEMA scratch; END'"
+DYNAMIC = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
 SERIES = [f"CREATE TABLE step{n} ()" for n in range(20)]
 NEVER = {"ddl_pause": 3_600_000}
 
@@ -219,6 +225,85 @@ def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
 
     parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(930)]
     play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+
+
+def test_a_burst_of_lookups_sees_the_ddl_between_them(cluster):
+    """Such lookups share a transaction, in which the server does not update its caches."""
+    def story(stage):
+        stage.define(SCHEMA + "CREATE FUNCTION key_of(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT logged($1)';"
+                     "CREATE TABLE keyed (v int) PARTITION BY LIST (key_of(v))")
+        client = stage.client()
+        for n in range(100):
+            run(client, f"CREATE TABLE k{n} (v int)", f"INSERT INTO k{n} VALUES (1)")
+        for n in range(10):
+            run(client, f"DELETE FROM k{n}", f"ALTER TABLE keyed ATTACH PARTITION k{n} FOR VALUES IN ({n})")
+            assert "public.log" in outcome(client, f"EXPLAIN (ROUTE) INSERT INTO k{n} VALUES ({n})")
+        for n in range(10):
+            run(client, f"SET search_path = new{n}, public", READ, f"CREATE SCHEMA new{n}", "CREATE TABLE t (v int)")
+            assert f"new{n}.t" in outcome(client, f"EXPLAIN (ROUTE) {READ}")
+
+    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
+
+
+def test_known_writes_to_the_catalogs_are_not_taken_for_ddl_of_unknown_code(cluster):
+    def story(stage, *known):
+        stage.define(COUNTER + DYNAMIC + "CREATE TABLE staging (v int); CREATE VIEW shown AS TABLE t")
+        meter = Meter(stage)
+        reader, changer = stage.client(user="app"), stage.client()
+        read = ON_PRIMARY + "SELECT v, now() FROM shown"
+        meter.steady_cost(lambda: [meter.run(reader, read), meter.run(changer, "SELECT dynamic('SELECT 1')")])
+        for call in ("SELECT dynamic('SELECT 1')", ("SELECT dynamic('SELECT 1')",)):
+            run(changer, *known, call)
+            with meter.counting() as cost:
+                meter.run(reader, read)
+            assert not cost.statements, (call, cost)
+        run(changer, *known, "SELECT dynamic('CREATE OR REPLACE VIEW shown AS TABLE staging')")
+        assert "public.staging" in outcome(reader, "EXPLAIN (ROUTE) TABLE shown")
+
+    if cluster.major < 15:
+        raise harness.Skip("a report of the counters between two checks can hide DDL")
+    play(cluster, story, CACHED, {
+        "DDL": ("CREATE INDEX ON staging (v)",),
+        "TRUNCATE": ("TRUNCATE staging",),
+        "a temporary table": ("BEGIN", "CREATE TEMP TABLE staged (v int) ON COMMIT DROP", "COMMIT"),
+        "a rollback": ("BEGIN", "ALTER TABLE t ADD w int", "ROLLBACK"),
+    }, catalog_wait_timeout="10s")
+
+
+def test_a_cancel_request_reaches_unknown_code_that_waits_behind_a_check(cluster):
+    def story(stage):
+        stage.define(COUNTER + DYNAMIC)
+        client, locker = stage.client(), stage.direct(application_name="harness")
+        call = "SELECT dynamic('SELECT pg_sleep({})')"
+        run(client, call.format(0), call.format(0), "TRUNCATE t")
+        run(locker, "BEGIN", "LOCK pg_depend")
+        mark = cluster.primary.log.mark()
+        client.send(wire.query(call.format(20)))
+        cluster.primary.wait_for_backends("wait_event_type = 'Lock' OR wait_event = 'PgSleep'")
+        with wire.Wire(stage.gate.port) as canceller:
+            canceller.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
+        cluster.primary.log.wait_for("canceling statement due to user request", mark)
+        run(locker, "ROLLBACK")
+        assert client.answer().error["C"] == "57014"
+
+    play(cluster, story, TRANSACTIONS, **NO_CATALOG_CHECKS)
+
+
+def test_state_is_found_although_its_code_replaces_the_prepared_check(cluster):
+    def story(stage, tampering):
+        stage.define(COUNTER + DYNAMIC)
+        client, other = stage.client(), stage.client()
+        mark = cluster.primary.log.mark()
+        harness.wait_until(lambda: outcome(client, "SELECT dynamic('SELECT 1')") == ""
+                           and f"execute {name}" in cluster.primary.log.since(mark), "the check is prepared")
+        run(client, f"SELECT dynamic($$SET work_mem = 777; DEALLOCATE {name}; {tampering}$$)")
+        expect(other, ON_PRIMARY + "SELECT current_setting('work_mem') = '777kB'", "f")
+        expect(client, "SHOW work_mem", "777kB")
+
+    name = "pgtorii_catalog_state"
+    play(cluster, story, TRANSACTIONS, {
+        "dropped": ("",), "replaced": (f"PREPARE {name} AS SELECT E'\\npostgres\\x01postgres\\n'",)},
+        worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):

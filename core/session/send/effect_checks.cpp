@@ -1,0 +1,126 @@
+#include "core/session/send/effect_checks.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "routing/catalog/queries.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Of the effect check, and of the first query of the session state check.
+const std::array<std::string, 2>& check_names()
+{
+    static const std::array names{fmt::format("{}effects", catalog_statement_prefix),
+                                  fmt::format("{}state", catalog_statement_prefix)};
+    return names;
+}
+
+bool is_check_prepared(const server_link& link, const std::string& name)
+{
+    const auto there = link.statements.find(name);
+    return there != link.statements.end() && there->second.id == catalog_statement;
+}
+
+/// Returns a statement that fails unless those of `names` that were prepared are still pgtorii's.
+std::string guard_sql(const server_link& link, std::span<const std::string> names,
+                      bool limits_lock_waits)
+{
+    std::string sql = "SELECT 1";
+    // The client may have committed, and must not wait for another session's lock on a catalog.
+    if (limits_lock_waits) sql += ", pg_catalog.set_config('lock_timeout', '1s', true)";
+    std::string condition;
+    int count = 0;
+    for (const auto& each : names) {
+        if (is_check_prepared(link, each))
+            condition +=
+                fmt::format("{}pg_catalog.texteq(name, '{}')", count++ > 0 ? " OR " : "", each);
+    }
+    if (count == 0) return sql;
+    return sql + fmt::format(", pg_catalog.int8div(1, pg_catalog.int8div(pg_catalog.count(*), {}))"
+                             " FROM pg_catalog.pg_prepared_statement() WHERE NOT from_sql AND ({})",
+                             count, condition);
+}
+
+void add_effect_check(session_home& home, server_link& link, std::span<const std::string> names,
+                      bool limits_lock_waits, std::uint32_t tag)
+{
+    run_within(home, link, guard_sql(link, names, limits_lock_waits), tag);
+    if (names.empty())
+        run_within(home, link, routing::queries::effect_check, tag);
+    else
+        run_prepared_within(home, link, names.front(), routing::queries::effect_check, tag);
+}
+
+/// Returns true if the effect check will follow the current request. After known DDL it does not.
+bool expects_effect_check(analysis_parts session)
+{
+    const auto& work = session.work();
+    const auto is_unknown = [&](const routing::query_facts_ptr& text) {
+        return text && text.get() != work.way.plain_read &&
+               verdict_now(session, text).catalog == routing::catalog_effect::unknown;
+    };
+    if (work.items.empty()) return is_unknown(work.facts);
+    return std::ranges::any_of(work.items, [&](const unit_item& item) {
+        if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
+        const auto& text = item.statement->facts;
+        return is_unknown(item.statement->is_sql ? routing::content_of(text) : text);
+    });
+}
+
+}  // namespace
+
+void send_checks(session_home& home, server_link& link, std::span<const std::string> state_queries,
+                 check_options options)
+{
+    const auto names = std::span{check_names()}.first(!options.prepares       ? 0
+                                                      : state_queries.empty() ? 1
+                                                                              : 2);
+    add_effect_check(home, link, names, options.limits_lock_waits, internal_tag);
+    // The state check must not see the limit, and must be skipped if that was reached.
+    if (options.limits_lock_waits && !state_queries.empty()) {
+        for (const auto* const sql : {"BEGIN", "COMMIT"}) run_within(home, link, sql, internal_tag);
+    }
+    if (names.size() > 1) {
+        run_prepared_within(home, link, names.back(), state_queries.front(), internal_tag);
+        state_queries = state_queries.subspan(1);
+    }
+    for (const auto& sql : state_queries) run_within(home, link, sql, internal_tag);
+    send_internal_sync(home, link);
+}
+
+bool may_prepare_checks(const session_record& record)
+{
+    return std::ranges::none_of(check_names(), [&record](const std::string& name) {
+        return record.prepared.find(name) != nullptr;
+    });
+}
+
+void forget_prepared_checks(server_link& link)
+{
+    for (const auto& each : check_names()) {
+        if (is_check_prepared(link, each)) link.statements[each] = {};
+    }
+}
+
+void queue_counter_baseline(analysis_parts session, server_link& link)
+{
+    if (!needs_verdicts(session.client(), session.lease()) || !expects_effect_check(session))
+        return;
+    // Preparing the check here would show it to a request that lists prepared statements.
+    const auto names =
+        std::span{check_names()}.first(is_check_prepared(link, check_names().front()) ? 1 : 0);
+    add_effect_check(session.home(), link, names, !session.client().catalog().refuses_set_config,
+                     baseline_tag);
+    link.is_corked = true;
+    send_internal_sync(session.home(), link);
+    link.is_corked = false;
+}
+
+}  // namespace pgtorii::core

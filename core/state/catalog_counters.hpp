@@ -1,0 +1,40 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+#include "routing/catalog/effect_check.hpp"
+
+#include <chrono>
+#include <optional>
+#include <string_view>
+
+namespace pgtorii::core {
+
+/// The last reading of one server connection's statistics on the system catalogs. The effect check
+/// attributes every write since then to the unknown code that it follows.
+class catalog_counters {
+public:
+    /// Returns the result of an effect check, which becomes the baseline; nullopt if malformed.
+    std::optional<routing::effect_check> take(std::string_view value, clock::time_point now)
+    {
+        auto result = routing::effect_check::read(value, baseline_);
+        if (!result) return result;
+        baseline_ = result->baseline;
+        // A server reports pending counters once a second, and they then mix with those of others.
+        expires_at_ = now + std::chrono::seconds{1};
+        return result;
+    }
+    /// Records DDL, TRUNCATE or a temporary table, which pgtorii has accounted for by its text.
+    void note_known_write(clock::time_point now) { expires_at_ = now; }
+    /// Returns true if a reading before unknown code would keep other writes from counting as its.
+    /// That ends after a while, so that ordinary requests are not examined for such code forever.
+    bool wants_baseline(clock::time_point now) const
+    {
+        return now >= expires_at_ && now - expires_at_ < std::chrono::seconds{10};
+    }
+
+private:
+    routing::counter_baseline baseline_;
+    clock::time_point expires_at_ = clock::time_point::max();
+};
+
+}  // namespace pgtorii::core
