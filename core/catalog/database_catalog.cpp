@@ -12,6 +12,7 @@ routing::resolution database_catalog::resolve(const routing::catalog_namespace& 
 {
     std::unique_lock guard{mutex_};
     auto found = routing::resolve_text(store_, floor, space.key, text);
+    if (found.has_new_rival) name_hidden_at_ = clock::now();
     guard.unlock();
     if (!found.custom_settings.empty() || found.facts.computes_setting_name)
         settings.add_analyzed(found.custom_settings, found.facts.computes_setting_name);

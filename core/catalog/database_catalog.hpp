@@ -46,6 +46,9 @@ public:
     /// Returns the last revision at which the version of any object may have changed.
     routing::revision altered_at() const { return altered_at_; }
 
+    /// Returns when a statement last showed that a new object may hide an older one of its name.
+    clock::time_point name_hidden_at() const { return name_hidden_at_; }
+
     routing::resolution resolve(const routing::catalog_namespace& space,
                                 const routing::query_facts& text, routing::revision floor);
 
@@ -135,6 +138,7 @@ private:
     std::atomic<routing::revision> altered_at_{0};
     std::atomic<clock::time_point> due_at_{clock::time_point::min()};
     std::atomic<clock::time_point> confirmed_until_{clock::time_point::min()};
+    std::atomic<clock::time_point> name_hidden_at_{clock::time_point::min()};
     std::atomic<routing::name_mask> concurrent_writes_{0};
     std::atomic<bool> is_relied_on_{false};
 

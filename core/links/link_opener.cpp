@@ -55,6 +55,7 @@ link_opener::step link_opener::go_on_dialing()
     if (reached == server_dial::state::failed) return fail(dial_.failure().message());
     link_.address = dial_.address();
     link_.connected_at = home_.loop.now();
+    link_.plan_age.note_no_plans(link_.connected_at, false);
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
     login_.emplace(link_, user_, relays_);
     link_.send(std::as_bytes(std::span{packet_}));

@@ -10,6 +10,7 @@
 #include "core/state/custom_names.hpp"
 #include "core/state/listed_settings.hpp"
 #include "core/state/message_run.hpp"
+#include "core/state/plan_age.hpp"
 #include "core/state/prepared_statements.hpp"
 #include "core/state/session_key.hpp"
 #include "core/state/session_settings.hpp"
@@ -128,6 +129,7 @@ public:
     bool has_foreign_plans = false;
     /// Its cached plans are not fit for another session than the last holder: doubts::of_literals.
     bool has_private_plans = false;
+    core::plan_age plan_age;
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
     /// there, of whatever session.

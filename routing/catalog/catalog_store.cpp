@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <utility>
 
 namespace pgtorii::routing {
 
@@ -29,6 +30,20 @@ void for_each_member(name_mask names, auto use)
         for (auto high = names >> name_field_bits & low_name_field; high != 0; high &= high - 1)
             use(4 + first_bit(low) * name_field_bits + first_bit(high));
     }
+}
+
+bool gains_match(const catalog_entry& before, const catalog_entry& after)
+{
+    const auto* const old_name = before.as<name_entry>();
+    const auto* const new_name = after.as<name_entry>();
+    if (!old_name || !new_name || old_name == new_name ||
+        (old_name->matches.empty() && old_name->builtin_volatility == 0))
+        return false;
+    return std::ranges::any_of(new_name->matches, [old_name](const name_entry::match& each) {
+        const auto in_schema = std::ranges::equal_range(old_name->matches, each.schema, {},
+                                                        &name_entry::match::schema);
+        return std::ranges::count(in_schema, each.object, &name_entry::match::object) == 0;
+    });
 }
 
 }  // namespace
@@ -79,6 +94,11 @@ bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
     if (absences_.size() >= count_max) absences_.clear();
     there.is_doubted |= absences_.insert(mixed_hash(where, key_hash{}(key))).second;
     return there.is_doubted;
+}
+
+bool catalog_store::take_new_match(const entry_key& key)
+{
+    return std::exchange(slots_.at(key).has_new_match, false);
 }
 
 entry_ptr catalog_store::peek(const entry_key& key) const
@@ -148,10 +168,12 @@ catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, 
     const auto difference = compare(key, *entry);
     const auto [place, is_new] = slots_.try_emplace(key);
     auto& there = place->second;
-    if (is_new)
+    if (is_new) {
         there.place = by_use_.insert(by_use_.end(), &*place);
-    else
+    } else {
         bytes_ -= slot_bytes(key, *there.entry);
+        there.has_new_match |= gains_match(*there.entry, *entry);
+    }
     bytes_ += slot_bytes(key, *entry);
     there.entry = std::move(entry);
     there.read_at = read_at;

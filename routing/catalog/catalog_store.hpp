@@ -34,6 +34,8 @@ public:
     /// Notes that a name has no object in the schemas with the hash `where`. Returns true if the
     /// entry must be read again: it was read for other schemas, and these may be newer.
     bool note_absence(const entry_key& key, std::uint64_t where);
+    /// Returns true, once, if a name that had a meaning has gained another one.
+    bool take_new_match(const entry_key& key);
     /// Returns an entry whether it is fresh or not, or null.
     entry_ptr peek(const entry_key& key) const;
 
@@ -84,6 +86,7 @@ private:
         std::list<const std::pair<const entry_key, slot>*>::iterator place;
         bool is_doubted = false;  // by note_absence()
         bool is_used_since_read = false;
+        bool has_new_match = false;
         std::uint32_t read_count = 0;  // in the period of its last use
     };
     struct key_hash {

@@ -121,16 +121,21 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
     if (use.schema.empty() || use.schema == "pg_catalog")
         found.builtin_volatility = entry->builtin_volatility;
 
+    std::size_t meaning_count = found.builtin_volatility != 0 ? 1 : 0;
     for (const auto& schema : schemas) {
         const bool is_hidden = first_wins && !found.objects.empty();
         for (const auto& each :
              std::ranges::equal_range(entry->matches, schema, {}, &name_entry::match::schema)) {
+            ++meaning_count;
             if (is_hidden)
                 names_ |= droppable_objects;
             else if (use.what != name_use::kind::field || each.is_simple)
                 found.objects.push_back(each.object);
         }
     }
+    // PostgreSQL discards all plans itself when an operator changes.
+    if (meaning_count > 1 && kind != entry_kind::operator_name && use.what != name_use::kind::field)
+        has_new_rival_ |= store_.take_new_match(key);
     if (found.objects.empty() && found.builtin_volatility == 0 && !use.is_optional &&
         !entry->matches.empty() && !schemas.empty()) {
         std::uint64_t where = 0;

@@ -58,6 +58,8 @@ public:
     name_mask names() const { return names_; }
     /// Returns true if an object was gone or could not be read.
     bool has_gap() const { return has_gap_; }
+    /// See resolution.
+    bool has_new_rival() const { return has_new_rival_; }
     bool is_complete() const { return missing_.empty(); }
     /// Returns what must be read, and what is worth reading with it.
     std::vector<entry_key> take_missing();
@@ -73,6 +75,7 @@ private:
     std::uint64_t version_ = 0;
     name_mask names_ = 0;
     bool has_gap_ = false;
+    bool has_new_rival_ = false;
 };
 
 /// Returns the key of a namespace's path_entry. Schemas, roles and their privileges are part of the

@@ -478,6 +478,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
         }
     }
     finish();
+    result_.has_new_rival = names_.has_new_rival();
     result_.missing = names_.take_missing();
     return std::move(result_);
 }

@@ -15,6 +15,9 @@ struct resolution {
     catalog_facts facts;
     std::vector<std::string> custom_settings;  ///< That the code names.
     std::size_t signature = 0;                 ///< See catalog_namespace.
+    /// A name has several meanings, and one is newer than plans may be. Each is reported once, even
+    /// if entries are missing.
+    bool has_new_rival = false;
 };
 
 /// Resolves the names of a text in a namespace, and returns the union of the effects of all code

@@ -318,7 +318,8 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         catalog.has_changed_since(relied_on, doubts.changed_names & ~routing::dependent_objects))
         doubts.changed_names |= routing::tree_members;
     const bool is_overtaken =
-        used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used));
+        used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used) ||
+                      !link.plan_age.is_current(catalog.name_hidden_at(), false));
     if (is_overtaken) {
         session.cluster().invalidate_results(session.client().database());
         doubts.is_overtaken = true;

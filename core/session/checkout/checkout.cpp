@@ -2,6 +2,7 @@
 
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/lost_transaction.hpp"
+#include "core/session/checkout/outdated_plans.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/failure/connection_loss.hpp"
@@ -88,7 +89,8 @@ server_link* check_out_at_once(connection_parts session, const unit& what, const
     if (!link) return nullptr;
     const bool is_plain =
         session.work().way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
-    if (!is_plain || !is_as_left(session.record(), session.transaction(), lease, *link)) {
+    if (!is_plain || !is_as_left(session.record(), session.transaction(), lease, *link) ||
+        must_discard_plans(session.client(), lease, session.work(), *link)) {
         link = ready_link(session, route.node);
         if (!link || must_check_result_type(session, what, *link)) return nullptr;
     }

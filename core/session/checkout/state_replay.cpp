@@ -3,6 +3,7 @@
 #include "core/base/sql_text.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/outdated_plans.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/parts/internal_messages.hpp"
@@ -147,6 +148,7 @@ server_link* ready_link(connection_parts session, int node)
     if (lacks_defaults(session.cluster(), *link) || lacks_run(session.client(), lease, *link))
         return nullptr;
     if (must_reclaim_channels(session, node)) return nullptr;
+    if (must_discard_plans(session.client(), lease, work, *link)) return nullptr;
     if (work.facts &&
         !foreign_statements(session.record(), lease, work, *link, *work.facts).empty())
         return nullptr;
@@ -222,6 +224,9 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
         (void)co_await run_internal(session, link, "ROLLBACK");
         if (link.is_spoiled || link.status != 'I') co_return readiness_of_link::lost;
     }
+    if (must_discard_plans(client, lease, work, link) &&
+        !co_await discard_outdated_plans(session, link))
+        co_return readiness_of_link::lost;
     if (!co_await learn_defaults(session, link)) co_return readiness_of_link::lost;
     if (lacks_run(client, lease, link) && !co_await learn_run(session, link))
         co_return readiness_of_link::lost;

@@ -311,6 +311,8 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     if (!result || !result->holds()) return;
     // Its key may have the version of a definition that the server no longer had.
     if (client.catalog().altered_at() > work.way.catalog_revision) return;
+    const bool is_standby = link.node() != client.cluster().view->primary;
+    if (!link.plan_age.is_current(client.catalog().name_hidden_at(), is_standby)) return;
     add_parameter_types(work, *result);
     // The defaults of a new connection were unknown when the key was made.
     auto key = recorded->key();

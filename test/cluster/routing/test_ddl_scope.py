@@ -227,6 +227,53 @@ def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
     play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
+def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
+    def story(stage, definitions, hiding, request):
+        stage.define("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v; CREATE SCHEMA c;"
+                     "CREATE TABLE c.t AS SELECT 100 AS v;" + definitions)
+        first, changer = stage.client(options=path), stage.client()
+        again = wire.bind(statement="s") + wire.execute() + wire.SYNC
+        run(first, wire.parse(request, "s") + wire.SYNC, *[again] * 8)
+        run(changer, hiding)
+        cluster.wait_for_replay()
+        before = stage.truth("TABLE b.t")
+        for _ in range(stages.READS):
+            assert int(outcome(first, again)) >= 100
+        first.close()
+        second = stage.client(options=path)
+        for _ in range(stages.READS):
+            assert int(outcome(second, (request,))) >= 100
+        assert stage.truth("TABLE b.t") == before
+
+    path = "-c search_path=a,b"
+    moved = "ALTER TABLE c.t SET SCHEMA a"
+    writer = ("CREATE FUNCTION b.f() RETURNS int LANGUAGE plpgsql AS"
+              " 'DECLARE n int; BEGIN UPDATE t SET v = v + 1 RETURNING v INTO n; RETURN n; END'")
+    constant = "CREATE FUNCTION {}.f() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT {}'"
+    play(cluster, story, TRANSACTIONS | CACHED, {
+        "a read": ("", "CREATE TABLE a.t AS TABLE c.t", READ),
+        "a write": ("", moved, "UPDATE t SET v = v + 1 RETURNING v"),
+        "a write in a function": (writer, moved, "SELECT f()"),
+        "a function": (constant.format("b", 1), constant.format("a", 100), "SELECT f() FROM t"),
+    }, **NO_CATALOG_CHECKS)
+
+
+def test_a_lagging_standby_plans_again_once_it_has_the_table_that_hides_another(cluster):
+    def story(stage):
+        stage.define("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v")
+        client = stage.client(options="-c search_path=a,b")
+        run(client, f"PREPARE s AS {READ}", *["EXECUTE s"] * 3)
+        cluster.standbys[0].pause_replay()
+        try:
+            run(stage.client(), "SET synchronous_commit = local", "CREATE TABLE a.t AS SELECT 100 AS v")
+            expect(client, "EXECUTE s", "1")
+        finally:
+            cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
+        harness.wait_until(lambda: outcome(client, "EXECUTE s") == "100", "the standby reads the new table")
+
+    play(cluster, story, stages.SESSIONS | TRANSACTIONS | stages.CACHED_SESSIONS, **NO_CATALOG_CHECKS)
+
+
 def test_a_burst_of_lookups_sees_the_ddl_between_them(cluster):
     """Such lookups share a transaction, in which the server does not update its caches."""
     def story(stage):

@@ -166,6 +166,24 @@ TEST_CASE("CASCADE outdates user-defined objects, but no built-in name")
     CHECK(source.worst == catalog_store::change::none);
 }
 
+TEST_CASE("A new table is a rival only where the search_path has its namesake too")
+{
+    row_source source;
+    source.rows[{entry_kind::search_path}].push_back({"schema", 2, "62"});  // "b"
+    const auto is_rival_in = [&source](const std::string& schema, oid id) {
+        source.table(id, schema, "t");
+        const entry_key key{entry_kind::relation_name, 0, "t"};
+        source.store.put(key, make_entry(key, source.rows[key], nullptr), source.now);
+        return resolve_text(source.store, source.now, "key", *analyze("TABLE t", {})).has_new_rival;
+    };
+    source.table(20'001, "b", "t");
+    source.facts("TABLE t");
+    CHECK_FALSE(is_rival_in("tenant", 20'002));
+    CHECK(is_rival_in("a", 20'003));
+    CHECK_FALSE(
+        resolve_text(source.store, source.now, "key", *analyze("TABLE t", {})).has_new_rival);
+}
+
 TEST_CASE("The store keeps what is in use, within its size")
 {
     row_source source;

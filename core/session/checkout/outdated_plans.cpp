@@ -1,0 +1,52 @@
+#include "core/session/checkout/outdated_plans.hpp"
+
+#include "core/catalog/database_catalog.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/internal_query.hpp"
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Returns false if that is unknown, as it is without causal reads and the query cache.
+bool has_replayed_ddl(const client& client, server_link& link, clock::time_point hidden_at)
+{
+    auto& board = client.cluster().causal;
+    const auto floor =
+        board.floor_for(link.plan_age.ticket(hidden_at, [&board] { return board.request(); }));
+    if (floor && board.has_replayed(link.node(), *floor)) return true;
+    board.want();
+    return false;
+}
+
+}  // namespace
+
+bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
+                        server_link& link)
+{
+    const auto hidden_at = client.catalog().name_hidden_at();
+    const bool is_standby = link.node() != lease.main_node();
+    if (link.plan_age.is_current(hidden_at, is_standby)) [[likely]]
+        return false;
+    // DISCARD takes a snapshot, so it must not precede SET TRANSACTION or LOCK.
+    const bool is_allowed = link.status == 'I' || (link.status == 'T' && work.facts &&
+                                                   routing::needs_catalog(*work.facts));
+    return is_allowed && (link.plan_age.is_discard_due(hidden_at, clock::now()) ||
+                          has_replayed_ddl(client, link, hidden_at));
+}
+
+runtime::task<bool> discard_outdated_plans(query_parts session, server_link& link)
+{
+    const auto now = clock::now();
+    const bool has_ddl =
+        link.node() == session.lease().main_node() ||
+        has_replayed_ddl(session.client(), link, session.client().catalog().name_hidden_at());
+    run_within(session.home(), link, "DISCARD PLANS", internal_tag);
+    send_internal_sync(session.home(), link);
+    if (!co_await finish_internal(session, link)) co_return false;
+    link.note_plans_discarded();
+    link.plan_age.note_no_plans(now, has_ddl);
+    co_return true;
+}
+
+}  // namespace pgtorii::core

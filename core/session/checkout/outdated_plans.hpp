@@ -1,0 +1,17 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+namespace pgtorii::core {
+
+// Discards a connection's cached plans after a new object has hidden one of the same name. Such a
+// plan would use other objects than its verdict says, and than a new session would.
+
+/// Returns true if the plans of an idle connection must be discarded before the current request.
+bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
+                        server_link& link);
+/// Returns false if the connection is lost.
+runtime::task<bool> discard_outdated_plans(query_parts session, server_link& link);
+
+}  // namespace pgtorii::core
