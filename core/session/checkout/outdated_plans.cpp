@@ -11,6 +11,8 @@ namespace {
 /// Returns false if that is unknown, as it is without causal reads and the query cache.
 bool has_replayed_ddl(const client& client, server_link& link, clock::time_point hidden_at)
 {
+    if (!client.cluster().cache && client.settings->causal_reads == config::causality::off)
+        return false;
     auto& board = client.cluster().causal;
     const auto floor =
         board.floor_for(link.plan_age.ticket(hidden_at, [&board] { return board.request(); }));
