@@ -374,7 +374,8 @@ def test_idle_links_leave_a_database_that_is_wanted_alone(cluster):
             steps = ("CREATE DATABASE copy TEMPLATE origin", "ALTER DATABASE origin RENAME TO renamed",
                      "ALTER DATABASE renamed SET TABLESPACE elsewhere", "DROP DATABASE renamed", "DROP DATABASE copy")
             for sql, database in zip(steps, ("origin", "origin", "renamed", "renamed", "copy"), strict=True):
-                cluster.wait_for_replay()  # the replay of SET TABLESPACE ends the database's sessions on a standby
+                # The last record of SET TABLESPACE is not flushed, and its replay ends the database's sessions.
+                cluster.run("CHECKPOINT")
                 with clients(gate, 4, dbname=database) as others:
                     for each in others:
                         each.run("SELECT 1")
