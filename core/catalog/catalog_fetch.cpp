@@ -26,8 +26,8 @@ std::string_view query_of_kind(entry_kind kind)
     case entry_kind::function_name: return queries::function_names;
     case entry_kind::operator_name: return queries::operator_names;
     case entry_kind::converted_name: return queries::converted_names;
-    case entry_kind::relation: return queries::relations;
-    case entry_kind::relation_writes: return queries::relation_writes;
+    case entry_kind::relation:
+    case entry_kind::relation_writes: return queries::relations;
     case entry_kind::type: return queries::types;
     case entry_kind::function: return queries::functions;
     case entry_kind::environment: return queries::environment;
@@ -87,10 +87,10 @@ void begin_lookup_transaction(internal_connection& connection, bool commits = fa
 }
 
 void add_query(internal_connection& connection, entry_kind kind,
-               std::optional<std::string_view> parameter)
+               std::initializer_list<std::optional<std::string_view>> parameters)
 {
     connection.execute(fmt::format("{}{}", catalog_statement_prefix, query_tag(kind)),
-                       query_of_kind(kind), parameter, query_tag(kind));
+                       query_of_kind(kind), parameters, query_tag(kind));
 }
 
 /// Runs under the settings of `space`, between two returns to the savepoint. Returns false if it
@@ -106,7 +106,7 @@ bool add_path_query(internal_connection& connection, const routing::catalog_name
         connection.query(each);
         changes_user |= lower_case(each).find("authorization") != std::string::npos;
     }
-    add_query(connection, entry_kind::search_path, catalog_encoding(link));
+    add_query(connection, entry_kind::search_path, {catalog_encoding(link)});
     connection.sync();
     connection.query("ROLLBACK TO pgtorii; " + (changes_user ? "COMMIT" : name_settings(link)));
     if (changes_user && !link.has_login_trigger) reset_user(connection);
@@ -115,7 +115,7 @@ bool add_path_query(internal_connection& connection, const routing::catalog_name
 
 void append_element(std::string& array, const routing::entry_key& key)
 {
-    array += array.empty() ? "{\"" : ",\"";
+    array += array.empty() ? "\"" : ",\"";
     for (const char each :
          key.kind >= entry_kind::relation ? std::to_string(key.object) : key.name) {
         if (each == '"' || each == '\\') array += '\\';
@@ -133,11 +133,18 @@ bool add_fetched_row(fetched_rows& into, entry_kind kind, std::span<const std::b
         key.name = fields[0];
     else
         key.object = routing::leading_oid(fields[0]);
-    const auto place = kind == entry_kind::search_path ? into.lower_bound(key) : into.find(key);
-    if (place == into.end()) return false;
-    place->second.push_back({std::string{fields[1]}, routing::leading_oid(fields[2]),
+    routing::catalog_row row{std::string{fields[1]}, routing::leading_oid(fields[2]),
                              std::string{fields[3]}, std::string{fields[4]},
-                             std::string{fields[5]}});
+                             std::string{fields[5]}};
+    const auto place = kind == entry_kind::search_path ? into.lower_bound(key) : into.find(key);
+    const auto writes = kind == entry_kind::relation
+                            ? into.find({entry_kind::relation_writes, key.object})
+                            : into.end();
+    if (writes != into.end()) {
+        if (auto part = routing::part_for_writes(row)) writes->second.push_back(std::move(*part));
+    }
+    if (place == into.end()) return writes != into.end();
+    if (routing::concerns_reads(row)) place->second.push_back(std::move(row));
     return true;
 }
 
@@ -148,7 +155,13 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
                                                        fetched_rows& into)
 {
     std::map<entry_kind, std::string> arrays;
-    for (const auto& [key, rows] : into) append_element(arrays[key.kind], key);
+    std::string written;
+    for (const auto& [key, rows] : into) {
+        const bool is_write = key.kind == entry_kind::relation_writes;
+        if (is_write) append_element(written, key);
+        if (is_write && into.contains({entry_kind::relation, key.object})) continue;
+        append_element(arrays[is_write ? entry_kind::relation : key.kind], key);
+    }
     const auto& link = *connection.link();
     if (link.settings && std::ranges::count(*link.settings, "session_authorization",
                                             &session_settings::setting::name) > 0)
@@ -158,10 +171,13 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
     if (link.status == 'I' || has_path) begin_lookup_transaction(connection, link.status != 'I');
     if (has_path && !add_path_query(connection, space) && !arrays.empty())
         begin_lookup_transaction(connection);
-    for (auto& [kind, array] : arrays) {
-        std::optional<std::string_view> parameter;
-        if (kind != entry_kind::environment) parameter = array += '}';
-        add_query(connection, kind, parameter);
+    for (const auto& [kind, elements] : arrays) {
+        if (kind == entry_kind::environment)
+            add_query(connection, kind, {});
+        else if (kind == entry_kind::relation)
+            add_query(connection, kind, {'{' + elements + '}', '{' + written + '}'});
+        else
+            add_query(connection, kind, {'{' + elements + '}'});
     }
     if (!arrays.empty()) connection.sync();
     return connection.exchange([&into](std::uint32_t tag, std::span<const std::byte> body) {

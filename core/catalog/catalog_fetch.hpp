@@ -23,6 +23,7 @@ runtime::task<internal_connection::outcome> fetch_rows(internal_connection& conn
 /// Returns the tag that a failure has if the query for this kind has caused it.
 inline std::uint32_t query_tag(routing::entry_kind kind)
 {
+    if (kind == routing::entry_kind::relation_writes) kind = routing::entry_kind::relation;
     return static_cast<std::uint32_t>(kind) + 1;
 }
 

@@ -109,7 +109,8 @@ void internal_connection::query(std::string_view sql, std::uint32_t tag)
 }
 
 void internal_connection::execute(const std::string& name, std::string_view sql,
-                                  std::optional<std::string_view> parameter, std::uint32_t tag)
+                                  std::span<const std::optional<std::string_view>> parameters,
+                                  std::uint32_t tag)
 {
     using protocol::expected_kind;
     if (auto& there = link_->statements[name]; there.id != catalog_statement) {
@@ -119,7 +120,7 @@ void internal_connection::execute(const std::string& name, std::string_view sql,
         there = {.id = catalog_statement};
     }
     link_->statements.erase(std::string{});
-    out_.bind({}, name, std::span{&parameter, parameter ? 1U : 0U}).execute({});
+    out_.bind({}, name, parameters).execute({});
     link_->ledger.expect(expected_kind::bind, tag, true);
     link_->ledger.expect(expected_kind::execute, tag, true);
 }

@@ -50,7 +50,7 @@ public:
     void query(std::string_view sql, std::uint32_t tag = 0);
     /// Prepares the statement, unless it has a name under which the connection has it, and runs it.
     void execute(const std::string& name, std::string_view sql,
-                 std::optional<std::string_view> parameter, std::uint32_t tag);
+                 std::span<const std::optional<std::string_view>> parameters, std::uint32_t tag);
     void sync();
     /// One round trip. Closes the connection after a failure.
     runtime::task<outcome> exchange(row_handler on_row = {});

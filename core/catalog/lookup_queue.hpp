@@ -4,6 +4,7 @@
 #include "routing/catalog/catalog_namespace.hpp"
 #include "routing/sql/statement_facts.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -76,8 +77,11 @@ public:
     {
         const std::lock_guard guard{mutex_};
         const auto now = clock::now();
-        if (now - std::exchange(idle_at_, now) > std::chrono::milliseconds{200}) burst_count_ = 0;
-        return ++burst_count_;
+        // Each pause halves the count, so a long burst survives a slow statement.
+        constexpr std::int64_t bit_count = 12;
+        const auto pauses = (now - std::exchange(idle_at_, now)) / std::chrono::milliseconds{200};
+        burst_count_ >>= std::min<std::int64_t>(pauses, bit_count);
+        return burst_count_ = std::min(burst_count_ + 1, (std::size_t{1} << bit_count) - 1);
     }
 
 private:

@@ -12,7 +12,7 @@
 
 namespace pgtorii::routing {
 
-/// Each kind has a query in queries/.
+/// Each kind has a query in queries/. relations.sql also reads relation_writes.
 enum class entry_kind : std::uint8_t {
     relation_name,
     type_name,

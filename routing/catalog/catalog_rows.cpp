@@ -136,9 +136,9 @@ std::size_t read_rows(row_list rows, oid object, writes_entry& made)
     for (const auto& row : rows) {
         if (row.what == "default") {
             add_node_tree(row.text, made.defaults);
-        } else if (row.what == "column") {
-            made.expressions.add_type(row.object);
-            if (!row.text.empty()) made.defaults.effects |= effect::advances_sequence;
+        } else if (row.what == "columns") {
+            for (const auto each : oids_in(row.text)) made.expressions.add_type(each);
+            if (row.object != 0) made.defaults.effects |= effect::advances_sequence;
         } else if (row.what == "expression" || row.what == "built-in trigger") {
             add_node_tree(row.text, made.expressions);
             add_foreign_key(row, made);
@@ -252,14 +252,12 @@ name_mask names_in(const catalog_row& row)
         return row.what == what || row.version == what;
     };
     name_mask names = 0;
-    if (!row.name.empty() &&
-        (is("relation") || is("type name") || is("function") || row.what == "in tree"))
-        names = mask_of(row.name);
+    if (is("relation") || is("type name") || is("function")) names = mask_of(row.name);
     if (is("in tree")) names |= tree_members;
     if (is("match") || is("domain")) names |= droppable_objects;
-    // An index, a sequence or a row type may be that of a partition.
-    if (is("dependent") || (is("type") && row.name == "c"))
-        names |= dependent_objects | tree_members;
+    // An index or a sequence may be that of a partition.
+    if (is("dependent")) names |= dependent_objects | tree_members;
+    if (is("type") && row.name == "c") names |= dependent_objects;
     if (row.name.ends_with("_del\"")) names |= dependent_objects;  // see add_foreign_key()
     return names;
 }
@@ -273,6 +271,14 @@ void fill_entry(catalog_entry& entry, row_list rows, oid object)
 }
 
 }  // namespace
+
+std::optional<catalog_row> part_for_writes(const catalog_row& row)
+{
+    if (row.what == "relation") return catalog_row{row.what, 0, row.name};
+    if (row.what == "columns") return catalog_row{row.what, row.object, {}, row.text};
+    if (row.what == "descendant" || row.what == "in tree") return catalog_row{row.what, row.object};
+    return concerns_reads(row) ? std::nullopt : std::optional{row};
+}
 
 entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previous)
 {
@@ -288,9 +294,9 @@ entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previ
     if (previous && previous->exists() && previous->version == made->version) return previous;
     using enum entry_kind;
     if (key.kind < converted_name) made->names |= mask_of(key.name);
+    // An array type is renamed and moved with its element type.
+    if (key.kind == type_name && key.name.starts_with('_')) made->names |= dependent_objects;
     if (key.kind == environment) made->names = environment_objects;
-    // A table that is gone has nothing but its first row, without a name.
-    if (key.kind == relation_writes && made->names == 0) return std::make_shared<catalog_entry>();
     if (rows.empty() && key.kind >= relation) return made;
     if (key.kind >= relation && key.kind != search_path) made->names |= droppable_objects;
     switch (key.kind) {

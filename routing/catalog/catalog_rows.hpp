@@ -3,6 +3,7 @@
 #include "routing/catalog/catalog_entry.hpp"
 
 #include <cstddef>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,6 +18,15 @@ struct catalog_row {
     std::string text{};
     std::string version{};  ///< See catalog_entry::version.
 };
+
+/// Returns false for a row of queries/relations.sql that is no part of the relation_entry.
+inline bool concerns_reads(const catalog_row& row)
+{
+    return row.version != "write";
+}
+/// Returns the part of such a row that belongs to the writes_entry, if any. That entry differs only
+/// if a write runs other code or reaches other tables, and not after a GRANT, for example.
+std::optional<catalog_row> part_for_writes(const catalog_row& row);
 
 /// Makes an entry from all its rows, in any order. Returns `previous`, which may be null, if the
 /// rows are unchanged, so that code is analyzed only once.

@@ -12,7 +12,6 @@ extern const std::string_view function_names;
 extern const std::string_view functions;
 extern const std::string_view operator_names;
 extern const std::string_view relation_names;
-extern const std::string_view relation_writes;
 extern const std::string_view relations;
 extern const std::string_view search_path;
 extern const std::string_view type_names;

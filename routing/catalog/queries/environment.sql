@@ -2,11 +2,11 @@
 SELECT '', 'cast', castfunc, '', concat(castsource, ' ', casttarget), ''
 FROM pg_cast WHERE oid >= 16384
 UNION ALL
-SELECT '', 'encoding', 0, getdatabaseencoding()::text, '', ''
+SELECT '', 'encoding', 0::oid, getdatabaseencoding()::text, '', ''
 UNION ALL
 SELECT '', 'event trigger', evtfoid, '', '', '' FROM pg_event_trigger WHERE evtenabled <> 'D' AND evtevent <> 'login'
 UNION ALL
-SELECT '', 'version', 0, '', '', concat(count(*), ' ', sum(xmin::text::int8)) FROM (
+SELECT '', 'version', 0::oid, '', '', concat(count(*), ' ', sum(xmin::text::int8)) FROM (
     SELECT xmin FROM pg_namespace WHERE NOT nspname ^@ 'pg_temp_' AND NOT nspname ^@ 'pg_toast_temp_'
     UNION ALL SELECT xmin FROM pg_auth_members
     UNION ALL SELECT xmin FROM pg_db_role_setting
@@ -19,5 +19,5 @@ SELECT '', 'version', 0, '', '', concat(count(*), ' ', sum(xmin::text::int8)) FR
     WHERE oid = ANY ('{pg_class,pg_namespace,pg_proc,pg_rewrite,pg_trigger,pg_inherits,pg_policy}'::regclass[])) AS x
 UNION ALL
 -- Only superusers may read pg_authid, and its view has no xmin.
-SELECT '', 'version', 0, '', '', sum(hashtext(concat(oid, rolsuper, rolinherit, rolbypassrls, rolname)))::text
+SELECT '', 'version', 0::oid, '', '', sum(hashtext(concat(oid, rolsuper, rolinherit, rolbypassrls, rolname)))::text
 FROM pg_roles

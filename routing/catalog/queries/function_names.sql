@@ -8,4 +8,4 @@ FROM unnest($1::text[]) AS key, LATERAL (
     FROM pg_proc, LATERAL (SELECT oid < 16384 AND pronamespace = 11 AS is_builtin) AS b WHERE proname = key::name
     UNION ALL
     -- If no function fits its argument, f(x) is a cast.
-    SELECT 'domain', 0, '', '' FROM pg_type WHERE typname = key::name AND typtype = 'd' OFFSET 0) AS p
+    SELECT 'domain', 0::oid, '', '' FROM pg_type WHERE typname = key::name AND typtype = 'd' OFFSET 0) AS p

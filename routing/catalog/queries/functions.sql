@@ -6,16 +6,17 @@ FROM unnest($1::oid[]) AS key, (SELECT NULL::pg_node_tree AS prosqlbody) AS befo
     FROM pg_proc WHERE oid = key OFFSET 0) AS p, LATERAL (
     SELECT 'function', 0::oid, proname::text, concat(provolatile, xmin)
     UNION ALL
-    SELECT 'source', 0, CASE WHEN octet_length(prosrc) <= 200000 THEN lanname END, coalesce(probin, left(prosrc, 200000))
+    SELECT 'source', 0::oid, CASE WHEN octet_length(prosrc) <= 200000 THEN lanname::text END,
+           coalesce(probin, left(prosrc, 200000))
     FROM pg_language WHERE oid = prolang AND key >= 16384 AND prokind <> 'a' AND body IS NULL
     UNION ALL
-    SELECT 'expression', 0, '', concat(body, proargdefaults) WHERE key >= 16384
+    SELECT 'expression', 0::oid, '', concat(body, proargdefaults) WHERE key >= 16384
     UNION ALL
-    SELECT 'signature', 0, '', array_to_string(types, ' ') WHERE key >= 16384
+    SELECT 'signature', 0::oid, '', array_to_string(types, ' ') WHERE key >= 16384
     UNION ALL
-    SELECT 'definer', 0, pg_get_userbyid(proowner), '' WHERE prosecdef
+    SELECT 'definer', 0::oid, pg_get_userbyid(proowner)::text, '' WHERE prosecdef
     UNION ALL
-    SELECT 'setting', 0, '', unnest(proconfig)
+    SELECT 'setting', 0::oid, '', unnest(proconfig)
     UNION ALL
     SELECT 'support', unnest(ARRAY[aggtransfn, aggfinalfn, aggcombinefn, aggserialfn, aggdeserialfn, aggmtransfn,
                                    aggminvtransfn, aggmfinalfn]::oid[]), '', ''

@@ -4,4 +4,4 @@ FROM unnest($1::text[]) AS key, LATERAL (
     SELECT 'match', oprcode::oid, (SELECT nspname FROM pg_namespace WHERE oid = oprnamespace)
     FROM pg_operator WHERE oprname = key::name AND oid >= 16384 AND oprcode <> 0
     UNION ALL
-    (SELECT 'built-in', 0, '' FROM pg_operator WHERE oprname = key::name AND oid::int8 < 16384 LIMIT 1) OFFSET 0) AS o
+    (SELECT 'built-in', 0::oid, '' FROM pg_operator WHERE oprname = key::name AND oid::int8 < 16384 LIMIT 1) OFFSET 0) AS o

@@ -327,7 +327,7 @@ def test_a_question_costs_no_more_with_many_tables_and_functions(cluster):
     begin, = cluster.primary.statements(mark, "enable_seqscan")[-1:]
     table, function = "ARRAY['many.t300'::regclass]", "ARRAY['many.f400'::regproc]"
     arguments = {"relation_names": "'{t300}'", "function_names": "'{f400}'", "type_names": "'{t300}'",
-                 "operator_names": "'{=}'", "relations": table, "relation_writes": table, "functions": function,
+                 "operator_names": "'{=}'", "relations": f"{table}, {table}", "functions": function,
                  "types": "ARRAY['many.t300'::regtype]"}
     with cluster.primary.session() as own:
         own.run("ANALYZE")

@@ -224,6 +224,25 @@ def test_a_small_relcache_size_does_not_repeat_lookups(cluster):
     play(cluster, story, TRANSACTIONS, relcache_size=5, num_init_children=2)
 
 
+def test_more_tables_than_the_cache_holds_cost_lookups_but_no_checks(cluster):
+    def story(stage):
+        for first in range(0, tables, 500):
+            stage.define("".join(f"CREATE TABLE k{n} ();" for n in range(first, first + 500)))
+        reads = ["SELECT inet_server_port(), count(*) FROM " + ",".join(f"k{first + n}" for n in range(5))
+                 for first in range(0, tables, 5)]
+        meter = Meter(stage)
+        client = stage.client()
+        meter.run(client, *reads)
+        with meter.counting() as cost:
+            for read in reads:
+                expect(client, read, f"{cluster.standbys[0].port},0")
+        assert 0 < sum("pgtorii: relations" in each for each in cost.statements) <= len(reads), cost
+        assert not any("pgtorii: effect_check" in each for each in cost.statements), cost
+
+    tables = 1500
+    play(cluster, story, TRANSACTIONS, relcache_size=8, catalog_wait_timeout="10s")
+
+
 def costs_readers(stage: Stage, changes: dict, tables: int, lookups: int) -> None:
     """Counts from before each change until all tables have been read again."""
     reads = make_tables(stage, tables)
@@ -299,8 +318,26 @@ def test_a_slow_lookup_finishes_in_the_background(cluster):
             wait_for_balancing(read)
         assert not cost.cancels and not cost.connections, cost
         assert "due to statement timeout" not in cluster.primary.log.since(mark)
+        stage.gate.log.wait_for(r"catalog lookup on node 0 took \d+ ms")
 
     play(cluster, story, SESSIONS, catalog_wait_timeout="200ms")
+
+
+def test_lookups_that_keep_failing_back_off_and_end_in_a_warning(cluster):
+    def story(stage):
+        def has_warned() -> bool:
+            expect(client, read, str(cluster.primary.port))
+            return bool(re.search("WARNING: +catalog lookup failed on node 0", stage.gate.log.since()))
+
+        stage.define(COUNTER + "REVOKE SELECT ON pg_attribute FROM PUBLIC")
+        try:
+            client, read = stage.client(user="app"), "SELECT inet_server_port() FROM t"
+            harness.wait_until(has_warned, "the failures are logged as a warning")
+            assert stage.gate.log.since().count("permission denied for table pg_attribute") <= 4
+        finally:
+            stage.define("GRANT SELECT ON pg_attribute TO PUBLIC")
+
+    play(cluster, story, TRANSACTIONS, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 # The periodic check --------------------------------------------------------------------------------------------------
