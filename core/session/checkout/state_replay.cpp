@@ -78,16 +78,20 @@ bool lacks_defaults(cluster_context& cluster, const server_link& link)
 }
 
 /// Joins the leading statements that a server cannot refuse, so that they take one round trip.
-void join_resets(std::vector<std::string>& statements)
+void join_resets(const client& client, std::vector<std::string>& statements)
 {
     const auto end = std::ranges::find_if_not(statements, [](std::string_view each) {
         return each == "RESET SESSION AUTHORIZATION" || each == "RESET ROLE" ||
                each == "RESET ALL" || each == "DISCARD PLANS";
     });
     if (end == statements.begin()) return;
+    const bool resets_name = std::find(statements.begin(), end, "RESET ALL") != end;
     for (auto each = statements.begin() + 1; each != end; ++each)
         statements.front() += "; " + *each;
     statements.erase(statements.begin() + 1, end);
+    // RESET ALL brings back the name of the client that has opened the connection.
+    if (resets_name && !client.application_name().empty())
+        statements.front() += "; " + name_statement(client);
 }
 
 /// Other sessions have left statements there that the unit at hand may mean. False: the link is
@@ -182,7 +186,7 @@ task<bool> replay_settings(replay_parts session, server_link& link)
         co_return true;
     }
     const bool discards_plans = statements.back() == "DISCARD PLANS";
-    join_resets(statements);
+    join_resets(session.client(), statements);
     for (const auto& statement : statements) {
         if (!co_await run_internal(session, link, statement)) {
             session.work().own.refused_setting = statement;
