@@ -50,17 +50,12 @@ routing::revision database_catalog::invalidate(ddl_scope scope, bool is_ddl)
 void database_catalog::changed(ddl_scope scope, routing::name_mask names)
 {
     const std::lock_guard guard{mutex_};
-    const bool is_wide = scope > ddl_scope::functions;
-    if (is_wide && (names & ~(routing::environment_objects | routing::droppable_objects)) == 0)
-        store_.invalidate_environment(++revision_);
-    else if (is_wide || names == routing::all_names)
-        invalidate(scope, true);
-    else
-        ++revision_;
-    if (names == routing::all_names)
-        all_changed_at_ = revision_;
-    else
-        store_.invalidate(names, revision_);
+    if (names == routing::all_names) {
+        all_changed_at_ = invalidate(scope, true);
+    } else {
+        store_.invalidate(names, ++revision_);
+        if (scope > ddl_scope::functions) store_.invalidate_environment(revision_);
+    }
     stale_miss_count_ = 0;
     altered_at_ = changed_at_ = revision_.load();
     ++generation;
@@ -215,6 +210,8 @@ routing::catalog_store::change database_catalog::put(entry_list entries, routing
 bool database_catalog::trim(std::size_t bytes_max)
 {
     const std::lock_guard guard{mutex_};
+    // A plan must not outlive the entries of its names, which alone can show that one gets hidden.
+    if (store_.bytes() > bytes_max) name_hidden_at_ = clock::now();
     if (!store_.trim(bytes_max)) return false;
     all_changed_at_ = ++revision_;
     ++generation;

@@ -46,7 +46,8 @@ public:
     /// Returns the last revision at which the version of any object may have changed.
     routing::revision altered_at() const { return altered_at_; }
 
-    /// Returns when a statement last showed that a new object may hide an older one of its name.
+    /// Returns when a statement last showed that a new object may hide an older one of its name, or
+    /// when entries were last evicted.
     clock::time_point name_hidden_at() const { return name_hidden_at_; }
 
     routing::resolution resolve(const routing::catalog_namespace& space,

@@ -49,6 +49,13 @@ bool may_be_syntax(std::string_view function)
     return effect_of_builtin(function) != function_effect::unknown || is_builtin_type(function);
 }
 
+/// Returns true for DDL on roles and tablespaces, which fires no event trigger.
+bool is_shared_object_ddl(const statement_facts& statement)
+{
+    return statement.utility == utility_kind::defines && statement.scope == ddl_scope::cluster &&
+           (statement.changed_names & ~environment_objects) == 0;
+}
+
 class name_collector {
 public:
     name_collector(const statement_facts& statement, code_summary& into)
@@ -167,9 +174,10 @@ void add_names(const statement_facts& statement, code_summary& into)
 bool is_nameless(const query_facts& text)
 {
     return std::ranges::all_of(text.statements, [](const statement_facts& each) {
-        return each.utility == utility_kind::none && !each.names_objects &&
-               each.relations.empty() && each.functions.empty() && each.operators.empty() &&
-               each.cast_types.empty() && each.fields.empty() && each.symbols.empty();
+        return (each.utility == utility_kind::none || is_shared_object_ddl(each)) &&
+               !each.names_objects && each.relations.empty() && each.functions.empty() &&
+               each.operators.empty() && each.cast_types.empty() && each.fields.empty() &&
+               each.symbols.empty();
     });
 }
 

@@ -26,6 +26,7 @@ constexpr auto utility_rows = [] {
     constexpr auto cluster = ddl_scope::cluster;
     constexpr auto environment = environment_objects;
     return std::to_array<utility_row>({
+        {"AlterCollationStmt", defines, database, {}, 0},
         {"AlterDefaultPrivilegesStmt", defines, relations, {}, 0},
         {"AlterDomainStmt", defines, relations},
         {"AlterEnumStmt", defines, relations},
@@ -44,6 +45,8 @@ constexpr auto utility_rows = [] {
         {"AlterStatsStmt", defines, relations, {}, 0},
         {"AlterSubscriptionStmt", defines, database, {}, 0},
         {"AlterTSConfigurationStmt", defines, database, {}, 0},
+        {"AlterTSDictionaryStmt", defines, database, {}, 0},
+        {"AlterTableSpaceOptionsStmt", defines, cluster, {}, 0},
         {"AlterTableStmt", evaluates, relations},
         {"AlterUserMappingStmt", defines, database, {}, 0},
         {"CommentStmt", defines, ddl_scope::none},
@@ -69,6 +72,7 @@ constexpr auto utility_rows = [] {
         {"CreateStmt", evaluates, relations},
         {"CreateSubscriptionStmt", defines, database, {}, 0},
         {"CreateTableAsStmt", runs_query, relations},
+        {"CreateTableSpaceStmt", defines, cluster, {}, 0},
         {"CreateTrigStmt", defines, relations},
         {"CreateUserMappingStmt", defines, database, {}, 0},
         {"DefineStmt", defines, database},
@@ -76,6 +80,7 @@ constexpr auto utility_rows = [] {
         {"DropRoleStmt", defines, cluster, {}, 0},
         {"DropStmt", defines, cluster, "removeType"},
         {"DropSubscriptionStmt", defines, database, {}, 0},
+        {"DropTableSpaceStmt", defines, cluster, {}, 0},
         {"DropUserMappingStmt", defines, database, {}, 0},
         {"GrantRoleStmt", defines, cluster, {}, environment},
         {"GrantStmt", defines, cluster, "objtype"},
@@ -171,6 +176,29 @@ name_mask mask_of_dropped(const tree_object& node)
     return mask;
 }
 
+/// Returns the name of a function, operator or type that is granted, renamed, moved or given away.
+/// A schema, a role or an extension has a plain string instead, and may concern any name.
+name_mask mask_of_altered(const tree_element& object)
+{
+    tree_object name;
+    if (object["ObjectWithArgs"].get(name) == simdjson::SUCCESS)
+        return mask_of(name_in(name, "objname").last());
+    if (object["List"].get(name) == simdjson::SUCCESS)
+        return mask_of(name_in(name, "items").last());
+    return all_names;
+}
+
+name_mask mask_of_granted(const tree_object& node)
+{
+    // ON ALL ... IN SCHEMA adds no code to any statement.
+    if (text_in(node, "targtype") != "ACL_TARGET_OBJECT") return droppable_objects;
+    tree_array objects;
+    if (node["objects"].get(objects) != simdjson::SUCCESS) return all_names;
+    name_mask mask = 0;
+    for (const tree_element each : objects) mask |= mask_of_altered(each);
+    return mask;
+}
+
 }  // namespace
 
 /// Finds the names whose catalog entries may change.
@@ -208,10 +236,16 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
         const bool spares_others =
             type == "GrantStmt" || type == "RuleStmt" || type.ends_with("PolicyStmt");
         mask = spares_others ? 0 : dependent_objects | tree_members;
-        if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
         for (const auto& each : facts_.relations) mask |= mask_of(each);
         for (const auto& each : facts_.dropped) mask |= mask_of(each);
+    } else if (type == "GrantStmt") {
+        mask = mask_of_granted(node);
+    } else if (tree_element object; node["object"].get(object) == simdjson::SUCCESS) {
+        mask = mask_of_altered(object);
+        if (type != "AlterOwnerStmt") mask |= dependent_objects;  // the name of an array type
     }
+    if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
+    if (cascades_) mask |= droppable_objects;
 }
 
 void statement_reader::classify_utility(std::string_view type, const tree_object& node)
@@ -233,7 +267,7 @@ void statement_reader::classify_utility(std::string_view type, const tree_object
         if (object == "OBJECT_SCHEMA" && type != "RenameStmt")
             facts_.changed_names = environment_objects;
     }
-    // These may concern built-in objects, whose entries outlive a narrower change.
+    // These may concern built-in objects, whose versions are not in the keys of cached results.
     if ((type == "GrantStmt" && text_in(node, "targtype") != "ACL_TARGET_OBJECT") ||
         (type != "DropStmt" && !object.empty() && facts_.scope == ddl_scope::functions))
         facts_.scope = std::max(facts_.scope, ddl_scope::database);

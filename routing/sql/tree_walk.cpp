@@ -190,6 +190,7 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
     } else if (key == "behavior" && facts_.changes_schema &&
                text_in(parent, key) == "DROP_CASCADE") {
         facts_.scope = std::max(facts_.scope, ddl_scope::database);
+        cascades_ = true;
     }
     if (value.is_object() || value.is_array()) walk(value);
 }

@@ -23,14 +23,30 @@ CREATE TABLE parted (v int) PARTITION BY LIST (v); CREATE TABLE part1 PARTITION 
 CREATE TABLE parent (v int PRIMARY KEY); CREATE TABLE child (v int);
 CREATE TABLE "a.b" (v int); CREATE VIEW shown AS TABLE t;
 CREATE SCHEMA app; CREATE SCHEMA closed; REVOKE ALL ON SCHEMA closed FROM PUBLIC; CREATE TABLE closed.log (v int);
+CREATE DOMAIN checked int CHECK (logged(VALUE) > 0); CREATE TYPE shape AS (v int); CREATE TABLE typed OF shape;
+CREATE TABLE guarded (v int); CREATE POLICY p ON guarded FOR INSERT WITH CHECK (logged(v) > 0);
+CREATE FUNCTION spare(int) RETURNS int SECURITY DEFINER SET search_path = "$user" LANGUAGE plpgsql
+    AS 'BEGIN DELETE FROM mine; RETURN 1; END';
+CREATE TABLE app.mine ();
 CREATE FOREIGN DATA WRAPPER wrapper; CREATE SERVER remote FOREIGN DATA WRAPPER wrapper;
 """
 PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DEFAULT VALUES",
           "TABLE parted", "INSERT INTO parted VALUES (1)", "INSERT INTO part1 VALUES (1)", "DELETE FROM parent",
           'DELETE FROM "a.b"', "TABLE shown", "TABLE log", "TABLE pg_class", "CREATE TABLE later ()",
-          "SELECT -v FROM t", "SELECT v::int FROM moods"]
+          "SELECT -v FROM t", "SELECT v::int FROM moods", "SELECT spare(1)",
+          "SELECT 1::checked", "SELECT '{1}'::_checked",
+          "INSERT INTO typed VALUES (1)", "SELECT NULL::typed", "SELECT NULL::part1", "INSERT INTO guarded VALUES (1)"]
 # Each step changes the effects of a probe.
 STEPS = [
+    "ALTER FUNCTION spare OWNER TO app", "ALTER FUNCTION spare RENAME TO gone", "ALTER ROUTINE gone RENAME TO spare",
+    "ALTER FUNCTION spare SET SCHEMA closed", "ALTER FUNCTION closed.spare SET SCHEMA public", "DROP ROUTINE spare",
+    "ALTER DOMAIN checked RENAME TO gone", "ALTER TYPE gone RENAME TO checked",
+    "ALTER DOMAIN checked SET SCHEMA closed", "ALTER TYPE closed.checked SET SCHEMA public",
+    "ALTER TABLE part1 SET SCHEMA closed", "ALTER TABLE closed.part1 SET SCHEMA public",
+    "ALTER TYPE shape ADD ATTRIBUTE w checked CASCADE", "ALTER TYPE shape DROP ATTRIBUTE w CASCADE",
+    "ALTER TABLE parted ADD w checked", "ALTER TABLE parted DROP w",
+    "CREATE VIEW app.log AS SELECT w FROM prices", "ALTER TABLE prices DROP w CASCADE",
+    "ALTER TABLE guarded ENABLE ROW LEVEL SECURITY", "ALTER TABLE guarded DISABLE ROW LEVEL SECURITY",
     "ALTER DOMAIN amount SET DEFAULT logged(1)", "ALTER DOMAIN amount DROP DEFAULT",
     "ALTER DOMAIN amount ADD CONSTRAINT c CHECK (logged(VALUE) > 0)", "ALTER DOMAIN amount DROP CONSTRAINT c",
     "CREATE CAST (mood AS int) WITH FUNCTION rank_of", "DROP CAST (mood AS int)",
@@ -105,6 +121,8 @@ def test_a_changed_type_invalidates_results(cluster):
     play(cluster, story, CACHED, variants={
         "an enum": ("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t AS SELECT '{ok}'::mood[] AS v",
                     "ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'", "{fine}"),
+        "a typed table": ("CREATE TYPE shape AS (v int, w int); CREATE TABLE t OF shape; INSERT INTO t VALUES (1, 2)",
+                          "ALTER TYPE shape DROP ATTRIBUTE v CASCADE", "42703"),
         "a domain": ("CREATE DOMAIN amount int; CREATE VIEW t AS SELECT NULL::int::amount::int AS v",
                      "ALTER DOMAIN amount SET NOT NULL", "23502")}, **NO_CATALOG_CHECKS)
 
@@ -174,6 +192,40 @@ def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
             assert not cost.statements, (request, cost)
 
     play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+
+
+def test_the_owners_and_privileges_of_a_restore_outdate_no_other_table(cluster):
+    def story(stage):
+        stage.define(SCHEMA + "DROP FOREIGN DATA WRAPPER wrapper CASCADE; ALTER TABLE parted ADD PRIMARY KEY (v);"
+                              "ALTER TABLE child ADD FOREIGN KEY (v) REFERENCES parted")
+        meter = Meter(stage)
+        writer, changer = stage.client(user="app"), stage.client()
+        write = "DELETE FROM parted"
+        meter.steady_cost(lambda: meter.run(writer, write))
+        for request, count in (("ALTER FUNCTION rank_of OWNER TO app", 0), ("ALTER TYPE mood OWNER TO app", 0),
+                               ("REVOKE ALL ON FUNCTION rank_of, fired FROM PUBLIC", 0),
+                               ("GRANT USAGE ON DOMAIN amount TO app", 0), ("GRANT ALL ON parted TO readers", 1)):
+            run(changer, request)
+            with meter.counting() as cost:
+                meter.run(writer, write)
+            assert sum("WITH RECURSIVE" in each for each in cost.statements) == count, (request, cost)
+
+    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+
+
+def test_a_revoked_privilege_invalidates_results(cluster):
+    def story(stage, privilege):
+        stage.define(COUNTER + "CREATE FUNCTION same(int) RETURNS int IMMUTABLE LANGUAGE plpgsql"
+                               " AS 'BEGIN RETURN $1; END'; GRANT ALL ON FUNCTION abs(int) TO PUBLIC")
+        reader = stage.client(user="app")
+        read = "SELECT same(abs(v)) FROM t"
+        stage.caches(reader, read)
+        run(stage.client(), f"REVOKE ALL ON {privilege} FROM PUBLIC, app")
+        expect(reader, read, "42501")
+
+    play(cluster, story, CACHED_TRANSACTIONS, {each: (each,) for each in (
+        "FUNCTION same", "FUNCTION abs(int)", "ALL FUNCTIONS IN SCHEMA public", "ALL TABLES IN SCHEMA public")},
+        **NO_CATALOG_CHECKS)
 
 
 def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
@@ -256,6 +308,19 @@ def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
         "a write in a function": (writer, moved, "SELECT f()"),
         "a function": (constant.format("b", 1), constant.format("a", 100), "SELECT f() FROM t"),
     }, **NO_CATALOG_CHECKS)
+
+
+def test_a_cached_plan_does_not_outlive_the_evicted_entry_of_its_name(cluster):
+    def story(stage):
+        stage.define("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v")
+        client, other = stage.client(options="-c search_path=a,b"), stage.client()
+        run(client, "PREPARE s AS UPDATE t SET v = v RETURNING v", *["EXECUTE s"] * 3)
+        for batch in range(50):
+            expect(other, "SELECT FROM " + ",".join(f"absent_{batch}_{n}" for n in range(100)), "42P01")
+        run(other, "CREATE TABLE a.t AS SELECT 100 AS v")
+        expect(client, "EXECUTE s", "100")
+
+    play(cluster, story, CACHED, relcache_size=8, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
 
 
 def test_a_lagging_standby_plans_again_once_it_has_the_table_that_hides_another(cluster):

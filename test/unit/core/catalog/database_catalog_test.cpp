@@ -80,6 +80,8 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         CHECK(catalog.take_outdated(related));
         CHECK_FALSE(catalog.take_outdated(related));
         catalog.changed(routing::ddl_scope::database, names);
+        CHECK_FALSE(catalog.take_outdated(unrelated));
+        catalog.changed(routing::ddl_scope::database, routing::all_names);
         CHECK(catalog.take_outdated(unrelated));
     }
     SECTION("a search path expires")

@@ -184,6 +184,17 @@ TEST_CASE("A new table is a rival only where the search_path has its namesake to
         resolve_text(source.store, source.now, "key", *analyze("TABLE t", {})).has_new_rival);
 }
 
+TEST_CASE("DDL on roles and tablespaces needs no lookup")
+{
+    for (const char* sql : {"CREATE ROLE r", "ALTER ROLE r LOGIN", "GRANT r TO s", "DROP ROLE r",
+                            "DROP TABLESPACE s"})
+        CHECK(is_nameless(*analyze(sql, {})));
+    // These fire event triggers.
+    for (const char* sql : {"DROP OWNED BY r", "CREATE SCHEMA s", "GRANT USAGE ON SCHEMA s TO r",
+                            "DROP SERVER s", "CREATE ROLE r; CREATE TABLE t ()"})
+        CHECK_FALSE(is_nameless(*analyze(sql, {})));
+}
+
 TEST_CASE("The store keeps what is in use, within its size")
 {
     row_source source;
