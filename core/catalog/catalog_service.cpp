@@ -130,7 +130,7 @@ const routing::catalog_facts* catalog_service::resolve(const asker& who,
     if (found.signature != 0) space->signature = found.signature;
     if (!found.missing.empty()) return nullptr;
     if (!found.facts.is_catalog_hidden)
-        return memo_.put(space, text, floor, std::move(found.facts));
+        return memo_.put(space, text, found.is_provisional ? 0 : floor, std::move(found.facts));
     space->retry_at = home_.loop.now() + std::chrono::seconds{1};  // no lookup would help
     return nullptr;
 }

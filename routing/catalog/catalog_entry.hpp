@@ -54,6 +54,7 @@ struct relation_entry {
     /// "schema.name" of the relation and its descendants. If there are more than table_count_max,
     /// the list ends after one more.
     std::vector<std::string> tables;
+    std::size_t table_count = 0;
     std::string tree;  ///< See tree_name(). Empty for a plain table.
     std::string owner;
     char kind = 0;  ///< pg_class.relkind

@@ -86,6 +86,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& made)
         } else if (row.what != "descendant") {
             continue;
         }
+        ++made.table_count;
         made.has_foreign |= letter_at(row.text, 0) == 'f';
         made.has_unlogged |= letter_at(row.text, 1) == 'u';
         if (made.tables.size() > relation_entry::table_count_max) continue;

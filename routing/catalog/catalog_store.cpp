@@ -79,12 +79,27 @@ catalog_store::found catalog_store::use(const entry_key& key, revision floor)
     const auto place = slots_.find(key);
     if (place == slots_.end()) return {};
     auto& there = place->second;
-    if (there.used_in != period_) there.read_count = 0;
+    if (there.used_in != period_) there.read_count = there.unchanged_count = 0;
     there.used_in = period_;
     there.is_used_since_read = true;
     by_use_.splice(by_use_.begin(), by_use_, there.place);
-    return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor),
-            there.read_count};
+    return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor)};
+}
+
+bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
+{
+    constexpr std::size_t table_count_min = 100;
+    constexpr std::size_t read_count_min = 3;
+    constexpr std::size_t table_read_count_min = 10'000;
+    // A check costs as much as 50 partitions, and its statement is resolved about five times.
+    constexpr std::size_t tables_per_call = 10;
+    auto& there = slots_.at(key);
+    const auto* const relation = there.entry->as<relation_entry>();
+    const std::size_t reads = is_for_ddl ? there.read_count : there.unchanged_count;
+    if (!relation || relation->table_count < table_count_min || reads < read_count_min ||
+        reads * relation->table_count <= table_read_count_min)
+        return false;
+    return ++there.postponed_count <= relation->table_count / tables_per_call;
 }
 
 bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
@@ -173,11 +188,14 @@ catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, 
     } else {
         bytes_ -= slot_bytes(key, *there.entry);
         there.has_new_match |= gains_match(*there.entry, *entry);
+        there.unchanged_count =
+            there.entry->version == entry->version ? there.unchanged_count + 1 : 0;
     }
     bytes_ += slot_bytes(key, *entry);
     there.entry = std::move(entry);
     there.read_at = read_at;
     ++there.read_count;
+    there.postponed_count = 0;
     there.is_doubted = there.is_used_since_read = false;
     return difference;
 }

@@ -24,11 +24,15 @@ public:
     struct found {
         const catalog_entry* entry = nullptr;  ///< Valid until the next put() or trim().
         bool is_fresh = false;
-        std::size_t read_count = 0;  ///< Since the last catalog check.
     };
     /// Looks up an entry for a request that began at `floor`, and counts that as a use. Whatever
     /// was read since then is fresh for the request, so constant DDL cannot starve it.
     found use(const entry_key& key, revision floor);
+    /// Returns true if a statement should rather run with unknown effects than have a stale
+    /// relation read again. That applies to a large partition tree that keeps turning out
+    /// unchanged, or that a series of DDL keeps changing. It ends when the checks of such
+    /// statements have cost as much as the lookup would.
+    bool postpone_read(const entry_key& key, bool is_for_ddl);
     /// Returns the floor for what no DDL changes in a way that matters to verdicts.
     revision last_check() const { return last_check_; }
     /// Notes that a name has no object in the schemas with the hash `where`. Returns true if the
@@ -87,7 +91,9 @@ private:
         bool is_doubted = false;  // by note_absence()
         bool is_used_since_read = false;
         bool has_new_match = false;
-        std::uint32_t read_count = 0;  // in the period of its last use
+        std::uint32_t read_count = 0;       // in the period of its last use
+        std::uint32_t unchanged_count = 0;  // the last of those reads that found no difference
+        std::uint32_t postponed_count = 0;  // since the last read
     };
     struct key_hash {
         std::size_t operator()(const entry_key& key) const;

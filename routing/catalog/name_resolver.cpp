@@ -64,7 +64,7 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
 {
     is_fixed |= key.kind == entry_kind::relation && is_pinned(key.object);
     const auto found = store_.use(key, is_fixed ? std::min(floor_, store_.last_check()) : floor_);
-    if (!found.is_fresh) missing_.push_back(key);
+    if (!found.is_fresh && !(found.entry && is_postponed(key))) missing_.push_back(key);
     if (!found.entry) return nullptr;
     names_ |= found.entry->names & ~droppable_objects;
     has_gap_ |= !found.entry->exists();
@@ -74,12 +74,14 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
     return found.entry;
 }
 
-bool name_resolver::is_read_too_often(oid relation)
+/// The decision for a relation also holds for its writes_entry, which is always found after it.
+bool name_resolver::is_postponed(const entry_key& key)
 {
-    constexpr std::size_t row_count_max = 10'000;
-    const auto found = store_.use({entry_kind::relation, relation}, floor_);
-    const auto* const known = found.entry ? found.entry->as<relation_entry>() : nullptr;
-    return known && !found.is_fresh && known->tables.size() * found.read_count > row_count_max;
+    if (key.kind != entry_kind::relation && key.kind != entry_kind::relation_writes) return false;
+    if (std::ranges::count(postponed_, key.object) > 0) return true;
+    if (!store_.postpone_read(key, is_ddl_)) return false;
+    postponed_.push_back(key.object);
+    return true;
 }
 
 bool name_resolver::convert(std::string& name, std::string_view encoding)

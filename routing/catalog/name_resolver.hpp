@@ -27,7 +27,12 @@ struct name_scope {
 /// Reads a store for one request, and collects the entries that are missing or stale.
 class name_resolver {
 public:
-    name_resolver(catalog_store& store, revision floor) : store_(store), floor_(floor) {}
+    name_resolver(catalog_store& store, revision floor, bool is_ddl)
+        : store_(store),
+          floor_(floor),
+          is_ddl_(is_ddl)
+    {
+    }
 
     /// Returns an entry even if it is stale, since it probably leads to what else must be read.
     /// Returns null if it is missing or its object is gone. `is_fixed`: DDL cannot change what the
@@ -38,9 +43,6 @@ public:
         const auto* const entry = find_entry(key, is_fixed);
         return entry ? entry->as<Content>() : nullptr;
     }
-
-    /// Returns true for a stale relation whose many descendants have just been read many times.
-    bool is_read_too_often(oid relation);
 
     /// Converts a name from a client's encoding. Returns false if that must be looked up first.
     bool convert(std::string& name, std::string_view encoding);
@@ -60,16 +62,20 @@ public:
     bool has_gap() const { return has_gap_; }
     /// See resolution.
     bool has_new_rival() const { return has_new_rival_; }
+    bool is_provisional() const { return !postponed_.empty(); }
     bool is_complete() const { return missing_.empty(); }
     /// Returns what must be read, and what is worth reading with it.
     std::vector<entry_key> take_missing();
 
 private:
     const catalog_entry* find_entry(const entry_key& key, bool is_fixed);
+    bool is_postponed(const entry_key& key);
     void read_ahead(const name_entry& name, const name_use& use, oid wanted);
 
     catalog_store& store_;
     revision floor_;
+    bool is_ddl_;
+    std::vector<oid> postponed_;
     std::vector<entry_key> missing_;
     std::vector<entry_key> ahead_;
     std::uint64_t version_ = 0;

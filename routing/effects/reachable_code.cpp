@@ -67,7 +67,11 @@ bool may_be_truncated(const name_use& use)
 /// Visits each object once for each context.
 class code_walk {
 public:
-    code_walk(catalog_store& store, revision floor) : store_(store), names_(store, floor) {}
+    code_walk(catalog_store& store, revision floor, bool is_ddl)
+        : store_(store),
+          names_(store, floor, is_ddl)
+    {
+    }
     resolution run(std::string_view namespace_key, const query_facts& text);
 
 private:
@@ -105,7 +109,6 @@ private:
     resolution result_;
     catalog_facts& facts_ = result_.facts;
     unsigned effects_ = 0;
-    bool is_ddl_ = false;  // the text
     bool code_writes_ = false;
     bool code_creates_table_ = false;
     bool may_store_calls_ = false;
@@ -240,9 +243,6 @@ void code_walk::add_name(const name_use& use, const call_context& context)
                 reach(entry_kind::type, each, context, table_event::insert | use.events);
         } else if (!is_relation) {
             reach(entry_kind::function, each, context.below(origin::call));
-        } else if (use.what == relation && is_ddl_ && names_.is_read_too_often(each)) {
-            // A restore would read all partitions again for each one that it attaches.
-            facts_.has_unresolved_name = true;
         } else if (use.what == relation) {
             reach(use.events == 0 ? entry_kind::relation : entry_kind::relation_writes, each,
                   context, use.events);
@@ -268,7 +268,9 @@ void code_walk::visit_relation(const object_visit& visit)
     if (!relation) return;
     const auto inner = visit.context.below(origin::read);
     if (facts_.tables.size() > relation_entry::table_count_max) sort_names(facts_.tables);
-    if (facts_.tables.size() <= relation_entry::table_count_max)
+    if (relation->tables.size() > relation_entry::table_count_max || names_.is_provisional())
+        facts_.tables_are_all = false;
+    else if (facts_.tables.size() <= relation_entry::table_count_max)
         std::ranges::copy(relation->tables, std::back_inserter(facts_.tables));
     if (!relation->tree.empty()) facts_.trees.push_back(relation->tree);
     facts_.reads_system_catalog |= visit.context.is_in_text && relation->is_system;
@@ -387,9 +389,10 @@ void code_walk::visit_type(const object_visit& visit)
     for (const auto each : type->parts) reach(visit.kind, each, inner, visit.events);
     if (!is_made) return;
     add_code(type->checks, inner);
-    // The input of a domain or a composite type may be 'now'.
-    if (visit.context.is_in_text || type->input_function >= first_user_oid)
+    if (type->input_function >= first_user_oid)
         reach(entry_kind::function, type->input_function, inner);
+    else if (visit.context.is_in_text)
+        add_effects(effect::varies, inner);  // the input of a domain or a row may be 'now'
     if ((visit.events & table_event::defaults) != 0)
         add_defaults(type->default_value, visit.events, inner);
 }
@@ -402,6 +405,8 @@ void code_walk::finish()
         add_effects(unknown | is_volatile, {});
         facts_.tables_are_all = facts_.names_no_permanent_relation = false;
     }
+    result_.is_provisional = names_.is_provisional();
+    if (result_.is_provisional) facts_.has_unresolved_name = facts_.may_answer_otherwise = true;
     facts_.temporary_tables_are_plain =
         !has_domain_ &&
         !(may_store_calls_ && (has_user_function_ || has(sets_state | reads_sequence | unknown)));
@@ -445,7 +450,6 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     code_summary code;
     for (const auto& each : text.statements) add_names(each, code);
     code.compact();
-    is_ddl_ = !text.is_multi() && text.first().utility == utility_kind::evaluates;
     if (path) {
         scopes_.push_back({path->setting, path->user, path->schemas, true});
         result_.signature = std::hash<std::string>{}(path->signature);
@@ -488,7 +492,8 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
 resolution resolve_text(catalog_store& store, revision floor, std::string_view namespace_key,
                         const query_facts& text)
 {
-    return code_walk{store, floor}.run(namespace_key, text);
+    const bool is_ddl = !text.is_multi() && text.first().utility == utility_kind::evaluates;
+    return code_walk{store, floor, is_ddl}.run(namespace_key, text);
 }
 
 }  // namespace pgtorii::routing

@@ -18,6 +18,9 @@ struct resolution {
     /// A name has several meanings, and one is newer than plans may be. Each is reported once, even
     /// if entries are missing.
     bool has_new_rival = false;
+    /// The effects are unknown until a postponed lookup, so the facts must not be cached. See
+    /// catalog_store::postpone_read().
+    bool is_provisional = false;
 };
 
 /// Resolves the names of a text in a namespace, and returns the union of the effects of all code

@@ -62,7 +62,7 @@ constexpr std::string_view read_only_names =
     "close_lseg close_pb close_pl close_ps close_sb col_description concat concat_ws convert "
     "convert_from convert_to corr cos cosd cosh cot cotd count covar_pop covar_samp crc32 "
     "crc32c cume_dist current_database current_schema current_schemas current_setting "
-    "current_user database_to_xml database_to_xml_and_xmlschema database_to_xmlschema date "
+    "current_user database_to_xmlschema date "
     "date_add date_bin date_cmp date_cmp_timestamp date_cmp_timestamptz date_eq "
     "date_eq_timestamp date_eq_timestamptz date_ge date_ge_timestamp date_ge_timestamptz "
     "date_gt date_gt_timestamp date_gt_timestamptz date_larger date_le date_le_timestamp "
@@ -199,7 +199,7 @@ constexpr std::string_view read_only_names =
     "pg_get_statisticsobjdef_expressions pg_get_triggerdef pg_get_userbyid pg_get_viewdef "
     "pg_has_role pg_identify_object pg_identify_object_as_address "
     "pg_index_column_has_property pg_index_has_property pg_indexam_has_property "
-    "pg_indexam_progress_phasename pg_input_error_info pg_input_is_valid pg_lsn pg_lsn_cmp "
+    "pg_indexam_progress_phasename pg_lsn pg_lsn_cmp "
     "pg_lsn_eq pg_lsn_ge pg_lsn_gt pg_lsn_hash pg_lsn_hash_extended pg_lsn_larger pg_lsn_le "
     "pg_lsn_lt pg_lsn_mi pg_lsn_mii pg_lsn_ne pg_lsn_pli pg_lsn_smaller pg_mcv_list_items "
     "pg_numa_available pg_opclass_is_visible pg_operator_is_visible pg_opfamily_is_visible "
@@ -231,12 +231,12 @@ constexpr std::string_view read_only_names =
     "regexp_matches regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr "
     "regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy "
     "regr_syy repeat replace reverse right round row_number row_security_active row_to_json "
-    "rpad rtrim satisfies_hash_partition scale schema_to_xml schema_to_xml_and_xmlschema "
+    "rpad rtrim satisfies_hash_partition scale "
     "schema_to_xmlschema session_user set_bit set_byte set_masklen setweight sha224 sha256 "
     "sha384 sha512 shobj_description sign similar_escape similar_to_escape sin sind sinh "
     "slope spg_poly_quad_compress split_part sqrt starts_with statement_timestamp stddev "
     "stddev_pop stddev_samp string_agg string_to_array string_to_table strip strpos substr "
-    "substring sum system_user table_to_xml table_to_xml_and_xmlschema table_to_xmlschema tan "
+    "substring sum system_user table_to_xmlschema tan "
     "tand tanh text text_ge text_gt text_larger text_le text_lt text_pattern_ge "
     "text_pattern_gt text_pattern_le text_pattern_lt text_smaller textanycat textcat texteq "
     "texteqname textgename textgtname texticlike texticnlike texticregexeq texticregexne "
@@ -282,8 +282,8 @@ constexpr std::string_view read_only_names =
     "xpath xpath_exists";
 
 constexpr std::string_view writing_names =
-    "amvalidate array_sample array_shuffle brin_desummarize_range brin_summarize_new_values "
-    "brin_summarize_range clock_timestamp current_query currtid2 gen_random_uuid "
+    "amvalidate array_sample array_shuffle brin_desummarize_range "
+    "clock_timestamp current_query currtid2 gen_random_uuid "
     "gin_clean_pending_list lo_close lo_creat lo_create lo_export lo_from_bytea lo_get "
     "lo_import lo_lseek lo_lseek64 lo_open lo_put lo_tell lo_tell64 lo_truncate lo_truncate64 "
     "lo_unlink loread lowrite pg_advisory_unlock pg_advisory_unlock_all "
@@ -339,8 +339,12 @@ constexpr std::string_view syntax_names =
     "json json_array json_arrayagg json_exists json_objectagg json_query json_scalar "
     "json_serialize json_table json_value merge_action";
 
+// An argument is a query, or names a view, an index or a domain whose code the function runs.
 constexpr std::string_view query_names =
-    "cursor_to_xml cursor_to_xmlschema query_to_xml query_to_xml_and_xmlschema query_to_xmlschema "
+    "array_in brin_summarize_new_values brin_summarize_range cursor_to_xml cursor_to_xmlschema "
+    "database_to_xml database_to_xml_and_xmlschema domain_in multirange_in pg_input_error_info "
+    "pg_input_is_valid query_to_xml query_to_xml_and_xmlschema query_to_xmlschema range_in "
+    "record_in schema_to_xml schema_to_xml_and_xmlschema table_to_xml table_to_xml_and_xmlschema "
     "ts_rewrite ts_stat";
 
 constexpr std::string_view setting_names = "set_config";

@@ -156,7 +156,7 @@ struct statement_facts {
     bool effects_unknown =
         false;  ///< May have session effects that the text does not show (DO, CALL, unparsed ...).
     bool lists_statements = false;  ///< Reads which prepared statements the session has.
-    bool runs_texts = false;        ///< Calls a builtin function that runs a query given as text.
+    bool runs_texts = false;        ///< Calls a builtin function that runs what its argument names.
     bool takes_numbers = false;     ///< nextval, setval: what currval tells is session state.
     bool uses_defaults = false;     ///< May evaluate the default value of a column.
     bool tells_numbers = false;     ///< currval, lastval.

@@ -59,7 +59,7 @@ private:
     statement_facts& facts_;
     // Names of WITH queries that are in sight, and how often: inner ones hide outer ones.
     std::unordered_map<std::string_view, int> with_names_;
-    bool cascades_ = false;  // DDL with CASCADE, also in a subcommand
+    name_mask also_changed_ = 0;  // by a subcommand or a constraint of DDL
     bool names_temp_ = false;
 
     bool is_analyzed_ = false;     // EXPLAIN ANALYZE

@@ -245,7 +245,7 @@ void statement_reader::finish_utility(std::string_view type, const tree_object& 
         if (type != "AlterOwnerStmt") mask |= dependent_objects;  // the name of an array type
     }
     if (has(node, "newname")) mask |= mask_of(text_in(node, "newname"));
-    if (cascades_) mask |= droppable_objects;
+    mask |= also_changed_;
 }
 
 void statement_reader::classify_utility(std::string_view type, const tree_object& node)

@@ -190,7 +190,10 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
     } else if (key == "behavior" && facts_.changes_schema &&
                text_in(parent, key) == "DROP_CASCADE") {
         facts_.scope = std::max(facts_.scope, ddl_scope::database);
-        cascades_ = true;
+        also_changed_ |= droppable_objects;
+    } else if (key == "conname" && text_in(parent, "contype") != "CONSTR_CHECK" &&
+               text_in(parent, "contype") != "CONSTR_FOREIGN") {
+        also_changed_ |= mask_of(text_in(parent, key));  // also the name of its index
     }
     if (value.is_object() || value.is_array()) walk(value);
 }

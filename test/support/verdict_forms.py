@@ -236,7 +236,7 @@ EXPRESSION_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
     "ALTER TABLE": [*each(TABLE, "ALTER TABLE @a ADD IF NOT EXISTS k int DEFAULT {1}",
                           "ALTER TABLE @a ADD CHECK ({i} > 0)"),
                     TABLE + DOMAIN + " => ALTER TABLE @a ADD IF NOT EXISTS k @d DEFAULT 1"],
-    "view": [*each("CREATE VIEW @A AS SELECT {1} AS i;", *READS),
+    "view": [*each("CREATE VIEW @A AS SELECT {1} AS i;", *READS, "SELECT table_to_xml(@'a, true, true, 'n')"),
              *each("CREATE VIEW @B AS SELECT {1} AS i; CREATE VIEW @A WITH (security_invoker) AS TABLE @b;", *READS),
              "CREATE VIEW front.@n AS SELECT {1} AS i; => WITH @n AS (TABLE @n) SELECT * FROM @n",
              *each(TABLE + "CREATE VIEW @B AS SELECT * FROM @a WHERE {i} > 0 WITH CHECK OPTION;",

@@ -59,6 +59,20 @@ def test_so_do_others_of_its_kind(cluster):
     })
 
 
+def test_a_builtin_function_runs_the_code_of_the_domain_or_view_that_its_argument_names(cluster):
+    domain = tenant_function("STABLE") + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL);"
+    views = domain + "".join(f"CREATE VIEW {each}.enter AS SELECT tenant('{each}');" for each in ("s1", "s2"))
+    function = domain + "CREATE FUNCTION valid(s text) RETURNS bool STABLE LANGUAGE sql "
+    play(cluster, tenants_keep_apart, DIRECT | TRANSACTIONS, {
+        "pg_input_is_valid": (domain, "SELECT pg_input_is_valid('TENANT', 'entering')"),
+        "pg_input_error_info": (domain, "SELECT pg_catalog.pg_input_error_info('TENANT', 'entering')"),
+        "in a source": (function + "AS $$SELECT pg_input_is_valid(s, 'entering')$$", "SELECT valid('TENANT')"),
+        "in a stored body": (function + "RETURN pg_input_is_valid(s, 'entering')", "SELECT valid('TENANT')"),
+        "array_in": (domain, "SELECT array_in('{TENANT}', 'entering'::regtype, -1)"),
+        "table_to_xml": (views, "SELECT table_to_xml('TENANT.enter', true, true, '')"),
+        "schema_to_xml": (views, "SELECT schema_to_xml('TENANT', true, true, '')")})
+
+
 def test_a_domain_in_the_returning_of_json_runs_its_check(cluster):
     domain = tenant_function("STABLE") + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL)"
     play(cluster, tenants_keep_apart, DIRECT | CACHED, {
@@ -74,6 +88,7 @@ def test_what_such_a_check_writes_is_seen(cluster):
     play(cluster, write_is_seen, CACHED, {
         "json_value": (domain, "SELECT json_value('1', '$' RETURNING counted)"),
     }, variants={
+        "pg_input_is_valid": (domain, "SELECT pg_input_is_valid('1', 'counted')"),
         "json_query": (domain, "SELECT json_query('1', '$' RETURNING counted)"),
         "json_serialize": (domain, "SELECT json_serialize('1' RETURNING counted)"),
     })

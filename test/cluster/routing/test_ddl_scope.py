@@ -46,6 +46,7 @@ STEPS = [
     "ALTER TYPE shape ADD ATTRIBUTE w checked CASCADE", "ALTER TYPE shape DROP ATTRIBUTE w CASCADE",
     "ALTER TABLE parted ADD w checked", "ALTER TABLE parted DROP w",
     "CREATE VIEW app.log AS SELECT w FROM prices", "ALTER TABLE prices DROP w CASCADE",
+    "ALTER TABLE app.mine ADD v int CONSTRAINT log UNIQUE", "ALTER TABLE app.mine DROP v",
     "ALTER TABLE guarded ENABLE ROW LEVEL SECURITY", "ALTER TABLE guarded DISABLE ROW LEVEL SECURITY",
     "ALTER DOMAIN amount SET DEFAULT logged(1)", "ALTER DOMAIN amount DROP DEFAULT",
     "ALTER DOMAIN amount ADD CONSTRAINT c CHECK (logged(VALUE) > 0)", "ALTER DOMAIN amount DROP CONSTRAINT c",
@@ -276,6 +277,32 @@ def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
         assert "and 921 more" in outcome(client, "EXPLAIN (ROUTE) TABLE big")
 
     parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(930)]
+    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+
+
+def test_frequent_ddl_elsewhere_does_not_read_many_partitions_each_time(cluster):
+    def story(stage):
+        stage.define(SCHEMA + DYNAMIC + "DROP FOREIGN DATA WRAPPER wrapper CASCADE;"
+                     "CREATE TABLE big (k int, v int) PARTITION BY LIST (k);"
+                     + "".join(f"CREATE TABLE big{n} PARTITION OF big FOR VALUES IN ({n});" for n in range(900))
+                     + "INSERT INTO big VALUES (1, 0); CREATE VIEW all_of_big AS TABLE big")
+        meter = Meter(stage)
+        client, reader = stage.client(), stage.client()
+        write = "UPDATE big SET v = v + 1 WHERE k = 1"
+        parameter = "$1 = '{%s}'" % stage.truth("SELECT 'big'::regclass::oid")
+        for requests in (["CREATE TABLE other ()", "DROP TABLE other CASCADE"],
+                         ["SELECT dynamic('CREATE TEMP TABLE staged (v text) ON COMMIT DROP')"]):
+            mark = cluster.primary.log.mark()
+            meter.run(client, *[*requests, write] * 60)
+            assert 0 < cluster.primary.log.since(mark).count(parameter) < 20, requests
+
+        # A real change takes effect while lookups are postponed, and they resume by themselves.
+        run(client, "SELECT dynamic('CREATE TRIGGER g AFTER UPDATE ON big1 FOR EACH ROW EXECUTE FUNCTION fired()')")
+        assert "Writes: unknown" in outcome(client, f"EXPLAIN (ROUTE) {write}")
+        follow_writes(stage, reader, client, "SELECT count(*) FROM log", [write])
+        follow_writes(stage, reader, client, "SELECT v FROM all_of_big WHERE k = 1", [write])
+        assert "Writes: public.big" in outcome(client, f"EXPLAIN (ROUTE) {write}")
+
     play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
