@@ -73,6 +73,19 @@ def test_a_long_statement_goes_to_the_primary_and_adds_no_statement(cluster):
         "Parse of 70 kB": ((select(LONG),),)})
 
 
+def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
+    def story(stage):
+        stage.define(TABLES)
+        client = stage.client()
+        expect(client, select(LONGER, "inet_server_port()"), str(cluster.standbys[0].port))
+        run(client, insert(0))
+        stage.caches(client, READ)
+        run(client, insert(LONGER), "INSERT INTO notes VALUES ('x')" + ",('xxxxx')" * (LONGER // 10))
+        assert stage.is_hit(client, READ), "the cached result has ended"
+
+    play(cluster, story, CACHED, analyze_bytes_max="16MB", **NO_CATALOG_CHECKS)
+
+
 def test_a_streamed_statement_repeats_no_lookup(cluster):
     if cluster.major < 15:
         raise harness.Skip("the statistics collector reports counters late")
@@ -106,6 +119,7 @@ def test_cached_results_survive_long_statements(cluster):
         "Parse of 70 kB": ("postgres", (select(LONG),)),
         "a SELECT of 1 MB": ("postgres", select(LONGER)),
         "an INSERT into another table": ("postgres", insert(LONG)),
+        "a parameter of 6 MB": ("postgres", ("INSERT INTO notes VALUES ($1)", "x" * STREAMED)),
         "a SELECT in another database": ("other", select(LONG)),
         "an INSERT of 6 MB in another database": ("other", insert(STREAMED)),
     }, **NO_CATALOG_CHECKS)
@@ -122,19 +136,20 @@ def test_effects_at_the_end_of_a_long_statement_are_noticed(cluster):
 
 
 def test_distinct_batches_take_bounded_memory(cluster):
-    def story(stage):
+    def story(stage, statements, messages):
         def send(numbers):
             for number in numbers:
-                run(client, f"INSERT INTO t AS t{number} VALUES ({number});" * 100)
+                run(client, f"INSERT INTO t AS t{number} VALUES ({number});" * statements)
 
         stage.define(COUNTER)
         client = stage.client()
         send(range(50))
         before = stage.gate.rss()
-        send(range(50, 400))
+        send(range(50, messages))
         growth = stage.gate.rss() - before
         assert growth < 6 << 20, f"memory has grown by {growth >> 20} MB"
 
     if Gate.sanitizer:
         raise harness.Skip("a sanitizer keeps freed memory")
-    play(cluster, story, TRANSACTIONS, fact_cache_size="1MB", worker_threads=1, **NO_CATALOG_CHECKS)
+    play(cluster, story, TRANSACTIONS, {"100 statements": (100, 400), "1,000 statements": (1000, 100)},
+         fact_cache_size="1MB", worker_threads=1, **NO_CATALOG_CHECKS)
