@@ -82,6 +82,8 @@ struct code_summary {
     void add_setting(std::string_view name, bool is_local);
     /// Records a use of a type's values.
     void add_type(oid type);
+    /// Returns true if it refers to anything besides `types`.
+    bool uses_objects() const { return !names.empty() || !functions.empty() || !relations.empty(); }
     /// Sorts the lists and removes duplicates.
     void compact();
     std::size_t bytes() const;

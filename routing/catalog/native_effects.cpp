@@ -101,7 +101,7 @@ static_assert(std::ranges::is_sorted(depend_on_settings));
 /// Even the VOLATILE functions of these libraries write no table and leave no session state.
 constexpr auto stateless_libraries = std::to_array<std::string_view>(
     {"insert_username", "moddatetime", "pg_buffercache", "pg_freespacemap", "pg_stat_statements",
-     "pg_uuidv7", "pgcrypto", "pgstattuple", "sslinfo", "tcn", "uuid-ossp"});
+     "pg_uuidv7", "pgcrypto", "pgstattuple", "postgis-3", "sslinfo", "tcn", "uuid-ossp"});
 
 /// Even STABLE functions of these libraries run queries that they get as arguments.
 constexpr auto querying_libraries = std::to_array<std::string_view>({"pgxml", "tablefunc"});

@@ -24,6 +24,8 @@ struct call_context {
     bool is_in_function = false;
     bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
     bool is_deferred = false;      ///< It may run at COMMIT, under another search_path.
+    /// It only runs if a value is coerced to a type that no text names, as in "column = '{1}'".
+    bool is_coercion = false;
     std::uint16_t scope = 0;
     friend auto operator<=>(const call_context&, const call_context&) = default;
 
@@ -32,6 +34,12 @@ struct call_context {
         auto inner = *this;
         if (is_in_text) inner.from = by;
         inner.is_in_text = false;
+        return inner;
+    }
+    call_context in_coercion() const
+    {
+        auto inner = *this;
+        inner.is_coercion = inner.is_in_function = true;
         return inner;
     }
     bool decides_route() const { return from != origin::write && !is_in_function; }
@@ -64,6 +72,15 @@ bool may_be_truncated(const name_use& use)
     return use.what != name_use::kind::field && (is_long(use.schema) || is_long(use.name));
 }
 
+/// Few reads coerce anything, so only lasting effects count. IMMUTABLE is trusted as for functions
+/// in C: otherwise a domain with a validator in PL/Perl would add a check to each read of a table.
+unsigned effects_of_coercion(unsigned effects, bool is_immutable)
+{
+    using namespace effect;
+    if (is_immutable && (effects & sets_state) == 0) effects &= ~unknown;
+    return effects & ~(varies | reads_setting | reads_server_state | reads_unknown);
+}
+
 /// Visits each object once for each context.
 class code_walk {
 public:
@@ -92,6 +109,9 @@ private:
     void add_name(const name_use& use, const call_context& context);
     void add_unresolved(const name_use& use, const call_context& context);
     void add_casts(oid type, bool is_target, const call_context& context);
+    void reach_cast(oid function, const call_context& context);
+    void reach_overload(oid function, const call_context& context);
+    void reach_inbound_casts();
     void add_defaults(const code_summary& code, unsigned events, const call_context& context);
     void add_written(const relation_entry& relation, const call_context& context);
     void visit_relation(const object_visit& visit);
@@ -106,13 +126,15 @@ private:
     std::deque<name_scope> scopes_;
     std::set<object_visit> visited_;
     std::vector<object_visit> pending_;
+    std::set<oid> cast_sources_;
+    std::vector<std::pair<environment_entry::cast, call_context>> inbound_casts_;
     resolution result_;
     catalog_facts& facts_ = result_.facts;
     unsigned effects_ = 0;
     bool code_writes_ = false;
     bool code_creates_table_ = false;
     bool may_store_calls_ = false;
-    bool has_domain_ = false;
+    bool has_type_with_code_ = false;  ///< A domain, or a type with a cast that may have effects.
     bool has_truncated_name_ = false;
     bool has_user_function_ = false;
 };
@@ -140,6 +162,7 @@ void code_walk::note_code(const call_context& context)
 void code_walk::add_effects(unsigned effects, const call_context& context)
 {
     using namespace effect;
+    if (context.is_coercion) effects = effects_of_coercion(effects, context.is_in_immutable);
     const auto has = [effects](unsigned any) { return (effects & any) != 0; };
     effects_ |= effects;
     if (has(unknown | leaves_state | advances_sequence | reads_sequence | writes_unknown) ||
@@ -241,6 +264,8 @@ void code_walk::add_name(const name_use& use, const call_context& context)
         if (use.what == type) {
             if (each >= first_user_oid)
                 reach(entry_kind::type, each, context, table_event::insert | use.events);
+        } else if (use.what == operator_ && use.is_optional) {
+            reach_overload(each, context.below(origin::call));
         } else if (!is_relation) {
             reach(entry_kind::function, each, context.below(origin::call));
         } else if (use.what == relation) {
@@ -250,6 +275,25 @@ void code_walk::add_name(const name_use& use, const call_context& context)
     }
 }
 
+void code_walk::reach_cast(oid function, const call_context& context)
+{
+    reach(entry_kind::function, function, context);
+    const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
+    if (!entry) return;
+    has_type_with_code_ |= (entry->code.effects & (effect::unknown | effect::leaves_state)) != 0 ||
+                           (!entry->is_immutable && entry->code.uses_objects());
+}
+
+/// Most extensions overload "=", which nearly every statement has. Of such an operator in C, only
+/// the coercion of its operands can matter.
+void code_walk::reach_overload(oid function, const call_context& context)
+{
+    const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
+    const bool is_pure =
+        entry && entry->is_immutable && entry->code.effects == 0 && !entry->code.uses_objects();
+    reach(entry_kind::function, function, is_pure ? context.in_coercion() : context);
+}
+
 /// No text has to name a cast from a type. It may be applied wherever a value is used.
 void code_walk::add_casts(oid type, bool is_target, const call_context& context)
 {
@@ -257,9 +301,25 @@ void code_walk::add_casts(oid type, bool is_target, const call_context& context)
     auto implicit = context;
     implicit.is_in_function = true;
     for (const auto& each : environment_->casts) {
-        if (each.source == type) reach(entry_kind::function, each.function, implicit);
-        if (is_target && each.target == type) reach(entry_kind::function, each.function, context);
+        if (each.source == type) {
+            cast_sources_.insert(type);
+            reach_cast(each.function, implicit);
+        }
+        if (each.target == type)
+            inbound_casts_.emplace_back(each, is_target ? context : context.in_coercion());
     }
+}
+
+/// A cast to a type only runs if there is a value of its source type. Any "=" may compare
+/// geometries, for example, but few statements have a topogeometry, whose cast runs dynamic SQL.
+void code_walk::reach_inbound_casts()
+{
+    std::erase_if(inbound_casts_, [this](const auto& each) {
+        const auto& [cast, context] = each;
+        const bool has_source = cast.source < first_user_oid || cast_sources_.contains(cast.source);
+        if (has_source) reach_cast(cast.function, context);
+        return has_source;
+    });
 }
 
 void code_walk::visit_relation(const object_visit& visit)
@@ -363,7 +423,8 @@ void code_walk::visit_function(const object_visit& visit)
     add_effects(declared, context);
     if (visit.object < first_user_oid) return;
     has_user_function_ = true;
-    if ((function->declared_effects & effect::is_volatile) != 0 && context.from != origin::write)
+    if ((function->declared_effects & effect::is_volatile) != 0 && context.from != origin::write &&
+        !context.is_coercion)
         note_code(context);
     for (const auto each : function->support_functions) reach(visit.kind, each, context);
     auto inner = context;
@@ -384,11 +445,11 @@ void code_walk::visit_type(const object_visit& visit)
     if (!type) return;
     const auto inner = visit.context.below(origin::call);
     const bool is_made = visit.events != 0;
-    has_domain_ |= type->is_domain;
+    has_type_with_code_ |= type->is_domain;
     add_casts(visit.object, is_made, inner);
     for (const auto each : type->parts) reach(visit.kind, each, inner, visit.events);
+    add_code(type->checks, is_made ? inner : inner.in_coercion());
     if (!is_made) return;
-    add_code(type->checks, inner);
     if (type->input_function >= first_user_oid)
         reach(entry_kind::function, type->input_function, inner);
     else if (visit.context.is_in_text)
@@ -408,10 +469,10 @@ void code_walk::finish()
     result_.is_provisional = names_.is_provisional();
     if (result_.is_provisional) facts_.has_unresolved_name = facts_.may_answer_otherwise = true;
     facts_.temporary_tables_are_plain =
-        !has_domain_ &&
+        !has_type_with_code_ &&
         !(may_store_calls_ && (has_user_function_ || has(sets_state | reads_sequence | unknown)));
-    // CREATE TABLE AS keeps the domains of its query, whose constraints a later INSERT runs.
-    if (code_creates_table_ && has_domain_) effects_ |= unknown;
+    // CREATE TABLE AS keeps the types of its query, whose code a later statement runs.
+    if (code_creates_table_ && has_type_with_code_) effects_ |= unknown;
 
     for (auto* const each : {&facts_.tables, &facts_.trees, &facts_.written_tables,
                              &facts_.temporary_tables, &facts_.searched_names})
@@ -480,6 +541,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
         case entry_kind::function: visit_function(visit); break;
         default: visit_type(visit); break;
         }
+        if (pending_.empty()) reach_inbound_casts();
     }
     finish();
     result_.has_new_rival = names_.has_new_rival();

@@ -19,9 +19,13 @@ CALLS = """
     ORDER BY proname, pronargs, pg_proc.oid"""
 
 
-def report(cluster, extension: str) -> None:
+def require(cluster, extension: str) -> None:
     if not cluster.primary.one(f"SELECT count(*) FROM pg_available_extensions WHERE name = '{extension}'"):
         raise harness.Skip(f"{extension} is not installed for PostgreSQL {cluster.major}")
+
+
+def report(cluster, extension: str) -> None:
+    require(cluster, extension)
     cluster.run(f"CREATE DATABASE {extension}")
     with cluster.primary.session(dbname=extension) as direct:
         direct.run(f"CREATE EXTENSION {extension}")
@@ -42,3 +46,23 @@ def test_postgis(cluster):
 
 def test_pg_partman(cluster):
     report(cluster, "pg_partman")
+
+
+def test_everyday_statements_beside_topology_and_raster_have_known_effects(cluster):
+    require(cluster, "postgis_topology")
+    cluster.run("CREATE DATABASE places")
+    with cluster.primary.session(dbname="places") as direct:
+        for extension in ("postgis", "postgis_topology", "postgis_raster", "citext", "hstore", "ltree", "pg_trgm"):
+            direct.run(f"CREATE EXTENSION {extension}")
+        direct.run("CREATE TABLE places (id int, g geometry, name citext, tags hstore, path ltree)")
+    point = "ST_SetSRID(ST_MakePoint(1, 2), 4326)"
+    statements = [
+        "SELECT 1 FROM pg_class WHERE relpages = 1", f"INSERT INTO places VALUES (1, {point})",
+        "UPDATE places SET id = 2",
+        *(f"SELECT {each} FROM places" for each in (
+            "*", "id = 1", "name % 'a'", "tags -> 'a'", "path <@ 'a'", "ST_AsGeoJSON(g)", "ST_AsText(g)",
+            f"g && {point}", f"g <-> {point}", f"ST_Intersects(g, {point})", f"ST_Contains(g, {point})",
+            f"ST_DWithin(g::geography, {point}, 10)", "ST_Area(ST_Transform(g, 3857))", "ST_Collect(g)"))]
+    with judging_gate(cluster) as gate, gate.session(dbname="places") as asker:
+        unknown = [each for each in statements if verdict_of(asker, each).is_unknown("Session state")]
+    assert not unknown, unknown

@@ -155,6 +155,19 @@ def test_a_view_writes(cluster):
     })
 
 
+def test_the_cast_of_a_temporary_column_writes(cluster):
+    def story(stage, source, target, request):
+        stage.define(COUNTER + f"""CREATE TYPE mood AS ENUM ('1'); CREATE TYPE grade AS ENUM ('1');
+            CREATE FUNCTION counted({source}) RETURNS {target} LANGUAGE sql AS $${UPDATE} RETURNING '1'::{target}$$;
+            CREATE CAST ({source} AS {target}) WITH FUNCTION counted AS ASSIGNMENT""")
+        writer = stage.client()
+        run(writer, "CREATE TEMP TABLE staged (m mood)", "INSERT INTO staged VALUES ('1')")
+        follow_writes(stage, stage.client(), writer, READ, [request])
+
+    play(cluster, story, CACHED, {"to its type": ("int", "mood", "INSERT INTO staged VALUES (1)"),
+                                  "from its type": ("mood", "grade", "SELECT m::grade FROM staged")})
+
+
 def test_other_hidden_functions_write(cluster):
     domain = BUMP + "CREATE DOMAIN counted AS int CHECK (bump(VALUE) = 1);"
     play(cluster, write_is_seen, CACHED, variants={
@@ -164,6 +177,7 @@ def test_other_hidden_functions_write(cluster):
                    "SELECT one::int FROM one"),
         "a domain's check": (domain, "SELECT 1::counted"),
         "a column's domain": (domain + "CREATE TABLE entry (n counted)", ENTER),
+        "a column's domain in a read": (domain + "CREATE TABLE entry (n counted[])", "SELECT n = '{1}' FROM entry"),
         "a column's default": (BUMP + "CREATE TABLE entry (n int, m int DEFAULT bump(1))", ENTER),
         "a row security policy": (BUMP + ONE + "ALTER TABLE one ENABLE ROW LEVEL SECURITY;"
                                   "CREATE POLICY counted ON one USING (bump(n) = 1)", "SELECT * FROM one"),

@@ -61,6 +61,11 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
         "a domain's check": (DOMAIN, "SELECT 'TENANT'::entering"),
         "a domain below a domain": (DOMAIN + "CREATE DOMAIN above AS entering", "SELECT 'TENANT'::above"),
         "a domain in a composite type": (DOMAIN + "CREATE TYPE place AS (s entering)", "SELECT '(TENANT)'::place"),
+        "a constant that takes the type of a column": (DOMAIN + "CREATE TABLE entry (s entering[])",
+                                                       "SELECT FROM entry WHERE s = '{TENANT}'"),
+        "a row that is filled from JSON": (
+            DOMAIN + "CREATE TABLE entry AS SELECT 'public'::entering AS s",
+            """SELECT json_populate_record(entry, '{"s": "TENANT"}') FROM entry"""),
         "a view's cast to a domain below a domain": (
             DOMAIN + "CREATE DOMAIN above AS entering;"
             + for_both("CREATE VIEW enter_TENANT AS SELECT 'TENANT'::above;"), "SELECT * FROM enter_TENANT"),
