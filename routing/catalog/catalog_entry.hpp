@@ -91,12 +91,15 @@ struct function_entry {
     bool is_immutable = false;
     std::string user;  ///< The owner, if it is SECURITY DEFINER.
     std::optional<std::string> search_path;
+    std::vector<oid> arguments;          ///< Their types, including those of OUT arguments.
     std::vector<oid> support_functions;  ///< Of an aggregate.
     code_summary code;
 };
 
 struct type_entry {
+    std::string name;  ///< Empty for an array.
     bool is_domain = false;
+    bool is_enum = false;
     oid input_function = 0;
     std::vector<oid> parts;  ///< User-defined types of elements and fields; the base type.
     code_summary checks;
@@ -107,7 +110,7 @@ struct environment_entry {
     struct cast {
         oid source = 0;
         oid target = 0;
-        oid function = 0;
+        oid function = 0;  ///< Zero if it has none.
     };
     std::vector<cast> casts;
     std::vector<oid> event_triggers;

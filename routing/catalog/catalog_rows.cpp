@@ -187,7 +187,9 @@ std::size_t read_rows(row_list rows, oid object, function_entry& made)
         if (row.what == "setting") add_set_clause(row.text, made);
         if (row.what == "support" && row.object != 0) made.support_functions.push_back(row.object);
         if (row.what == "signature") {
-            for (const auto each : oids_in(row.text)) {
+            const auto types = oids_in(row.text);  // the result comes first
+            if (!types.empty()) made.arguments.assign(types.begin() + 1, types.end());
+            for (const auto each : types) {
                 made.code.add_type(each);
                 if (each == refcursor) made.code.effects |= effect::uses_cursor;
             }
@@ -198,7 +200,8 @@ std::size_t read_rows(row_list rows, oid object, function_entry& made)
         else
             add_function_body(row.name, row.text, made.code);
     }
-    return finish_code(made.code) + made.search_path.value_or("").size();
+    return finish_code(made.code) + made.search_path.value_or("").size() +
+           made.arguments.size() * sizeof(oid);
 }
 
 std::size_t read_rows(row_list rows, oid /*object*/, type_entry& made)
@@ -206,14 +209,16 @@ std::size_t read_rows(row_list rows, oid /*object*/, type_entry& made)
     for (const auto& row : rows) {
         if (row.what == "type") {
             made.is_domain = row.name == "d";
+            made.is_enum = row.name == "e";
             made.input_function = row.object;
         }
+        if (row.what == "type name") made.name = row.name;
         if (row.what == "type" || row.what == "columns")
             add_column_types(row.text, made.parts, made.checks);
         if (row.what == "expression") add_node_tree(row.text, made.checks);
         if (row.what == "default") add_node_tree(row.text, made.default_value);
     }
-    return finish_code(made.checks) + finish_code(made.default_value);
+    return finish_code(made.checks) + finish_code(made.default_value) + made.name.size();
 }
 
 std::size_t read_rows(row_list rows, oid /*object*/, environment_entry& made)
@@ -221,7 +226,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, environment_entry& made)
     for (const auto& row : rows) {
         if (row.what == "encoding") made.is_utf8 = row.name == "UTF8";
         if (row.what == "event trigger") made.event_triggers.push_back(row.object);
-        if (row.what != "cast" || row.object == 0) continue;
+        if (row.what != "cast") continue;
         if (const auto types = oids_in(row.text); types.size() == 2)
             made.casts.push_back({types[0], types[1], row.object});
     }

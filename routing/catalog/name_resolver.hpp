@@ -52,7 +52,7 @@ public:
         char builtin_volatility = 0;  ///< See name_entry.
         bool has_domain = false;
     };
-    /// Returns what a name may mean. Argument types are not known, so all overloads count.
+    /// Returns what a name may mean. That includes all overloads.
     candidates resolve(const name_use& use, const name_scope& scope);
 
     /// Returns a hash of the versions of all objects that were found.

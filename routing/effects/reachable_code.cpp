@@ -1,58 +1,17 @@
 #include "routing/effects/reachable_code.hpp"
 
-#include "routing/catalog/name_resolver.hpp"
 #include "routing/catalog/native_effects.hpp"
+#include "routing/effects/code_walk.hpp"
 #include "routing/sql/builtin_names.hpp"
 #include "routing/sql/lexer.hpp"
 
 #include <simdjson.h>
 
 #include <algorithm>
-#include <deque>
-#include <set>
 
 namespace pgtorii::routing {
 
 namespace {
-
-/// How a statement reaches an object.
-struct call_context {
-    enum class origin : std::uint8_t { call, read, write };
-    origin from = origin::call;
-    bool is_in_text = true;  ///< The client's text names it.
-    /// Inside a function, volatility and the kinds of tables do not decide the route.
-    bool is_in_function = false;
-    bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
-    bool is_deferred = false;      ///< It may run at COMMIT, under another search_path.
-    /// It only runs if a value is coerced to a type that no text names, as in "column = '{1}'".
-    bool is_coercion = false;
-    std::uint16_t scope = 0;
-    friend auto operator<=>(const call_context&, const call_context&) = default;
-
-    call_context below(origin by) const
-    {
-        auto inner = *this;
-        if (is_in_text) inner.from = by;
-        inner.is_in_text = false;
-        return inner;
-    }
-    call_context in_coercion() const
-    {
-        auto inner = *this;
-        inner.is_coercion = inner.is_in_function = true;
-        return inner;
-    }
-    bool decides_route() const { return from != origin::write && !is_in_function; }
-};
-
-struct object_visit {
-    entry_kind kind;
-    oid object;
-    /// Bits of table_event. For a type, `insert` means that values of it are made.
-    unsigned events;
-    call_context context;
-    friend auto operator<=>(const object_visit&, const object_visit&) = default;
-};
 
 void sort_names(std::vector<std::string>& names)
 {
@@ -81,63 +40,7 @@ unsigned effects_of_coercion(unsigned effects, bool is_immutable)
     return effects & ~(varies | reads_setting | reads_server_state | reads_unknown);
 }
 
-/// Visits each object once for each context.
-class code_walk {
-public:
-    code_walk(catalog_store& store, revision floor, bool is_ddl)
-        : store_(store),
-          names_(store, floor, is_ddl)
-    {
-    }
-    resolution run(std::string_view namespace_key, const query_facts& text);
-
-private:
-    using origin = call_context::origin;
-    static constexpr std::size_t visit_count_max = 10'000;
-
-    void reach(entry_kind kind, oid object, const call_context& context, unsigned events = 0)
-    {
-        const object_visit visit{kind, object, events, context};
-        if (visited_.size() < visit_count_max && visited_.insert(visit).second)
-            pending_.push_back(visit);
-    }
-    call_context with_scope(call_context context, const std::optional<std::string>& path,
-                            const std::string& user);
-    void note_code(const call_context& context);
-    void add_effects(unsigned effects, const call_context& context);
-    void add_code(const code_summary& code, const call_context& context, unsigned except = 0);
-    void add_name(const name_use& use, const call_context& context);
-    void add_unresolved(const name_use& use, const call_context& context);
-    void add_casts(oid type, bool is_target, const call_context& context);
-    void reach_cast(oid function, const call_context& context);
-    void reach_overload(oid function, const call_context& context);
-    void reach_inbound_casts();
-    void add_defaults(const code_summary& code, unsigned events, const call_context& context);
-    void add_written(const relation_entry& relation, const call_context& context);
-    void visit_relation(const object_visit& visit);
-    void visit_writes(const object_visit& visit);
-    void visit_function(const object_visit& visit);
-    void visit_type(const object_visit& visit);
-    void finish();
-
-    catalog_store& store_;
-    name_resolver names_;
-    const environment_entry* environment_ = nullptr;
-    std::deque<name_scope> scopes_;
-    std::set<object_visit> visited_;
-    std::vector<object_visit> pending_;
-    std::set<oid> cast_sources_;
-    std::vector<std::pair<environment_entry::cast, call_context>> inbound_casts_;
-    resolution result_;
-    catalog_facts& facts_ = result_.facts;
-    unsigned effects_ = 0;
-    bool code_writes_ = false;
-    bool code_creates_table_ = false;
-    bool may_store_calls_ = false;
-    bool has_type_with_code_ = false;  ///< A domain, or a type with a cast that may have effects.
-    bool has_truncated_name_ = false;
-    bool has_user_function_ = false;
-};
+}  // namespace
 
 call_context code_walk::with_scope(call_context context, const std::optional<std::string>& path,
                                    const std::string& user)
@@ -210,6 +113,7 @@ void code_walk::add_unresolved(const name_use& use, const call_context& context)
     using enum name_use::kind;
     const bool is_relation = use.what == relation || use.what == dropped_relation;
     const bool may_be_temporary = use.schema.empty() || is_temp_schema(use.schema);
+    may_use_temporary_table_ |= is_relation && may_be_temporary;
     if (!is_relation && is_temp_schema(use.schema)) add_effects(effect::unknown, context);
     // f(x) is a cast if only a type has that name.
     if (use.what == function && !use.is_optional)
@@ -235,8 +139,7 @@ void code_walk::add_name(const name_use& use, const call_context& context)
     if (use.what == field && found.builtin_volatility == 'v')  // (1).pg_advisory_lock
         add_effects(effects_of_builtin(use.name), context);
     if (found.objects.empty() && found.builtin_volatility == 0) add_unresolved(use, context);
-    if (found.has_domain)
-        add_name({type, use.schema, use.name, 0, true}, context.below(origin::call));
+    if (found.has_domain) add_domain_casts(use, context);
     // These create the temporary schema if it comes first in the path.
     if (use.what == function && use.name.starts_with("current_schema") &&
         scopes_[context.scope].may_create_temporary())
@@ -260,66 +163,16 @@ void code_walk::add_name(const name_use& use, const call_context& context)
         (use.events != 0 || (use.what == function && !found.objects.empty())))
         add_effects(effect::writes_unknown, context);
 
+    if (use.what != type && !is_relation) return add_overloads(use, found.objects, context);
     for (const auto each : found.objects) {
         if (use.what == type) {
             if (each >= first_user_oid)
                 reach(entry_kind::type, each, context, table_event::insert | use.events);
-        } else if (use.what == operator_ && use.is_optional) {
-            reach_overload(each, context.below(origin::call));
-        } else if (!is_relation) {
-            reach(entry_kind::function, each, context.below(origin::call));
         } else if (use.what == relation) {
             reach(use.events == 0 ? entry_kind::relation : entry_kind::relation_writes, each,
                   context, use.events);
         }
     }
-}
-
-void code_walk::reach_cast(oid function, const call_context& context)
-{
-    reach(entry_kind::function, function, context);
-    const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
-    if (!entry) return;
-    has_type_with_code_ |= (entry->code.effects & (effect::unknown | effect::leaves_state)) != 0 ||
-                           (!entry->is_immutable && entry->code.uses_objects());
-}
-
-/// Most extensions overload "=", which nearly every statement has. Of such an operator in C, only
-/// the coercion of its operands can matter.
-void code_walk::reach_overload(oid function, const call_context& context)
-{
-    const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
-    const bool is_pure =
-        entry && entry->is_immutable && entry->code.effects == 0 && !entry->code.uses_objects();
-    reach(entry_kind::function, function, is_pure ? context.in_coercion() : context);
-}
-
-/// No text has to name a cast from a type. It may be applied wherever a value is used.
-void code_walk::add_casts(oid type, bool is_target, const call_context& context)
-{
-    if (!environment_) return;
-    auto implicit = context;
-    implicit.is_in_function = true;
-    for (const auto& each : environment_->casts) {
-        if (each.source == type) {
-            cast_sources_.insert(type);
-            reach_cast(each.function, implicit);
-        }
-        if (each.target == type)
-            inbound_casts_.emplace_back(each, is_target ? context : context.in_coercion());
-    }
-}
-
-/// A cast to a type only runs if there is a value of its source type. Any "=" may compare
-/// geometries, for example, but few statements have a topogeometry, whose cast runs dynamic SQL.
-void code_walk::reach_inbound_casts()
-{
-    std::erase_if(inbound_casts_, [this](const auto& each) {
-        const auto& [cast, context] = each;
-        const bool has_source = cast.source < first_user_oid || cast_sources_.contains(cast.source);
-        if (has_source) reach_cast(cast.function, context);
-        return has_source;
-    });
 }
 
 void code_walk::visit_relation(const object_visit& visit)
@@ -344,6 +197,9 @@ void code_walk::visit_relation(const object_visit& visit)
     if (relation->kind == 'S') add_effects(effect::reads_server_state, inner);
     add_code(relation->code, inner);
     add_casts(relation->row_type, false, inner);
+    if (environment_ && std::ranges::count(environment_->casts, relation->row_type,
+                                           &environment_entry::cast::source) > 0)
+        value_types_.insert(castable_row);
     for (const auto each : relation->column_types) reach(entry_kind::type, each, inner);
 }
 
@@ -490,6 +346,8 @@ void code_walk::finish()
     facts_.code_takes_numbers = has(advances_sequence) || (code_writes_ && facts_.numbers_rows);
     facts_.code_reads_numbers = has(reads_sequence);
     facts_.computes_setting_name = has(computes_setting_name);
+    facts_.omits_overloads = !std::ranges::all_of(
+        waiting_overloads_, [this](const auto& each) { return visited_.contains(each.second); });
     facts_.version = names_.version();
     facts_.names = names_.names();
 
@@ -509,7 +367,10 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     const auto* const path =
         names_.is_complete() || store_.peek(key) ? names_.find<path_entry>(key) : nullptr;
     code_summary code;
-    for (const auto& each : text.statements) add_names(each, code);
+    for (const auto& each : text.statements) {
+        add_names(each, code);
+        may_have_scalar_field_ |= each.may_have_scalar_field;
+    }
     code.compact();
     if (path) {
         scopes_.push_back({path->setting, path->user, path->schemas, true});
@@ -532,6 +393,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     });
     facts_.names_no_permanent_relation = true;
     add_code(code, {});
+    reach_waiting();
     while (!pending_.empty()) {
         const auto visit = pending_.back();
         pending_.pop_back();
@@ -541,15 +403,13 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
         case entry_kind::function: visit_function(visit); break;
         default: visit_type(visit); break;
         }
-        if (pending_.empty()) reach_inbound_casts();
+        if (pending_.empty()) reach_waiting();
     }
     finish();
     result_.has_new_rival = names_.has_new_rival();
     result_.missing = names_.take_missing();
     return std::move(result_);
 }
-
-}  // namespace
 
 resolution resolve_text(catalog_store& store, revision floor, std::string_view namespace_key,
                         const query_facts& text)

@@ -225,6 +225,7 @@ void unwrap(const query_facts& wrapped, query_facts& facts)
         insert.stats_class = each.stats_class;
         insert.text_offset = each.text_offset;
         insert.text_length = each.text_length;
+        insert.may_have_scalar_field |= each.may_have_scalar_field;
         insert.fields.clear();
         std::ranges::set_union(wrapped.first().fields, each.fields,
                                std::back_inserter(insert.fields));

@@ -182,6 +182,8 @@ struct statement_facts {
     bool tells_moment = false;
     /// SELECT last_value FROM x, or SELECT * FROM x without any condition: x may be a sequence.
     bool may_read_sequence = false;
+    /// One of `fields` may follow a value that is no row: (x).f, or x.f with a function x in FROM.
+    bool may_have_scalar_field = false;
 
     /// DDL, also CREATE TABLE AS and SELECT INTO: what the catalog said before may be wrong now.
     bool changes_schema = false;

@@ -194,7 +194,15 @@ void statement_reader::classify_prepare(const tree_object& node)
     query_facts inner;
     inner.is_parsed = true;
     auto& statement = inner.statements.emplace_back();
-    statement_reader(statement).read(field.key, prepared);
+    statement_reader reader{statement};
+    // EXECUTE coerces its arguments to these types.
+    if (tree_array types; node["argtypes"].get(types) == simdjson::SUCCESS) {
+        for (const tree_element each : types) {
+            if (tree_object type; each["TypeName"].get(type) == simdjson::SUCCESS)
+                reader.add_type(type);
+        }
+    }
+    reader.read(field.key, prepared);
     if (statement.destination == destination::balanced) facts_.destination = destination::balanced;
     facts_.counts_as_write = statement.counts_as_write;
     facts_.inner = std::make_shared<const query_facts>(std::move(inner));

@@ -172,7 +172,10 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
         if (value.get(reference) != simdjson::SUCCESS) return;
         facts_.may_read_sequence |= names_sequence_column(reference);
         add_fields(reference, "fields", 1);
+    } else if (key == "RangeFunction") {
+        facts_.may_have_scalar_field = true;
     } else if (key == "A_Indirection") {
+        facts_.may_have_scalar_field = true;
         if (tree_object node; value.get(node) == simdjson::SUCCESS)
             add_fields(node, "indirection", 0);
     } else if (key == "usingClause" || key == "isNatural" || key == "CaseExpr" ||

@@ -62,7 +62,9 @@ def test_everyday_statements_beside_topology_and_raster_have_known_effects(clust
         *(f"SELECT {each} FROM places" for each in (
             "*", "id = 1", "name % 'a'", "tags -> 'a'", "path <@ 'a'", "ST_AsGeoJSON(g)", "ST_AsText(g)",
             f"g && {point}", f"g <-> {point}", f"ST_Intersects(g, {point})", f"ST_Contains(g, {point})",
-            f"ST_DWithin(g::geography, {point}, 10)", "ST_Area(ST_Transform(g, 3857))", "ST_Collect(g)"))]
+            f"ST_DWithin(g::geography, {point}, 10)", "ST_Area(ST_Transform(g, 3857))", "ST_Collect(g)",
+            "ST_SRID(g)", "ST_Simplify(g, 1)", "GeometryType(g)", "ST_Intersection(g, g)"))]
     with judging_gate(cluster) as gate, gate.session(dbname="places") as asker:
         unknown = [each for each in statements if verdict_of(asker, each).is_unknown("Session state")]
+        assert verdict_of(asker, "SELECT ST_Simplify(NULL::topogeometry, 1)").is_unknown("Session state")
     assert not unknown, unknown

@@ -36,6 +36,7 @@ BINARY = "CREATE FUNCTION @C(o int, p int) RETURNS int @v LANGUAGE sql AS $$SELE
 PAIR = "CREATE TYPE @B AS (i int, j int);"
 FROM_PAIR = PAIR + "CREATE FUNCTION @C(p @b) RETURNS int @v LANGUAGE sql AS $$SELECT {(p).i}$$;"
 PAIRS = "CREATE TABLE @A (k @b, j int); INSERT INTO @A VALUES ((1, 1));"
+ENUMS = "CREATE TYPE @B AS ENUM ('a'); CREATE TABLE @A (k @b); INSERT INTO @A VALUES ('a');"
 COMPARISON = PAIR + PAIRS + ("CREATE FUNCTION @C(o @b, p int) RETURNS bool @v LANGUAGE sql AS $$SELECT {p} > 0$$;"
                              "CREATE OPERATOR front.%s (LEFTARG = @b, RIGHTARG = int, FUNCTION = @c);")
 TRIGGER = "CREATE FUNCTION @C() RETURNS trigger @w @k LANGUAGE plpgsql AS $$DECLARE p int := 1; v int; BEGIN %s END$$;"
@@ -272,6 +273,7 @@ EXPRESSION_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
         *each(COMPARISON % "=", *(f"SELECT {test} FROM @a" for test in (
             "k = 1", "k IN (1)", "k IN (SELECT 1)", "k IS DISTINCT FROM 1", "nullif(k, 1)",
             "CASE k WHEN 1 THEN 1 END"))),
+        *each((COMPARISON % "=").replace(PAIR + PAIRS, ENUMS), "SELECT k = 1 FROM @a", "SELECT 'a'::@b IN (1)"),
         COMPARISON % "~~" + " => SELECT k LIKE 1 FROM @a",
         TABLE + "CREATE FUNCTION front.@n(@a) RETURNS int @v RETURN {1}; => SELECT t.@n FROM @a AS t"],
     "aggregate": [

@@ -62,8 +62,9 @@ std::unique_ptr<routing::catalog_facts> with_temporary(const temporary_tables& t
     };
     if (!facts.missing_relations.empty())
         copy->has_unresolved_name = !std::ranges::all_of(facts.missing_relations, is_temporary);
-    // A temporary table may have a serial column.
     const bool uses_one = std::ranges::any_of(facts.searched_names, is_temporary);
+    if (uses_one && facts.omits_overloads) return nullptr;
+    // A temporary table may have a serial column.
     copy->numbers_rows |= uses_one;
     copy->code_takes_numbers |= uses_one && !facts.code_is_read_only;
     return copy;

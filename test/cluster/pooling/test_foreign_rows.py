@@ -63,6 +63,7 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
         "a domain in a composite type": (DOMAIN + "CREATE TYPE place AS (s entering)", "SELECT '(TENANT)'::place"),
         "a constant that takes the type of a column": (DOMAIN + "CREATE TABLE entry (s entering[])",
                                                        "SELECT FROM entry WHERE s = '{TENANT}'"),
+        "the domain of a parameter": (DOMAIN, "PREPARE p (public.entering) AS SELECT $1", "EXECUTE p ('TENANT')"),
         "a row that is filled from JSON": (
             DOMAIN + "CREATE TABLE entry AS SELECT 'public'::entering AS s",
             """SELECT json_populate_record(entry, '{"s": "TENANT"}') FROM entry"""),

@@ -81,42 +81,6 @@ def test_password_hashing_adds_no_statement(cluster):
         "INSERT INTO logins VALUES (crypt('x', gen_salt('md5')))")}, causal_reads="global")
 
 
-def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
-    def story(stage, volatility, body):
-        stage.define(f"CREATE FUNCTION is_valid(n int) RETURNS bool {volatility} LANGUAGE plpgsql"
-                     f" AS $$BEGIN {body}; RETURN n > 0; END$$;"
-                     "CREATE DOMAIN valid int CHECK (is_valid(VALUE)); CREATE TABLE t AS SELECT 1::valid AS v")
-        meter = Meter(stage)
-        client, read = stage.client(user="app"), "SELECT inet_server_port() FROM t"
-        stage.caches(client, READ)
-        cost = meter.steady_cost(lambda: meter.run(client, read))
-        assert not cost.statements, cost
-        expect(client, read, str(cluster.standbys[0].port))
-
-    play(cluster, story, CACHED, variants={
-        "the time": ("VOLATILE", "PERFORM clock_timestamp()"),
-        "a system view": ("STABLE", "PERFORM FROM pg_timezone_abbrevs"),
-        "code that cannot be analyzed": ("IMMUTABLE", "EXECUTE 'SELECT ' || n")})
-
-
-def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster):
-    def story(stage, source, target, body, read):
-        stage.define(COUNTER + f"""CREATE EXTENSION hstore; CREATE TYPE handle AS (id int); ALTER TABLE t ADD h hstore;
-            CREATE TABLE plain (v int);
-            CREATE FUNCTION convert({source}) RETURNS {target} LANGUAGE plpgsql AS $$BEGIN {body}; END$$;
-            CREATE CAST ({source} AS {target}) WITH FUNCTION convert({source}) AS IMPLICIT""")
-        meter = Meter(stage)
-        client = stage.client(user="app")
-        stage.caches(client, read)
-        cost = meter.steady_cost(lambda: meter.run(client, ON_PRIMARY + read))
-        assert not cost.statements, cost
-
-    play(cluster, story, CACHED, variants={
-        "dynamic SQL, as in postgis_topology": ("handle", "hstore", "EXECUTE $1::text", f"{READ} WHERE h = h"),
-        "a volatile cast to its type": ("xml", "hstore", "RETURN NULL", "SELECT v FROM plain WHERE v = 1"),
-        "a volatile cast from its type": ("hstore", "xml", "RETURN NULL", "SELECT v FROM plain WHERE v = 1")})
-
-
 def test_truncate_and_refresh_add_no_statement(cluster):
     play(cluster, adds_nothing, UNCACHED, {
         "TRUNCATE": (OTHERS, "TRUNCATE staging"),

@@ -39,6 +39,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.reads_temp_schema);
     add(facts.asks_of_server);
     add(facts.may_read_sequence);
+    add(facts.may_have_scalar_field);
     add(facts.asks_functions);
     add(facts.changes_schema);
     add(facts.writes_unknown);

@@ -1,0 +1,177 @@
+// Which overloads and casts a statement can call. pgtorii does not infer the types of expressions,
+// so these rules only exclude those that would otherwise affect many unrelated statements.
+
+#include "routing/effects/code_walk.hpp"
+
+#include <algorithm>
+#include <array>
+
+namespace pgtorii::routing {
+
+namespace {
+
+/// Common built-in types with comparison operators of their own, from pg_type.dat: bool, bytea,
+/// the integers, text, the floats, char, date, the timestamps, numeric, uuid and jsonb.
+bool has_own_comparisons(oid type)
+{
+    constexpr auto types = std::to_array<oid>(
+        {16, 17, 20, 21, 23, 25, 700, 701, 1042, 1082, 1114, 1184, 1700, 2950, 3802});
+    return std::ranges::binary_search(types, type);
+}
+
+const type_entry* find_user_type(name_resolver& names, oid type)
+{
+    return type < first_user_oid ? nullptr : names.find<type_entry>({entry_kind::type, type});
+}
+
+/// An untyped constant could stand for the enum, but it takes the type of the other operand if that
+/// has the same operator, and two such constants are compared as text.
+oid compared_enum(name_resolver& names, const name_use& use, const std::vector<oid>& operands)
+{
+    constexpr auto comparisons = std::to_array<std::string_view>({"=", "<>", "<", "<=", ">", ">="});
+    if (!use.is_optional || operands.size() != 2 || std::ranges::count(comparisons, use.name) == 0)
+        return 0;
+    const auto [other, type] = std::ranges::minmax(operands);
+    if (other != type && !has_own_comparisons(other)) return 0;
+    const auto* const entry = find_user_type(names, type);
+    return entry && entry->is_enum ? type : 0;
+}
+
+/// postgis_topology and postgis_raster overload common functions of geometries, partly with dynamic
+/// SQL. Those overloads only read, and their arguments are not written as untyped constants.
+oid postgis_argument(name_resolver& names, const std::vector<oid>& arguments)
+{
+    for (const auto each : arguments) {
+        const auto* const entry = find_user_type(names, each);
+        if (entry && (entry->name == "topogeometry" || entry->name == "raster")) return each;
+    }
+    return 0;
+}
+
+oid required_argument_type(name_resolver& names, const name_use& use,
+                           const function_entry& function)
+{
+    const bool is_operator = use.what == name_use::kind::operator_;
+    if (const auto type = is_operator ? compared_enum(names, use, function.arguments) : 0)
+        return type;
+    const bool may_be_postgis =
+        is_operator || use.name.starts_with("st_") || use.name == "geometrytype";
+    return may_be_postgis ? postgis_argument(names, function.arguments) : 0;
+}
+
+/// Returns false if t.f cannot mean f(t) for a table t, unless its row type has a cast.
+bool may_take_row(const function_entry& function)
+{
+    constexpr oid json = 114;
+    constexpr oid varchar = 1043;
+    return !std::ranges::all_of(function.arguments, [](oid each) {
+        return has_own_comparisons(each) || each == json || each == varchar;
+    });
+}
+
+bool may_take_row(name_resolver& names, const type_entry& domain)
+{
+    const auto* const base = find_user_type(names, domain.parts.empty() ? 0 : domain.parts.front());
+    return base && !base->is_enum && base->input_function < first_user_oid;
+}
+
+}  // namespace
+
+void code_walk::reach_cast(oid function, const call_context& context)
+{
+    reach(entry_kind::function, function, context);
+    const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
+    if (!entry) return;
+    has_type_with_code_ |= (entry->code.effects & (effect::unknown | effect::leaves_state)) != 0 ||
+                           (!entry->is_immutable && entry->code.uses_objects());
+}
+
+/// Returns a type without whose values a statement cannot call the function by this name, or zero.
+oid code_walk::required_type(const name_use& use, const function_entry& function,
+                             const call_context& context)
+{
+    if (is_field_of_row(use, context)) return may_take_row(function) ? 0 : castable_row;
+    const auto type = required_argument_type(names_, use, function);
+    const bool has_cast =
+        type != 0 && environment_ &&
+        std::ranges::count(environment_->casts, type, &environment_entry::cast::target) > 0;
+    return has_cast ? 0 : type;
+}
+
+void code_walk::add_overloads(const name_use& use, const std::vector<oid>& functions,
+                              const call_context& context)
+{
+    const auto inner = context.below(origin::call);
+    bool has_other_meaning = use.is_optional;
+    for (const auto each : functions) {
+        const auto* const entry = names_.find<function_entry>({entry_kind::function, each});
+        if (!entry) continue;
+        // Most extensions overload "=". In C, only the coercion of its operands can matter.
+        const bool is_pure = use.what == name_use::kind::operator_ && use.is_optional &&
+                             entry->is_immutable && entry->code.effects == 0 &&
+                             !entry->code.uses_objects();
+        const object_visit visit{entry_kind::function, each, 0,
+                                 is_pure ? inner.in_coercion() : inner};
+        if (const auto type = required_type(use, *entry, context)) {
+            waiting_overloads_.emplace(type, visit);
+        } else {
+            has_other_meaning = true;
+            reach(visit.kind, each, visit.context);
+        }
+    }
+    if (has_other_meaning) return;
+    for (const auto each : functions) reach(entry_kind::function, each, inner);
+}
+
+/// f(x) and x.f are casts if a domain has that name and no function fits.
+void code_walk::add_domain_casts(const name_use& use, const call_context& context)
+{
+    const name_use domain{name_use::kind::type, use.schema, use.name, 0, true};
+    const auto inner = context.below(origin::call);
+    if (!is_field_of_row(use, context)) return add_name(domain, inner);
+    for (const auto each : names_.resolve(domain, scopes_[context.scope]).objects) {
+        const auto* const type = names_.find<type_entry>({entry_kind::type, each});
+        const object_visit visit{entry_kind::type, each, table_event::insert, inner};
+        if (type && may_take_row(names_, *type))
+            reach(visit.kind, each, inner, visit.events);
+        else
+            waiting_overloads_.emplace(castable_row, visit);
+    }
+}
+
+/// No text has to name a cast from a type. It may be applied wherever a value is used. A cast to a
+/// type waits for a value of its source type: any "=" may compare geometries, for example, but few
+/// statements have a topogeometry, whose cast runs dynamic SQL.
+void code_walk::add_casts(oid type, bool is_target, const call_context& context)
+{
+    value_types_.insert(type);
+    if (!environment_) return;
+    auto implicit = context;
+    implicit.is_in_function = true;
+    for (const auto& each : environment_->casts) {
+        if (each.function == 0) continue;
+        if (each.source == type) reach_cast(each.function, implicit);
+        if (each.target != type) continue;
+        const auto inner = is_target ? context : context.in_coercion();
+        if (each.source < first_user_oid)
+            reach_cast(each.function, inner);
+        else
+            waiting_casts_.emplace(each.source,
+                                   object_visit{entry_kind::function, each.function, 0, inner});
+    }
+}
+
+/// Reaches the casts and overloads for whose types the statement may have values.
+void code_walk::reach_waiting()
+{
+    const bool has_any_type = may_use_temporary_table_ || (effects_ & effect::uses_cursor) != 0;
+    for (const auto& [type, visit] : waiting_casts_) {
+        if (value_types_.contains(type)) reach(visit.kind, visit.object, visit.context);
+    }
+    for (const auto& [type, visit] : waiting_overloads_) {
+        if (has_any_type || value_types_.contains(type))
+            reach(visit.kind, visit.object, visit.context, visit.events);
+    }
+}
+
+}  // namespace pgtorii::routing

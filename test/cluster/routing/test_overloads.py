@@ -1,0 +1,110 @@
+"""Casts, domains and overloads affect the statements that can run them, and no others."""
+
+import stage as stages
+from server_cost import Meter
+from stage import CACHED, COUNTER, ON_PRIMARY, READ, expect, follow_writes, play, run, write_is_seen
+
+STANDBYS = 1
+prepare = stages.prepare
+
+TABLES = """CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE moods AS SELECT mood 'ok' AS m;
+    CREATE TABLE one AS SELECT 1 AS n; CREATE TABLE other AS SELECT 1 AS counted;"""
+
+
+def writer(signature: str) -> str:
+    return TABLES + f"CREATE FUNCTION {signature} RETURNS bool LANGUAGE sql AS 'UPDATE t SET v = v + 1 RETURNING true';"
+
+
+def operator(symbol: str, right: str) -> str:
+    return writer(f"f(mood, {right})") + f"CREATE OPERATOR {symbol} (LEFTARG = mood, RIGHTARG = {right}, FUNCTION = f);"
+
+
+def domain(base: str) -> str:
+    return writer("f()") + f"CREATE DOMAIN counted {base} CHECK (f());"
+
+
+def test_a_namesake_for_other_types_leaves_reads_cached(cluster):
+    def story(stage, definitions):
+        stage.define(COUNTER + definitions)
+        stage.caches(stage.client(), "SELECT other.counted FROM other WHERE other.counted = 1")
+
+    play(cluster, story, CACHED, variants={
+        "a domain": (domain("text"),),
+        "a domain over the type of an extension": ("CREATE EXTENSION citext;" + domain("citext"),),
+        "a function": (writer("counted(text)"),),
+        "a comparison of an enum": (operator("=", "text"),)})
+
+
+def test_a_field_calls_a_function_or_a_domain(cluster):
+    play(cluster, write_is_seen, CACHED, variants={
+        "of a value": (writer("counted(int)"), "SELECT (n).counted FROM one"),
+        "of a function in FROM": (writer("counted(int)"), "SELECT g.counted FROM generate_series(1, 1) AS g"),
+        "of an argument": (writer("counted(int)") + "CREATE FUNCTION g(p int) RETURNS bool STABLE LANGUAGE sql"
+                           " AS 'SELECT p.counted'", "SELECT g(1)"),
+        "of a subquery": (writer("counted(one)"), "SELECT s.counted FROM (SELECT 1) AS s"),
+        "of any type": (writer("counted(anyelement)"), "SELECT one.counted FROM one"),
+        "by a cast": (writer("counted(text)") + "CREATE CAST (one AS text) WITH INOUT AS IMPLICIT",
+                      "SELECT one.counted FROM one"),
+        "a domain of a value": (domain("int"), "SELECT (n).counted FROM one"),
+        "a domain of a row": (domain("one"), "SELECT one.counted FROM one")})
+
+
+def test_an_operator_of_an_enum_writes(cluster):
+    play(cluster, write_is_seen, CACHED, variants={
+        "for a column": (operator("=", "int"), "SELECT m = 1 FROM moods"),
+        "for a result": (operator("=", "int") + "CREATE FUNCTION g() RETURNS mood[] IMMUTABLE LANGUAGE plpgsql"
+                         " AS $$BEGIN RETURN '{ok}'; END$$", "SELECT (g())[1] = 1"),
+        "by its schema": (operator("=", "int"), "SELECT 'ok' OPERATOR(public.=) 1"),
+        "by a cast": (operator("=", "int") + "CREATE CAST (text AS mood) WITH INOUT AS IMPLICIT",
+                      "SELECT text 'ok' = 1"),
+        "beside a type without that operator": (operator("=", "varchar"), "SELECT 'ok' = varchar 'a'"),
+        "that is no comparison": (operator("~~", "int"), "SELECT 'ok' LIKE 1")})
+
+
+def test_an_operator_writes_for_a_type_that_an_earlier_statement_named(cluster):
+    def story(stage, earlier, request):
+        stage.define(COUNTER + operator("=", "int"))
+        client = stage.client()
+        run(client, earlier)
+        follow_writes(stage, stage.client(), client, READ, [request])
+
+    play(cluster, story, CACHED, {
+        "a temporary table": ("CREATE TEMP TABLE staged AS TABLE moods", "SELECT m = 1 FROM staged"),
+        "one that hides another": ("CREATE TEMP TABLE one AS TABLE moods", "SELECT m = 1 FROM one"),
+        "PREPARE": ("PREPARE p (mood) AS SELECT $1 = 1", "EXECUTE p ('ok')")})
+
+
+def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
+    def story(stage, volatility, body):
+        stage.define(f"CREATE FUNCTION is_valid(n int) RETURNS bool {volatility} LANGUAGE plpgsql"
+                     f" AS $$BEGIN {body}; RETURN n > 0; END$$;"
+                     "CREATE DOMAIN valid int CHECK (is_valid(VALUE)); CREATE TABLE t AS SELECT 1::valid AS v")
+        meter = Meter(stage)
+        client, read = stage.client(user="app"), "SELECT inet_server_port() FROM t"
+        stage.caches(client, READ)
+        cost = meter.steady_cost(lambda: meter.run(client, read))
+        assert not cost.statements, cost
+        expect(client, read, str(cluster.standbys[0].port))
+
+    play(cluster, story, CACHED, variants={
+        "the time": ("VOLATILE", "PERFORM clock_timestamp()"),
+        "a system view": ("STABLE", "PERFORM FROM pg_timezone_abbrevs"),
+        "code that cannot be analyzed": ("IMMUTABLE", "EXECUTE 'SELECT ' || n")})
+
+
+def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster):
+    def story(stage, source, target, body, read):
+        stage.define(COUNTER + f"""CREATE EXTENSION hstore; CREATE TYPE handle AS (id int); ALTER TABLE t ADD h hstore;
+            CREATE TABLE plain (v int);
+            CREATE FUNCTION convert({source}) RETURNS {target} LANGUAGE plpgsql AS $$BEGIN {body}; END$$;
+            CREATE CAST ({source} AS {target}) WITH FUNCTION convert({source}) AS IMPLICIT""")
+        meter = Meter(stage)
+        client = stage.client(user="app")
+        stage.caches(client, read)
+        cost = meter.steady_cost(lambda: meter.run(client, ON_PRIMARY + read))
+        assert not cost.statements, cost
+
+    play(cluster, story, CACHED, variants={
+        "dynamic SQL, as in postgis_topology": ("handle", "hstore", "EXECUTE $1::text", f"{READ} WHERE h = h"),
+        "a volatile cast to its type": ("xml", "hstore", "RETURN NULL", "SELECT v FROM plain WHERE v = 1"),
+        "a volatile cast from its type": ("hstore", "xml", "RETURN NULL", "SELECT v FROM plain WHERE v = 1")})
