@@ -100,6 +100,7 @@ struct type_entry {
     std::string name;  ///< Empty for an array.
     bool is_domain = false;
     bool is_enum = false;
+    bool is_inherited = false;  ///< The row type of a partition, a child or a typed table.
     oid input_function = 0;
     std::vector<oid> parts;  ///< User-defined types of elements and fields; the base type.
     code_summary checks;
@@ -111,6 +112,7 @@ struct environment_entry {
         oid source = 0;
         oid target = 0;
         oid function = 0;  ///< Zero if it has none.
+        bool is_implicit = false;
     };
     std::vector<cast> casts;
     std::vector<oid> event_triggers;

@@ -213,6 +213,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, type_entry& made)
             made.input_function = row.object;
         }
         if (row.what == "type name") made.name = row.name;
+        made.is_inherited |= row.what == "in tree";
         if (row.what == "type" || row.what == "columns")
             add_column_types(row.text, made.parts, made.checks);
         if (row.what == "expression") add_node_tree(row.text, made.checks);
@@ -228,7 +229,7 @@ std::size_t read_rows(row_list rows, oid /*object*/, environment_entry& made)
         if (row.what == "event trigger") made.event_triggers.push_back(row.object);
         if (row.what != "cast") continue;
         if (const auto types = oids_in(row.text); types.size() == 2)
-            made.casts.push_back({types[0], types[1], row.object});
+            made.casts.push_back({types[0], types[1], row.object, row.name == "i"});
     }
     return rows.size() * sizeof(environment_entry::cast);
 }

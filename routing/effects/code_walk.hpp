@@ -17,7 +17,7 @@ struct call_context {
     bool is_in_function = false;
     bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
     bool is_deferred = false;      ///< It may run at COMMIT, under another search_path.
-    /// It only runs if a value is coerced to a type that no text names, as in "column = '{1}'".
+    /// It only runs if a value is coerced to the domain of a column, as in "column = '{1}'".
     bool is_coercion = false;
     std::uint16_t scope = 0;
     friend auto operator<=>(const call_context&, const call_context&) = default;
@@ -86,7 +86,9 @@ private:
 
     // overloads.cpp
     void add_casts(oid type, bool is_target, const call_context& context);
-    void reach_cast(oid function, const call_context& context);
+    void note_cast(oid function);
+    void add_inbound_cast(const environment_entry::cast& cast, const call_context& context);
+    void add_operand_casts(const function_entry& function, const call_context& context);
     bool is_field_of_row(const name_use& use, const call_context& context) const
     {
         return use.what == name_use::kind::field && context.is_in_text && !may_have_scalar_field_;
@@ -103,11 +105,12 @@ private:
     const environment_entry* environment_ = nullptr;
     std::deque<name_scope> scopes_;
     std::set<object_visit> visited_;
+    std::set<std::pair<name_use, call_context>> used_names_;
     std::vector<object_visit> pending_;
     std::set<oid> value_types_;  ///< Of which the statement may have values.
     // Each of these visits is due when its type is among value_types_.
     std::set<std::pair<oid, object_visit>> waiting_casts_;
-    std::set<std::pair<oid, object_visit>> waiting_overloads_;
+    std::set<std::pair<oid, object_visit>> waiting_overloads_;  ///< Also for temporary tables.
     resolution result_;
     catalog_facts& facts_ = result_.facts;
     unsigned effects_ = 0;

@@ -24,17 +24,41 @@ const type_entry* find_user_type(name_resolver& names, oid type)
     return type < first_user_oid ? nullptr : names.find<type_entry>({entry_kind::type, type});
 }
 
+bool is_comparison(const name_use& use)
+{
+    constexpr auto symbols = std::to_array<std::string_view>({"=", "<>", "<", "<=", ">", ">="});
+    return use.what == name_use::kind::operator_ && use.is_optional &&
+           std::ranges::count(symbols, use.name) > 0;
+}
+
+bool is_base_type(const type_entry* type)
+{
+    return type && type->input_function >= first_user_oid;
+}
+
+/// Most extensions compare their types in C. Only the casts of the operands can matter then.
+bool is_pure_comparison(name_resolver& names, const name_use& use, const function_entry& function)
+{
+    return is_comparison(use) && function.is_immutable && function.code.effects == 0 &&
+           !function.code.uses_objects() &&
+           std::ranges::all_of(function.code.types, [&names](oid each) {
+               return is_base_type(find_user_type(names, each));
+           });
+}
+
 /// An untyped constant could stand for the enum, but it takes the type of the other operand if that
 /// has the same operator, and two such constants are compared as text.
 oid compared_enum(name_resolver& names, const name_use& use, const std::vector<oid>& operands)
 {
-    constexpr auto comparisons = std::to_array<std::string_view>({"=", "<>", "<", "<=", ">", ">="});
-    if (!use.is_optional || operands.size() != 2 || std::ranges::count(comparisons, use.name) == 0)
-        return 0;
+    if (!is_comparison(use) || operands.size() != 2) return 0;
     const auto [other, type] = std::ranges::minmax(operands);
     if (other != type && !has_own_comparisons(other)) return 0;
     const auto* const entry = find_user_type(names, type);
-    return entry && entry->is_enum ? type : 0;
+    if (!entry || !entry->is_enum) return 0;
+    // A function with the name of the enum would hide that f(x) is a cast.
+    const auto* const namesake =
+        names.find<name_entry>({entry_kind::function_name, 0, entry->name});
+    return namesake && namesake->matches.empty() && namesake->builtin_volatility == 0 ? type : 0;
 }
 
 /// postgis_topology and postgis_raster overload common functions of geometries, partly with dynamic
@@ -43,7 +67,7 @@ oid postgis_argument(name_resolver& names, const std::vector<oid>& arguments)
 {
     for (const auto each : arguments) {
         const auto* const entry = find_user_type(names, each);
-        if (entry && (entry->name == "topogeometry" || entry->name == "raster")) return each;
+        if (entry && entry->name == (is_base_type(entry) ? "raster" : "topogeometry")) return each;
     }
     return 0;
 }
@@ -52,8 +76,7 @@ oid required_argument_type(name_resolver& names, const name_use& use,
                            const function_entry& function)
 {
     const bool is_operator = use.what == name_use::kind::operator_;
-    if (const auto type = is_operator ? compared_enum(names, use, function.arguments) : 0)
-        return type;
+    if (const auto type = compared_enum(names, use, function.arguments)) return type;
     const bool may_be_postgis =
         is_operator || use.name.starts_with("st_") || use.name == "geometrytype";
     return may_be_postgis ? postgis_argument(names, function.arguments) : 0;
@@ -72,14 +95,14 @@ bool may_take_row(const function_entry& function)
 bool may_take_row(name_resolver& names, const type_entry& domain)
 {
     const auto* const base = find_user_type(names, domain.parts.empty() ? 0 : domain.parts.front());
-    return base && !base->is_enum && base->input_function < first_user_oid;
+    return base && !base->is_enum && !is_base_type(base);
 }
 
 }  // namespace
 
-void code_walk::reach_cast(oid function, const call_context& context)
+/// The column types of a temporary table are only known when it is created.
+void code_walk::note_cast(oid function)
 {
-    reach(entry_kind::function, function, context);
     const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
     if (!entry) return;
     has_type_with_code_ |= (entry->code.effects & (effect::unknown | effect::leaves_state)) != 0 ||
@@ -106,17 +129,13 @@ void code_walk::add_overloads(const name_use& use, const std::vector<oid>& funct
     for (const auto each : functions) {
         const auto* const entry = names_.find<function_entry>({entry_kind::function, each});
         if (!entry) continue;
-        // Most extensions overload "=". In C, only the coercion of its operands can matter.
-        const bool is_pure = use.what == name_use::kind::operator_ && use.is_optional &&
-                             entry->is_immutable && entry->code.effects == 0 &&
-                             !entry->code.uses_objects();
-        const object_visit visit{entry_kind::function, each, 0,
-                                 is_pure ? inner.in_coercion() : inner};
-        if (const auto type = required_type(use, *entry, context)) {
-            waiting_overloads_.emplace(type, visit);
+        if (is_pure_comparison(names_, use, *entry)) {
+            add_operand_casts(*entry, inner);
+        } else if (const auto type = required_type(use, *entry, context)) {
+            waiting_overloads_.emplace(type, object_visit{entry_kind::function, each, 0, inner});
         } else {
             has_other_meaning = true;
-            reach(visit.kind, each, visit.context);
+            reach(entry_kind::function, each, inner);
         }
     }
     if (has_other_meaning) return;
@@ -139,9 +158,32 @@ void code_walk::add_domain_casts(const name_use& use, const call_context& contex
     }
 }
 
-/// No text has to name a cast from a type. It may be applied wherever a value is used. A cast to a
-/// type waits for a value of its source type: any "=" may compare geometries, for example, but few
-/// statements have a topogeometry, whose cast runs dynamic SQL.
+/// A cast to a type waits for a value of its source type: any "=" may compare geometries, for
+/// example, but few statements have a topogeometry, whose cast runs dynamic SQL.
+void code_walk::add_inbound_cast(const environment_entry::cast& cast, const call_context& context)
+{
+    // Arrays and the rows of partitions occur without a visit to their types.
+    const auto* const source = find_user_type(names_, cast.source);
+    if (!source || source->name.empty() || source->is_inherited)
+        return reach(entry_kind::function, cast.function, context);
+    // note_cast() lets IMMUTABLE code pass, so a temporary table may have its source type.
+    const auto* const entry = names_.find<function_entry>({entry_kind::function, cast.function});
+    auto& waiting = entry && entry->is_immutable && entry->code.uses_objects() ? waiting_overloads_
+                                                                               : waiting_casts_;
+    waiting.emplace(cast.source, object_visit{entry_kind::function, cast.function, 0, context});
+}
+
+void code_walk::add_operand_casts(const function_entry& function, const call_context& context)
+{
+    if (!environment_) return;
+    for (const auto& each : environment_->casts) {
+        if (each.is_implicit && each.function != 0 &&
+            std::ranges::count(function.code.types, each.target) > 0)
+            add_inbound_cast(each, context);
+    }
+}
+
+/// No text has to name a cast from a type. It may be applied wherever a value is used.
 void code_walk::add_casts(oid type, bool is_target, const call_context& context)
 {
     value_types_.insert(type);
@@ -149,15 +191,10 @@ void code_walk::add_casts(oid type, bool is_target, const call_context& context)
     auto implicit = context;
     implicit.is_in_function = true;
     for (const auto& each : environment_->casts) {
-        if (each.function == 0) continue;
-        if (each.source == type) reach_cast(each.function, implicit);
-        if (each.target != type) continue;
-        const auto inner = is_target ? context : context.in_coercion();
-        if (each.source < first_user_oid)
-            reach_cast(each.function, inner);
-        else
-            waiting_casts_.emplace(each.source,
-                                   object_visit{entry_kind::function, each.function, 0, inner});
+        if (each.function == 0 || (each.source != type && each.target != type)) continue;
+        if (each.source == type || each.source < first_user_oid) note_cast(each.function);
+        if (each.source == type) reach(entry_kind::function, each.function, implicit);
+        if (is_target && each.target == type) add_inbound_cast(each, context);
     }
 }
 

@@ -31,12 +31,12 @@ bool may_be_truncated(const name_use& use)
     return use.what != name_use::kind::field && (is_long(use.schema) || is_long(use.name));
 }
 
-/// Few reads coerce anything, so only lasting effects count. IMMUTABLE is trusted as for functions
-/// in C: otherwise a domain with a validator in PL/Perl would add a check to each read of a table.
-unsigned effects_of_coercion(unsigned effects, bool is_immutable)
+/// Few reads coerce anything, so only the lasting effects that are seen count. Otherwise a domain
+/// with a validator in PL/Perl would add a check to each read of its tables.
+unsigned effects_of_coercion(unsigned effects)
 {
     using namespace effect;
-    if (is_immutable && (effects & sets_state) == 0) effects &= ~unknown;
+    if ((effects & sets_state) == 0) effects &= ~unknown;
     return effects & ~(varies | reads_setting | reads_server_state | reads_unknown);
 }
 
@@ -65,7 +65,7 @@ void code_walk::note_code(const call_context& context)
 void code_walk::add_effects(unsigned effects, const call_context& context)
 {
     using namespace effect;
-    if (context.is_coercion) effects = effects_of_coercion(effects, context.is_in_immutable);
+    if (context.is_coercion) effects = effects_of_coercion(effects);
     const auto has = [effects](unsigned any) { return (effects & any) != 0; };
     effects_ |= effects;
     if (has(unknown | leaves_state | advances_sequence | reads_sequence | writes_unknown) ||
@@ -132,6 +132,7 @@ void code_walk::add_unresolved(const name_use& use, const call_context& context)
 void code_walk::add_name(const name_use& use, const call_context& context)
 {
     using enum name_use::kind;
+    if (!context.is_in_text && !used_names_.emplace(use, context).second) return;
     has_truncated_name_ |= environment_ && !environment_->is_utf8 && may_be_truncated(use);
     const auto found = names_.resolve(use, scopes_[context.scope]);
     if (use.what == function && found.builtin_volatility != 0)
@@ -236,6 +237,7 @@ void code_walk::visit_writes(const object_visit& visit)
     const auto* const writes = names_.find<writes_entry>({visit.kind, visit.object});
     if (!relation || !writes) return;
     auto inner = visit.context.below(origin::write);
+    add_casts(relation->row_type, false, inner);  // of NEW and OLD
     auto events = visit.events;
     // A row that moves to another partition is deleted and inserted.
     if ((events & update) != 0 && relation->kind == 'p') events |= insert | delete_;

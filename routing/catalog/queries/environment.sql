@@ -1,5 +1,5 @@
 -- What concerns every statement in a database. The sum of xmin changes with any row of a catalog.
-SELECT '', 'cast', castfunc, '', concat(castsource, ' ', casttarget), ''
+SELECT '', 'cast', castfunc, castcontext::text, concat(castsource, ' ', casttarget), ''
 FROM pg_cast WHERE oid >= 16384
 UNION ALL
 SELECT '', 'encoding', 0::oid, getdatabaseencoding()::text, '', ''

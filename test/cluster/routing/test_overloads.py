@@ -58,19 +58,46 @@ def test_an_operator_of_an_enum_writes(cluster):
         "by a cast": (operator("=", "int") + "CREATE CAST (text AS mood) WITH INOUT AS IMPLICIT",
                       "SELECT text 'ok' = 1"),
         "beside a type without that operator": (operator("=", "varchar"), "SELECT 'ok' = varchar 'a'"),
+        "after a cast that looks like a call": (
+            operator("=", "int") + "CREATE FUNCTION mood(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'",
+            "SELECT mood('ok') = 1"),
         "that is no comparison": (operator("~~", "int"), "SELECT 'ok' LIKE 1")})
 
 
+def test_a_cast_writes_for_a_source_type_that_nothing_names(cluster):
+    def cast(source: str, target: str, definitions: str = "") -> str:
+        return TABLES + f"""CREATE TYPE grade AS ENUM (); {definitions};
+            CREATE FUNCTION f({source}) RETURNS {target} LANGUAGE plpgsql
+                AS $$BEGIN EXECUTE 'UPDATE t SET v = v + ' || 1; RETURN NULL; END$$;
+            CREATE CAST ({source} AS {target}) WITH FUNCTION f AS IMPLICIT;"""
+
+    trigger = """CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM NEW::grade; RETURN NEW; END';
+        CREATE TRIGGER fire AFTER INSERT OR UPDATE ON child FOR EACH ROW EXECUTE FUNCTION fire()"""
+    partition = "CREATE TABLE parent (n int) PARTITION BY LIST (n); CREATE TABLE child PARTITION OF parent DEFAULT"
+    reference = ("ALTER TABLE one ADD UNIQUE (n); CREATE TABLE child (n int REFERENCES one (n) ON UPDATE CASCADE);"
+                 "INSERT INTO child VALUES (1)")
+    play(cluster, write_is_seen, CACHED, variants={
+        "an array": (cast("mood[]", "grade"), "SELECT array_agg(m)::grade FROM moods"),
+        "an operand": (cast("int", "hstore", "CREATE EXTENSION hstore"), ON_PRIMARY + "SELECT n -> text 'a' FROM one"),
+        "an operand of a comparison": (cast("json", "hstore", "CREATE EXTENSION hstore"), "SELECT json '1' = json '1'"),
+        "a partition": (cast("child", "grade", partition) + trigger, "INSERT INTO parent VALUES (1)"),
+        "a referencing table": (cast("child", "grade", reference) + trigger, "UPDATE one SET n = n + 1")})
+
+
 def test_an_operator_writes_for_a_type_that_an_earlier_statement_named(cluster):
-    def story(stage, earlier, request):
+    def story(stage, *requests):
         stage.define(COUNTER + operator("=", "int"))
         client = stage.client()
-        run(client, earlier)
-        follow_writes(stage, stage.client(), client, READ, [request])
+        run(client, *requests[:-1])
+        follow_writes(stage, stage.client(), client, READ, [requests[-1]])
 
     play(cluster, story, CACHED, {
         "a temporary table": ("CREATE TEMP TABLE staged AS TABLE moods", "SELECT m = 1 FROM staged"),
         "one that hides another": ("CREATE TEMP TABLE one AS TABLE moods", "SELECT m = 1 FROM one"),
+        "through an immutable cast": (
+            "CREATE TYPE grade AS (b bool); CREATE FUNCTION g(mood) RETURNS grade IMMUTABLE LANGUAGE plpgsql"
+            " AS 'BEGIN RETURN ROW($1 = 1); END'; CREATE CAST (mood AS grade) WITH FUNCTION g",
+            "CREATE TEMP TABLE staged AS TABLE moods", "SELECT m::grade FROM staged"),
         "PREPARE": ("PREPARE p (mood) AS SELECT $1 = 1", "EXECUTE p ('ok')")})
 
 
@@ -89,15 +116,15 @@ def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
     play(cluster, story, CACHED, variants={
         "the time": ("VOLATILE", "PERFORM clock_timestamp()"),
         "a system view": ("STABLE", "PERFORM FROM pg_timezone_abbrevs"),
-        "code that cannot be analyzed": ("IMMUTABLE", "EXECUTE 'SELECT ' || n")})
+        "code that cannot be analyzed": ("VOLATILE", "EXECUTE 'SELECT ' || n")})
 
 
 def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster):
-    def story(stage, source, target, body, read):
+    def story(stage, source, target, clause, body, read):
         stage.define(COUNTER + f"""CREATE EXTENSION hstore; CREATE TYPE handle AS (id int); ALTER TABLE t ADD h hstore;
             CREATE TABLE plain (v int);
             CREATE FUNCTION convert({source}) RETURNS {target} LANGUAGE plpgsql AS $$BEGIN {body}; END$$;
-            CREATE CAST ({source} AS {target}) WITH FUNCTION convert({source}) AS IMPLICIT""")
+            CREATE CAST ({source} AS {target}) WITH FUNCTION convert({source}) {clause}""")
         meter = Meter(stage)
         client = stage.client(user="app")
         stage.caches(client, read)
@@ -105,6 +132,7 @@ def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster)
         assert not cost.statements, cost
 
     play(cluster, story, CACHED, variants={
-        "dynamic SQL, as in postgis_topology": ("handle", "hstore", "EXECUTE $1::text", f"{READ} WHERE h = h"),
-        "a volatile cast to its type": ("xml", "hstore", "RETURN NULL", "SELECT v FROM plain WHERE v = 1"),
-        "a volatile cast from its type": ("hstore", "xml", "RETURN NULL", "SELECT v FROM plain WHERE v = 1")})
+        "dynamic SQL, as in postgis_topology": ("handle", "hstore", "AS IMPLICIT", "EXECUTE $1::text",
+                                                f"{READ} WHERE h = h"),
+        "a volatile cast to its type": ("xml", "hstore", "", "RETURN NULL", "SELECT v FROM plain WHERE v = 1"),
+        "a volatile cast from its type": ("hstore", "xml", "", "RETURN NULL", "SELECT v FROM plain WHERE v = 1")})
