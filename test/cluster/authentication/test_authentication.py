@@ -7,6 +7,7 @@ import psycopg2
 import harness
 import wire
 from gate import Gate
+from test_census import pools
 
 METHODS = {"password": "clear", "md5": "hashed", "scram-sha-256": "salted"}  # method and role
 PORT = "SELECT inet_server_port()"
@@ -96,6 +97,9 @@ def test_a_password_in_clear_text_is_good_for_all_servers(cluster):
         with gate.session(user="clear", password="right") as own:
             assert own.one(PORT) == cluster.standbys[0].port
             pid = own.one("SELECT pg_backend_pid() FROM t LIMIT 1")
+        with gate.wire() as asker:
+            harness.wait_until(lambda: any((row["pool_backendpid"], row["pool_pid"]) == (str(pid), "0")
+                                           for row in pools(asker)), "the connection is back in its pool")
         assert gate.one("SELECT pg_backend_pid() FROM t LIMIT 1", user="clear", password="right") == pid
 
 
