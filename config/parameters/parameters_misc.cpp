@@ -173,6 +173,36 @@ constexpr parameter pgtorii_rows[] = {
         .range(-1, int64_max)
         .at_reload()
         .ours(),
+    row<&settings::failover_synchronous_guard>(
+        "failover_synchronous_guard", "auto",
+        "Blocks a failover if too few synchronous standbys can be checked. auto means on with "
+        "auto_promote or synchronous_mode; a failover_command is held back only if the candidate "
+        "is known to lack confirmed WAL.")
+        .at_reload()
+        .ours(),
+    row<&settings::synchronous_mode>(
+        "synchronous_mode", "off",
+        "Lets pgtorii manage synchronous_standby_names. Without a standby, on lets commits succeed "
+        "and suspends automatic failover; strict lets commits wait.")
+        .at_reload()
+        .ours(),
+    row<&settings::synchronous_node_count>("synchronous_node_count", "1",
+                                           "Number of standbys that must confirm a commit with "
+                                           "synchronous_mode, if that many are available.")
+        .range(1, 127)
+        .at_reload()
+        .ours(),
+    row<&settings::synchronize_slots>(
+        "synchronize_slots", "on",
+        "Keeps copies of the standbys' physical replication slots on the other standbys, so that a "
+        "promoted server has the WAL that they need.")
+        .at_reload()
+        .ours(),
+    row<&settings::health_check_write>("health_check_write", "off",
+                                       "Tests the primary with a write that commits locally. An "
+                                       "error or a timeout counts as a failed health check.")
+        .at_reload()
+        .ours(),
     row<&settings::failover_startup_grace>("failover_startup_grace", "30s",
                                            "Time after startup during which auto_promote does not "
                                            "replace a primary that has not responded yet.")

@@ -83,6 +83,8 @@ enum class cache_store : std::uint8_t { shmem, memcached };
 enum class causality : std::uint8_t { off, session, global };
 /// Which standby takes the place of a lost primary: the one with the most WAL, or the lowest id.
 enum class candidate_rule : std::uint8_t { lsn, main };
+enum class sync_mode : std::uint8_t { off, on, strict };
+enum class sync_guard : std::uint8_t { automatic, on, off };
 /// Who promotes servers: pgtorii; Patroni or another one, whose decisions it follows; nobody.
 enum class failover_manager : std::uint8_t { builtin, patroni, none };
 /// How long a session keeps a server connection: to its end, to its transaction's, or (without
@@ -399,6 +401,11 @@ struct settings {
     std::string fence_command;
     std::string restart_command;
     std::int64_t failover_max_lag{};
+    sync_guard failover_synchronous_guard{};
+    sync_mode synchronous_mode{};
+    int synchronous_node_count{};
+    bool synchronize_slots{};
+    bool health_check_write{};
     std::chrono::seconds failover_startup_grace{};
     string_list patroni_urls;
     std::string patroni_user;

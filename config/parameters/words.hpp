@@ -97,6 +97,16 @@ inline constexpr word candidate_rules[] = {
     named("lsn", candidate_rule::lsn),
     named("main", candidate_rule::main),
 };
+inline constexpr word sync_modes[] = {
+    named("off", sync_mode::off),
+    named("on", sync_mode::on),
+    named("strict", sync_mode::strict),
+};
+inline constexpr word sync_guards[] = {
+    named("auto", sync_guard::automatic),
+    named("on", sync_guard::on),
+    named("off", sync_guard::off),
+};
 inline constexpr word failover_managers[] = {
     named("builtin", failover_manager::builtin),
     named("patroni", failover_manager::patroni),
@@ -174,6 +184,10 @@ consteval std::span<const word> words_of()
         return word_lists::causalities;
     else if constexpr (std::is_same_v<Enum, candidate_rule>)
         return word_lists::candidate_rules;
+    else if constexpr (std::is_same_v<Enum, sync_mode>)
+        return word_lists::sync_modes;
+    else if constexpr (std::is_same_v<Enum, sync_guard>)
+        return word_lists::sync_guards;
     else if constexpr (std::is_same_v<Enum, failover_manager>)
         return word_lists::failover_managers;
     else if constexpr (std::is_same_v<Enum, pool_mode>)

@@ -189,6 +189,20 @@ std::string conninfo_to(std::string_view conninfo, std::string_view host, int po
     }
 }
 
+std::string_view seal_of(std::string_view conninfo)
+{
+    if (!conninfo.starts_with(seal_option)) return {};
+    conninfo.remove_prefix(seal_option.size());
+    return conninfo.substr(0, conninfo.find(' '));
+}
+
+std::string_view without_seal(std::string_view conninfo)
+{
+    if (!conninfo.starts_with(seal_option)) return conninfo;
+    const auto end = conninfo.find(' ');
+    return end == std::string_view::npos ? std::string_view{} : conninfo.substr(end + 1);
+}
+
 std::string conninfo_value(std::string_view value)
 {
     std::string text = "'";

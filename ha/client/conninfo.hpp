@@ -11,6 +11,14 @@ namespace pgtorii::ha {
 /// both forms of libpq's connection strings.
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port);
 
+/// A sealed standby receives no WAL: its primary_conninfo begins with this option, which libpq
+/// rejects. The option's value, a space and the previous setting follow.
+inline constexpr std::string_view seal_option = "pgtorii_sealed=";
+
+/// Returns the value of seal_option; empty if the connection string is not sealed.
+std::string_view seal_of(std::string_view conninfo);
+std::string_view without_seal(std::string_view conninfo);
+
 using conninfo_options = std::map<std::string, std::string, std::less<>>;
 
 /// The options of a connection string in either form. Several hosts of a URI become the lists of

@@ -56,7 +56,9 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.current_setting('max_wal_senders'),"
     " pg_catalog.current_setting('max_prepared_transactions'),"
     " pg_catalog.current_setting('max_locks_per_transaction'),"
-    " pg_catalog.current_setting('default_transaction_isolation');"
+    " pg_catalog.current_setting('default_transaction_isolation'),"
+    " CASE WHEN pg_catalog.current_setting('is_superuser')::boolean THEN pg_catalog.substring("
+    "pg_catalog.current_setting('primary_conninfo', true), '^pgtorii_sealed=([^ ]*)') END;"
     "SELECT (SELECT COALESCE(a.wait_event, '') FROM pg_catalog.pg_stat_get_activity(NULL) a"
     " WHERE pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) '{\"backend_type\": \"startup\"}'"
     " AND a.datid IS NULL),"
@@ -77,7 +79,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 16};
+constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 17};
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -310,6 +312,7 @@ void probe::take_limits(std::span<const reply_column> row)
     facts.connection_count_max = std::max(count, 0);
     facts.synchronous_names = row[3].text;
     facts.start_time = row[4].text;
+    facts.seal = row[16].text;
     facts.may_alter_system = row[5].text == "on" && row[6].text != "off";
     if (row[7].text == "on")
         facts.fenced_timeline = number_from<std::uint32_t>(row[8].text, 10).value_or(0);

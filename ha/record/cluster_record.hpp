@@ -50,6 +50,7 @@ struct node_record {
     std::string identity{};  ///< See node_config and renumber_nodes().
     /// A switchover may have created standby.signal there while it was the primary.
     bool has_standby_signal = false;
+    std::string slot_name{};  ///< Its primary_slot_name, when it was last seen as a standby.
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 
@@ -152,6 +153,7 @@ struct cluster_record {
     bool is_restored = false;  ///< That check found WAL missing, as after a restore from a backup.
     bool is_paused = false;    ///< An administrator has paused automatic failover.
     std::vector<created_slot> slots{};
+    std::uint64_t lossy_epoch = 0;  ///< Of the last change of primary that may have lost commits.
 
     /// A node that the record does not know yet is `rejoining`.
     const node_record& node(int id) const;

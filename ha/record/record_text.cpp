@@ -26,7 +26,8 @@ auto fields_of(const node_record&)
                       pair{"sync", &T::sync},         pair{"gone", &T::gone_lsn},
                       pair{"name", &T::name},         pair{"follow", &T::must_follow},
                       pair{"move", &T::must_move},    pair{"abandoned", &T::was_abandoned},
-                      pair{"identity", &T::identity}, pair{"signal", &T::has_standby_signal}};
+                      pair{"identity", &T::identity}, pair{"signal", &T::has_standby_signal},
+                      pair{"slot", &T::slot_name}};
 }
 
 auto fields_of(const external_standby&)
@@ -120,7 +121,8 @@ auto fields_of(const cluster_record&)
                       pair{"start", &T::start_time},
                       pair{"restored", &T::is_restored},
                       pair{"paused", &T::is_paused},
-                      pair{"created_slots", &T::slots}};
+                      pair{"created_slots", &T::slots},
+                      pair{"lossy", &T::lossy_epoch}};
 }
 
 template <class T>
@@ -205,6 +207,7 @@ void shorten(cluster_record& record)
     for (auto& node : record.nodes) {
         if (&node != &record.node(record.primary)) node.has_standby_signal = false;
         node.name.clear();
+        node.slot_name.clear();
         node.identity.clear();
         node.gone_lsn = 0;
     }

@@ -57,6 +57,7 @@ node_config node_of(const config::settings& settings, const config::backend& bac
     node.health_period = backend.health_check_period;
     node.failure_count_max = backend.health_check_max_retries;
     node.retry_delay = backend.health_check_retry_delay;
+    node.checks_writes = settings.health_check_write;
     return node;
 }
 
@@ -94,6 +95,10 @@ failover_config failover_of(const config::settings& settings)
     failover.detaches_false_primary = settings.detach_false_primary;
     failover.lag_max = settings.failover_max_lag;
     failover.startup_grace = settings.failover_startup_grace;
+    failover.guard = settings.failover_synchronous_guard;
+    if (failover.is_managed) failover.synchronous_mode = settings.synchronous_mode;
+    failover.synchronous_node_count = settings.synchronous_node_count;
+    failover.synchronizes_slots = settings.synchronize_slots;
     if (failover.has_manager) return failover;
     failover.failover_command = settings.failover_command;
     failover.failback_command = settings.failback_command;

@@ -46,6 +46,7 @@ struct node_config {
     std::chrono::milliseconds health_period{};
     int failure_count_max = 0;                     ///< Failures in a row that are tolerated.
     std::chrono::milliseconds retry_delay{1'000};  ///< Between failures.
+    bool checks_writes = false;                    ///< health_check_write
     friend bool operator==(const node_config&, const node_config&) = default;
 };
 
@@ -78,12 +79,29 @@ struct failover_config {
     bool detaches_false_primary = false;
     std::int64_t lag_max = -1;  ///< failover_max_lag in bytes; -1: the default.
     std::chrono::milliseconds startup_grace{30'000};
+    config::sync_guard guard = config::sync_guard::automatic;
+    config::sync_mode synchronous_mode = config::sync_mode::off;  ///< Off unless `is_managed`.
+    int synchronous_node_count = 1;
+    bool synchronizes_slots = true;
 
     bool promotes() const { return is_managed && (auto_promote || !failover_command.empty()); }
+    bool owns_standby_names() const { return synchronous_mode != config::sync_mode::off; }
+    /// Whether a failover is blocked unless enough synchronous standbys are sealed.
+    bool requires_proof() const
+    {
+        if (guard != config::sync_guard::automatic) return guard == config::sync_guard::on;
+        return failover_command.empty() || owns_standby_names();
+    }
+    /// Whether pgtorii may change primary_conninfo in a failover. Pgpool-II leaves it to scripts.
+    bool seals_standbys() const
+    {
+        return promotes() && (requires_proof() || moves_standbys() || failover_command.empty());
+    }
     /// Whether pgtorii itself points standbys at a new primary.
     bool moves_standbys() const
     {
-        return is_managed && auto_promote && follow_primary_command.empty();
+        return is_managed && (auto_promote || owns_standby_names()) &&
+               follow_primary_command.empty();
     }
     friend bool operator==(const failover_config&, const failover_config&) = default;
 };

@@ -53,7 +53,8 @@ struct server_evidence {
     bool has_failed = false;
     bool is_lost = false;  ///< It is down or detached.
     bool is_detached = false;
-    std::string cause{};  ///< Why the last failed probe failed.
+    std::string cause{};          ///< Why the last failed probe failed.
+    std::string write_failure{};  ///< Why it answers but cannot commit; empty if it can.
 
     int id() const { return config.id; }
     bool was_probed() const { return looked_at != clock::time_point{}; }

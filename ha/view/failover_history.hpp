@@ -3,6 +3,7 @@
 #include "core/base/tally.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -49,7 +50,8 @@ struct failover_record {
 inline constexpr std::string_view failover_kinds[] = {
     "failover",         "switchover",    "primary lost", "standby lost", "standby detached",
     "standby diverged", "false primary", "new timeline", "no primary",   "no quorum",
-    "commits wait",     "script",        "follow",       "undo",         "pause"};
+    "commits wait",     "script",        "follow",       "undo",         "pause",
+    "asynchronous",     "writes fail",   "slot"};
 
 /// Whether automatic failover is paused: an event stays open for as long as that lasts.
 inline bool is_failover_paused(const std::vector<failover_record>& events)
@@ -88,8 +90,9 @@ public:
             for (const auto& phase : event.phases) totals_.steps[phase.name].add(phase.length);
         }
         was_updated_ = true;
-        std::ranges::sort(records_, {},
-                          [](const auto& each) { return std::pair{each.started, each.number}; });
+        std::ranges::sort(records_, {}, [](const auto& each) {
+            return std::pair{each.started, each.number};
+        });
         while (records_.size() > count_max) records_.pop_front();
     }
     /// The oldest first.
@@ -103,8 +106,12 @@ public:
         const std::lock_guard guard{mutex_};
         return totals_;
     }
+    /// On how many standbys each acknowledged commit is known to be.
+    int synchronous_count() const { return synchronous_count_; }
+    void set_synchronous_count(int count) { synchronous_count_ = count; }
 
 private:
+    std::atomic<int> synchronous_count_ = 0;
     mutable std::mutex mutex_;
     std::deque<failover_record> records_;
     failover_totals totals_;

@@ -65,6 +65,7 @@ struct server_facts {
     /// A pgtorii made it read-only while it was the primary of this timeline.
     std::uint32_t fenced_timeline = 0;
     int failover_slot_count = 0;  ///< Logical slots that survive a promotion (17 and later).
+    std::string seal;             ///< seal_of() its primary_conninfo. Only a superuser sees it.
 };
 
 /// How a look at a server ended.
