@@ -14,7 +14,7 @@ def stack(top, names):
 
 
 CONFIG = stack("config", "text parameters load auth pgbouncer")
-HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni failover")
+HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni orders failover")
 SESSION = [*stack("core/session", "worker parts startup read analyze route cache replies failure checkout local send "
                                   "relay finish"), "core/session"]
 CORE = [*stack("core", "state login links notify catalog cache"), *SESSION, "core/cluster", "core"]

@@ -3,7 +3,7 @@
 // Its shutdown checkpoint is then part of the new primary's history, so it needs no pg_rewind. From
 // the restart on, the only way back is to promote the old primary again.
 
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/plan_steps.hpp"
 
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
@@ -31,7 +31,7 @@ constexpr std::chrono::seconds reconnect_limit{12};
 }  // namespace
 
 /// Returns the application_name that the primary will have as a standby; empty if it is not known.
-std::string failover_machine::name_after_demotion() const
+std::string switchover_steps::name_after_demotion() const
 {
     const auto& configured = primary()->config.application_name;
     const auto name = standby_name_of(record_, *primary());
@@ -40,7 +40,7 @@ std::string failover_machine::name_after_demotion() const
 }
 
 /// Returns why the primary could not follow the candidate; empty if the probes show no reason.
-std::string failover_machine::objection_to_demotion() const
+std::string switchover_steps::objection_to_demotion() const
 {
     for (const auto* each : {primary(), planned()}) {
         if (!each->facts.may_alter_system)
@@ -56,7 +56,7 @@ std::string failover_machine::objection_to_demotion() const
     return {};
 }
 
-bool failover_machine::begin_demotion()
+bool switchover_steps::begin_demotion()
 {
     enter(plan_step::fencing);
     record_.edit(record_.primary).has_standby_signal = true;
@@ -65,13 +65,13 @@ bool failover_machine::begin_demotion()
     await({.what = failover_order::kind::demote,
            .node = record_.primary,
            .other = record_.plan.candidate,
-           .conninfo = conninfos_[record_.primary]});
+           .conninfo = own_.demotion_conninfo});
     return true;
 }
 
 /// The server's own answer shows whether it was restarted, not the result of the command. A machine
 /// that has taken over this step does not run the command, which may still be running elsewhere.
-bool failover_machine::restart()
+bool switchover_steps::restart()
 {
     if (!primary()) return call_off("the primary is no longer configured");
     const auto& old = *primary();
@@ -89,7 +89,7 @@ bool failover_machine::restart()
     return await_restart(old);
 }
 
-bool failover_machine::await_restart(const server_evidence& old)
+bool switchover_steps::await_restart(const server_evidence& old)
 {
     const bool has_failed = step_.result && !step_.result->is_done && is_fresh(old, step_.ended);
     const auto cause =
@@ -103,8 +103,8 @@ bool failover_machine::await_restart(const server_evidence& old)
     }
     const auto limit = old.is_closed || old.is_standby() ? slow_restart_limit : restart_limit;
     if (!(has_failed && old.is_absent) && !has_passed(step_.begun + limit)) return false;
-    if (planned() && !is_fresh(*planned(), when_.now - probe_patience) &&
-        !has_passed(step_.begun + limit + probe_patience))
+    if (planned() && !is_fresh(*planned(), when_.now - probe_timeout) &&
+        !has_passed(step_.begun + limit + probe_timeout))
         return false;
     if (!is_candidate_ready()) return call_off(cause);
     // The candidate has every commit, so this goes on as a switchover without restart_command.
@@ -125,7 +125,7 @@ bool failover_machine::await_restart(const server_evidence& old)
 }
 
 /// The old primary is a standby, and has replayed all its WAL.
-bool failover_machine::await_shutdown_checkpoint(const server_evidence& old)
+bool switchover_steps::await_shutdown_checkpoint(const server_evidence& old)
 {
     if (!step_.demoted_at) step_.demoted_at = when_.now;
     const auto since = *step_.demoted_at;
@@ -147,42 +147,11 @@ bool failover_machine::await_shutdown_checkpoint(const server_evidence& old)
     return take_candidate(*next);
 }
 
-bool failover_machine::is_candidate_ready() const
+bool switchover_steps::is_candidate_ready() const
 {
     const auto* const next = planned();
     return next && is_current_standby(record_, *next) && !next->is_lost &&
            next->facts.received_lsn >= record_.plan.end_lsn;
-}
-
-/// Whether this is the recorded primary, in recovery because of a switchover.
-bool failover_machine::is_demoted(const server_evidence& server) const
-{
-    return server.id() == record_.primary && record_.node(server.id()).has_standby_signal &&
-           server.is_standby() && !is_foreign(record_, server.facts);
-}
-
-/// False while it replays its own WAL, or if its data directory was replaced.
-bool failover_machine::has_all_wal(const server_evidence& demoted) const
-{
-    auto needed = std::max(record_.replicated_lsn, record_.sync.confirmed_lsn);
-    for (const auto& each : seen_.servers) {
-        if (is_current_standby(record_, each)) needed = std::max(needed, each.facts.lsn);
-    }
-    return is_position_known(demoted) && demoted.facts.received_lsn >= needed;
-}
-
-/// With standby.signal, one crashed backend would turn a primary into a standby.
-void failover_machine::undo_demotions()
-{
-    if (record_.plan.is_restarting()) return;
-    for (const auto& each : seen_.servers) {
-        if (primary() && primary()->is_writable()) timers(each.id()).last_commit_lsn = 0;
-        if (!record_.node(each.id()).has_standby_signal) continue;
-        if (each.is_standby() && each.id() != record_.primary)
-            record_.edit(each.id()).has_standby_signal = false;
-        else if (each.is_writable() && may_retry(each))
-            give({.what = failover_order::kind::undo_demotion, .node = each.id()});
-    }
 }
 
 }  // namespace pgtorii::ha

@@ -2,7 +2,7 @@
 
 #include "core/runtime/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
-#include "ha/failover/script_io.hpp"
+#include "ha/orders/script_io.hpp"
 #include "ha/record/node_identity.hpp"
 
 #include <boost/asio/post.hpp>

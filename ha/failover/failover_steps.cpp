@@ -1,7 +1,6 @@
-// How a plan begins and ends, and the first steps of a failover: closing and choosing.
-// Each step returns true if the plan has moved on.
+// The first steps of a failover: closing and choosing.
 
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/plan_steps.hpp"
 
 #include "ha/record/replication.hpp"
 
@@ -16,14 +15,6 @@ using order_kind = failover_order::kind;
 
 /// The standbys get this long to receive and replay the last WAL before they are compared.
 constexpr clock::duration replay_patience = 2s;
-
-const char* name_of(plan_step step)
-{
-    constexpr const char* names[] = {"idle",    "checking",    "leaving",   "delegating",
-                                     "closing", "catching up", "gathering", "choosing",
-                                     "fencing", "promoting"};
-    return names[static_cast<int>(step)];
-}
 
 std::string cause_of(primary_condition found, const server_evidence& primary)
 {
@@ -42,72 +33,7 @@ std::string cause_of(primary_condition found, const server_evidence& primary)
 
 }  // namespace
 
-bool failover_machine::advance()
-{
-    const auto& plan = record_.plan;
-    // Past the catch-up the old primary is not needed any more, and fence_command may stop it.
-    if (plan.is_switchover && plan.step < plan_step::fencing &&
-        plan.step != plan_step::delegating) {
-        if (condition() != primary_condition::fit) return call_off("the primary went down");
-        if (!planned() || planned()->is_lost || !planned()->facts.in_recovery)
-            return call_off(fmt::format("node {} went down", plan.candidate));
-    }
-    switch (plan.step) {
-    case plan_step::none: return begin_if_lost();
-    case plan_step::checking: return check();
-    case plan_step::leaving: return leave();
-    case plan_step::delegating: return delegate();
-    case plan_step::closing: return close();
-    case plan_step::catching_up: return catch_up();
-    case plan_step::gathering: return gather();
-    case plan_step::choosing: return end_if_primary_is_back() || choose();
-    case plan_step::fencing: return plan.restarts ? restart() : fence();
-    case plan_step::promoting: break;
-    }
-    return promote();
-}
-
-void failover_machine::begin(plan_step first, bool is_switchover, std::string cause)
-{
-    if (rules().promotes())
-        say(message_level::log,
-            fmt::format("=== Starting degeneration. shutdown host {} ===",
-                        place_of(record_.primary)),
-            cause);
-    const auto* const kind = is_switchover        ? "switchover"
-                             : rules().promotes() ? "failover"
-                                                  : "primary lost";
-    const auto event = add_event(kind, record_.primary, std::move(cause)).number;
-    record_.plan = {.step = first, .is_switchover = is_switchover, .event = event};
-    if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, seen_);
-    plan_begun_ = when_.now;
-    step_ = {.begun = when_.now};
-    has_run_fence_command_ = false;
-}
-
-void failover_machine::enter(plan_step next)
-{
-    auto& event = plan_event();
-    const std::string name =
-        record_.plan.is_restarting() ? "restarting" : name_of(record_.plan.step);
-    auto phase = std::ranges::find(event.phases, name, &failover_record::phase::name);
-    if (phase == event.phases.end()) phase = event.phases.insert(phase, {.name = name});
-    phase->length += std::chrono::duration_cast<std::chrono::milliseconds>(when_.now - step_.begun);
-    event.outcome = failover_record::in_progress;
-    event.hint.clear();
-    record_.plan.step = next;
-    step_ = {.begun = when_.now};
-}
-
-/// The earliest sign that the primary was lost.
-clock::time_point failover_machine::lost_at() const
-{
-    const auto begun = record_.plan.is_active() ? plan_begun_ : when_.now;
-    const auto failing = primary() ? primary()->progress.failing_since : begun;
-    return failing == clock::time_point{} ? begun : std::min(begun, failing);
-}
-
-bool failover_machine::begin_if_lost()
+bool failover_steps::begin_if_lost()
 {
     if (!record_.has_history || !primary()) return false;
     const auto found = condition();
@@ -127,31 +53,7 @@ bool failover_machine::begin_if_lost()
     return true;
 }
 
-/// In the other conditions, an administrator or a manager may be in the middle of a switchover.
-bool failover_machine::may_replace_primary() const
-{
-    if (!rules().promotes() || record_.is_paused || !record_.has_history || !primary() ||
-        primary()->config.disallow_failover)
-        return false;
-    const auto found = condition();
-    return found == primary_condition::down || found == primary_condition::detached ||
-           found == primary_condition::other_history || primary()->stays_closed;
-}
-
-bool failover_machine::end_if_primary_is_back()
-{
-    if (named_) return false;
-    if (!record_.has_history) return call_off("no primary is known");
-    if (condition() != primary_condition::fit || !primary()->answers || primary()->has_failed ||
-        primary()->stays_closed || !is_fresh(*primary(), step_.begun))
-        return false;
-    const bool has_run_command = !record_.plan.commands_run.empty();
-    call_off("the primary is available again");
-    if (has_run_command) fail_back(record_.primary);
-    return true;
-}
-
-bool failover_machine::close()
+bool failover_steps::close()
 {
     if (!step_.awaited.empty()) return false;
     const auto* const old = primary();
@@ -161,8 +63,8 @@ bool failover_machine::close()
     }
     // A detached primary without a successor keeps its direct clients.
     const bool is_replaced =
-        named_
-            ? named_->asked.node != record_.primary
+        own_.named
+            ? own_.named->asked.node != record_.primary
             : may_replace_primary() && choose_candidate(record_, seen_, rules(), false).node >= 0;
     if (step_.attempt_count++ == 0 && is_replaced && rules().is_managed && old &&
         old->is_writable() && old->facts.may_alter_system && !old->has_failed &&
@@ -186,7 +88,7 @@ bool failover_machine::close()
 }
 
 /// Whether the standbys' positions may still change, within replay_patience.
-bool failover_machine::are_standbys_moving()
+bool failover_steps::are_standbys_moving()
 {
     bool is_moving = false;
     for (const auto& each : seen_.servers) {
@@ -200,19 +102,19 @@ bool failover_machine::are_standbys_moving()
 }
 
 /// Whether a server answers again, and is down only until its next health check.
-bool failover_machine::is_server_returning()
+bool failover_steps::is_server_returning()
 {
     return std::ranges::any_of(seen_.servers, [this](const server_evidence& each) {
         return each.answers && each.has_failed && !each.is_detached &&
-               !has_passed(each.progress.returned_at + probe_patience);
+               !has_passed(each.progress.returned_at + probe_timeout);
     });
 }
 
-bool failover_machine::choose()
+bool failover_steps::choose()
 {
     if (!are_all_fresh(step_.begun) || are_standbys_moving() || is_server_returning()) return false;
-    if (named_) return choose_named();
-    if (accepts_restore()) return adopt(*primary());
+    if (own_.named) return choose_named();
+    if (tracking_.accepts_restore()) return adopt(*primary());
     auto promoted = choose_promoted(record_, seen_, rules(), lost_at());
     if (condition() == primary_condition::contested) {
         const int rival = rival_at_start(record_, seen_)->id();
@@ -230,12 +132,9 @@ bool failover_machine::choose()
     // This undoes a switchover, so neither a pause nor a priority applies.
     if (const auto* const old = primary(); old && is_demoted(*old) && !old->is_lost &&
                                            has_all_wal(*old) &&
-                                           has_passed(timers(old->id()).retry_at))
+                                           has_passed(own_.candidates[old->id()].retry_at))
         return take_candidate(*old);
 
-    for (auto& each : seen_.servers) {
-        if (is_busy(each.id(), "follow_primary_command")) each.answers = false;
-    }
     if (is_fetching_wal()) return false;
     auto standby =
         choose_candidate(record_, seen_, rules(), has_passed(step_.begun + replay_patience));
@@ -260,7 +159,7 @@ bool failover_machine::choose()
 
 /// Lets a candidate stream from a standby with priority 0 that has more WAL. Each one gets one
 /// attempt. The usual rules apply afterwards, whether it has worked or not.
-bool failover_machine::is_fetching_wal()
+bool failover_steps::is_fetching_wal()
 {
     if (!step_.awaited.empty()) return true;
     if (!rules().auto_promote) return false;
@@ -271,13 +170,12 @@ bool failover_machine::is_fetching_wal()
         const auto since = std::max(step_.begun, step_.ended);
         poll(next, since);
         if (step_.result && !step_.result->is_done) return false;
-        return !has_passed(std::max(since, next.progress.replayed_at) + probe_patience);
+        return !has_passed(std::max(since, next.progress.replayed_at) + probe_timeout);
     }
     say(message_level::log,
         fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
         fmt::format("Node {} has the most WAL, but its backend_failover_priority is 0.",
                     transfer.from));
-    conninfos_.erase(transfer.to);
     record_.moved.push_back({.node = transfer.to,
                              .candidate = transfer.from,
                              .host = primary()->config.hostname,
@@ -287,7 +185,7 @@ bool failover_machine::is_fetching_wal()
 }
 
 /// Returns why a safe candidate is not promoted yet; empty if it is.
-std::string failover_machine::reason_to_wait(int node)
+std::string failover_steps::reason_to_wait(int node)
 {
     if (!rules().promotes()) return "pgtorii is not configured to promote a standby.";
     if (record_.is_paused) return "Automatic failover is paused.";
@@ -300,9 +198,9 @@ std::string failover_machine::reason_to_wait(int node)
     const auto& commands = record_.plan.commands_run;
     if (std::ranges::any_of(commands, [](int each) { return each >= 0; }))
         return fmt::format("failover_command did not promote a server{}.",
-                           promotion_failure_.empty() ? "" : ": " + promotion_failure_);
-    if (!promotion_failure_.empty() && !has_passed(timers(node).retry_at))
-        return fmt::format("Node {} could not be promoted: {}.", node, promotion_failure_);
+                           own_.promotion_failure.empty() ? "" : ": " + own_.promotion_failure);
+    if (!own_.promotion_failure.empty() && !has_passed(own_.candidates[node].retry_at))
+        return fmt::format("Node {} could not be promoted: {}.", node, own_.promotion_failure);
     // After a power cut, machines boot in any order.
     const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
                             primary()->progress.answered_at == clock::time_point{};
@@ -313,11 +211,11 @@ std::string failover_machine::reason_to_wait(int node)
     return {};
 }
 
-bool failover_machine::choose_named()
+bool failover_steps::choose_named()
 {
-    const auto* const next = seen_.find(named_->asked.node);
+    const auto* const next = seen_.find(own_.named->asked.node);
     if (!next || !next->answers) {
-        answer(not_promotable(fmt::format("node {} went down", named_->asked.node)));
+        answer(not_promotable(fmt::format("node {} went down", own_.named->asked.node)));
         return true;
     }
     if (seen_.manager && !(next == seen_.managers_leader() && next->is_writable())) {
@@ -332,14 +230,14 @@ bool failover_machine::choose_named()
     if (next->is_writable()) return adopt(*next);
     // This administrator has not been shown what it would cost.
     if (const auto loss = loss_with(record_, seen_, *next);
-        !named_->is_forced && !loss.synchronous_risk.empty()) {
+        !own_.named->is_forced && !loss.synchronous_risk.empty()) {
         answer(not_promotable(loss.synchronous_risk));
         return true;
     }
     return take_candidate(*next);
 }
 
-bool failover_machine::wait_for_candidate(const candidate& standby, const candidate& promoted)
+bool failover_steps::wait_for_candidate(const candidate& standby, const candidate& promoted)
 {
     auto& commands = record_.plan.commands_run;
     const auto* const old = primary();
@@ -384,66 +282,6 @@ bool failover_machine::wait_for_candidate(const candidate& standby, const candid
     if (record_.is_paused) hint += " To allow automatic failover again, run pcp_resume_failover.";
     block(plan_event(), "no standby can be promoted", detail, hint);
     return false;
-}
-
-bool failover_machine::adopt(const server_evidence& server)
-{
-    const bool has_run_command =
-        !record_.plan.commands_run.empty() || record_.plan.step == plan_step::promoting;
-    if (!has_run_command && !named_ && server.id() != record_.primary && may_replace_primary())
-        run_command("failover_command", rules().failover_command, record_.primary, server.id(),
-                    main_node(record_.primary), true);
-    ++record_.epoch;
-    report_loss(server);
-    record_.plan.loss = plan_event().detail;
-    return finish(server);
-}
-
-bool failover_machine::finish(const server_evidence& server)
-{
-    const int old = record_.primary;
-    const bool follows = record_.plan.restarts && record_.plan.candidate == server.id();
-    enter(plan_step::none);
-    auto& event = plan_event();
-    event.outcome = "done";
-    event.new_primary = server.id();
-    event.detail = std::exchange(record_.plan, {}).loss;
-    promotion_failure_.clear();
-    set_primary(server);
-    if (follows && old >= 0) record_.edit(old).must_follow = false;
-    if (named_ && named_->asked.node != server.id())
-        answer(not_promotable(fmt::format("node {} has become the primary", server.id())));
-    answer(std::nullopt);
-    out_.wake_at = when_.now;
-    if (rules().has_manager) return false;
-    say(message_level::log, fmt::format("failover: set new primary node: {}", server.id()));
-    say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
-    say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
-    if (rules().follow_primary_command.empty() && old >= 0 && old != server.id() && !follows) {
-        say(message_level::log, fmt::format("node {} stays down until it is a standby", old), {},
-            fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
-                        old));
-    }
-    return false;  // the evidence is older than this record
-}
-
-/// undo_changes() restores what the plan has changed on servers.
-bool failover_machine::call_off(const std::string& why)
-{
-    enter(plan_step::none);
-    auto& event = plan_event();
-    event.outcome = why;
-    event.new_primary = -1;
-    event.lost_bytes = 0;
-    if (!record_.plan.loss.empty()) event.detail.clear();
-    if (rules().promotes() || record_.plan.is_switchover)
-        say(message_level::log,
-            fmt::format("{} of node {} was canceled", event.kind, record_.primary), why);
-    record_.plan = {};
-    promotion_failure_.clear();
-    answer(not_promotable(why));
-    out_.wake_at = when_.now;
-    return true;
 }
 
 }  // namespace pgtorii::ha

@@ -1,6 +1,4 @@
-// The state of each node that no plan deals with, and the scripts that run when it changes.
-
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/node_states.hpp"
 
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
@@ -9,13 +7,13 @@ namespace pgtorii::ha {
 
 using config::message_level;
 
-void failover_machine::set_state(int node, node_state next)
+void node_states::set_state(int node, node_state next)
 {
-    if (std::exchange(record_.edit(node).state, next) != next) timers(node).changed_at = when_.now;
+    if (std::exchange(record_.edit(node).state, next) != next) changed_at(node) = when_.now;
 }
 
 /// Takes a node out of service. failover_command runs once, as in Pgpool-II.
-void failover_machine::degenerate(int node, node_state next, std::string kind, std::string cause)
+void node_states::degenerate(int node, node_state next, std::string kind, std::string cause)
 {
     const bool was_serving = record_.node(node).state == node_state::serving;
     const int old_main = main_node(node);
@@ -33,16 +31,16 @@ void failover_machine::degenerate(int node, node_state next, std::string kind, s
     if (order == 0)
         event.outcome = "done";
     else
-        running_[order].event = event.number;
+        end_event_with(order, event.number);
     say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(node)));
 }
 
-void failover_machine::fail_back(int node)
+void node_states::fail_back(int node)
 {
     set_state(node, node_state::rejoining);
     const int old_main = main_node();
     set_state(node, node_state::serving);
-    timers(node).is_reserved = false;
+    own_[node].is_reserved = false;
     if (rules().has_manager) return;
     say(message_level::log,
         fmt::format("=== Starting fail back. reconnect host {} ===", place_of(node)));
@@ -52,7 +50,7 @@ void failover_machine::fail_back(int node)
         fmt::format("=== Failback done. reconnect host {} ===", place_of(node)));
 }
 
-void failover_machine::track_nodes()
+void node_states::track_nodes()
 {
     const bool compares = config_.compares_histories();
     // While a server is promoted, the others may be on either timeline, or restarted by the script.
@@ -63,7 +61,7 @@ void failover_machine::track_nodes()
         auto& node = record_.edit(id);
         if (compares && !record_.has_history) {  // the backends may all be standbys
             if (node.state == node_state::rejoining && each.is_standby() &&
-                each.facts.is_receiving && !each.is_lost && has_passed(since_ + probe_patience))
+                each.facts.is_receiving && !each.is_lost && has_passed(since_ + probe_timeout))
                 set_state(id, node_state::serving);
             continue;
         }
@@ -83,7 +81,7 @@ void failover_machine::track_nodes()
     }
 }
 
-void failover_machine::track_standby(const server_evidence& server)
+void node_states::track_standby(const server_evidence& server)
 {
     const int id = server.id();
     auto& node = record_.edit(id);
@@ -119,7 +117,7 @@ void failover_machine::track_standby(const server_evidence& server)
 }
 
 /// Whether the standby has replayed more than the serving primary has last reported.
-bool failover_machine::seems_ahead(const server_evidence& standby) const
+bool node_states::seems_ahead(const server_evidence& standby) const
 {
     if (condition() != primary_condition::fit) return false;
     const auto& facts = primary()->facts;
@@ -128,7 +126,7 @@ bool failover_machine::seems_ahead(const server_evidence& standby) const
 }
 
 /// A server that is not in recovery, and not the primary.
-void failover_machine::track_writable(const server_evidence& server)
+void node_states::track_writable(const server_evidence& server)
 {
     const int id = server.id();
     auto& node = record_.edit(id);
@@ -159,7 +157,7 @@ void failover_machine::track_writable(const server_evidence& server)
 }
 
 /// A node that was out of service returns when it streams from the primary.
-void failover_machine::track_return(const server_evidence& server)
+void node_states::track_return(const server_evidence& server)
 {
     const int id = server.id();
     const auto& node = record_.node(id);
@@ -181,8 +179,8 @@ void failover_machine::track_return(const server_evidence& server)
         return;
     const bool has_primary = condition() == primary_condition::fit;
     if (server.is_standby() && has_primary) {
-        poll(server, timers(id).changed_at);
-        if (server.facts.is_receiving && !is_current) poll(*primary(), timers(id).changed_at);
+        poll(server, changed_at(id));
+        if (server.facts.is_receiving && !is_current) poll(*primary(), changed_at(id));
     }
     // A WAL receiver that its sender refuses lives for a moment. Log shipping has none.
     const bool gets_wal =
@@ -201,9 +199,9 @@ void failover_machine::track_return(const server_evidence& server)
 }
 
 /// auto_failback. A node that is lost again within the interval has to stream that long first.
-bool failover_machine::may_fail_back(int node, bool streams)
+bool node_states::may_fail_back(int node, bool streams)
 {
-    auto& times = timers(node);
+    auto& times = own_[node];
     if (!streams) {
         times.streaming_since.reset();
         return false;
@@ -220,13 +218,12 @@ bool failover_machine::may_fail_back(int node, bool streams)
 
 /// Raw mode, logical replication and ALWAYS_PRIMARY have no WAL to compare: the primary stays until
 /// it fails, and then the lowest id takes over, after failover_command.
-void failover_machine::choose_fixed_primary()
+void node_states::choose_fixed_primary()
 {
     const auto serves = [this](int id) { return record_.node(id).state == node_state::serving; };
     const int flagged = config_.is_raw() ? -1 : config_.flagged_primary();
     const bool is_logical = !config_.is_raw() && flagged < 0;
     const auto* const old = primary();
-    if (record_.plan.is_active()) call_off("the configuration has changed");
     record_.has_history = false;
     if (flagged >= 0 && (serves(flagged) || !old)) {
         record_.primary = flagged;
@@ -240,7 +237,7 @@ void failover_machine::choose_fixed_primary()
     if (flagged >= 0 && (rules().failover_command.empty() || !is_streaming)) return;
     // No subscriber is written to in the place of a publisher that an administrator has detached.
     if (is_logical && (!seen_.is_complete || (old && !old->is_standby() &&
-                                              (old->is_detached || timers(old->id()).is_reserved))))
+                                              (old->is_detached || own_[old->id()].is_reserved))))
         return;
     for (const auto& each : seen_.servers) {
         if (!each.config.is_configured) continue;
@@ -256,6 +253,16 @@ void failover_machine::choose_fixed_primary()
         record_.epoch += old ? 1 : 0;
         return;
     }
+}
+
+void node_states::detach(int node)
+{
+    // A plan runs the script for a primary with a history.
+    if (node == record_.primary && config_.compares_histories())
+        return set_state(node, node_state::detached);
+    degenerate(node, node_state::detached, "standby detached", "An administrator has detached it.");
+    if (node == record_.primary && config_.mode == config::clustering_mode::logical_replication)
+        own_[node].is_reserved = true;
 }
 
 }  // namespace pgtorii::ha

@@ -1,6 +1,4 @@
-// How the record gets a primary, and what it keeps of that primary's answers.
-
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/primary_tracking.hpp"
 
 #include "ha/record/replication.hpp"
 #include "ha/record/synchronous.hpp"
@@ -19,14 +17,11 @@ using config::message_level;
 constexpr clock::duration position_period = 1s;
 constexpr std::uint64_t position_step = 256 * 1024;
 
-/// Standbys take a moment to connect to a new or restarted primary.
-constexpr clock::duration commit_patience = 3s;
-
 }  // namespace
 
 /// A primary sends only WAL that it has flushed. If it has less after a restart than a standby has
 /// replayed, it was restored from a backup, or its name leads to another server.
-void failover_machine::check_restart()
+void primary_tracking::check_restart()
 {
     const auto* const server = record_.has_history ? primary() : nullptr;
     if (!server || record_.is_restored) return;
@@ -46,7 +41,7 @@ void failover_machine::check_restart()
 }
 
 /// Whether a restored primary stays: a manager has moved its name, or no server has what it lacks.
-bool failover_machine::accepts_restore() const
+bool primary_tracking::accepts_restore() const
 {
     if (!record_.is_restored || !primary()->is_writable() || primary()->is_lost ||
         is_foreign(record_, primary()->facts))
@@ -63,7 +58,7 @@ bool failover_machine::accepts_restore() const
 }
 
 /// Drops a history that the configured servers have nothing to do with.
-void failover_machine::forget_other_cluster()
+void primary_tracking::forget_other_cluster(const std::function<void()>& end_plan)
 {
     if (!record_.has_history || is_observer_ || (primary() && !seen_.is_complete)) return;
     int count = 0;
@@ -78,15 +73,15 @@ void failover_machine::forget_other_cluster()
         has_own = has_own || !is_other;
         has_standby = has_standby || each.facts.in_recovery;
     }
-    if (has_own) may_start_anew_ = false;
+    if (has_own) own_.may_start_anew = false;
     const bool is_moved = !seen_.had_primary && record_.address != place_of(record_.primary);
     const bool is_remade =
         !has_own && foreign_count > 0 &&
-        (is_moved || (may_start_anew_ && (foreign_count == count || has_standby)));
+        (is_moved || (own_.may_start_anew && (foreign_count == count || has_standby)));
     // With one server there is nothing to choose from.
     const bool is_alone = count == 1 && condition() == primary_condition::other_history;
     if (primary() && !is_remade && !is_alone) return;
-    if (record_.plan.is_active()) call_off("the cluster was reinitialized");
+    if (record_.plan.is_active()) end_plan();
     say(message_level::log, "the recorded primary is discarded",
         "The configured servers do not match the state file pgtorii_ha.");
     record_.has_history = record_.is_fenced = record_.is_restored = false;
@@ -105,21 +100,21 @@ void failover_machine::forget_other_cluster()
     }
 }
 
-void failover_machine::find_first_primary()
+void primary_tracking::find_first_primary()
 {
     if (record_.has_history || record_.plan.is_active() || !seen_.is_complete) return;
     const bool is_stale = std::ranges::any_of(seen_.servers, [this](const server_evidence& each) {
         return each.was_probed() && each.looked_at < since_;
     });
-    if (is_stale && !has_passed(since_ + probe_patience)) return;
+    if (is_stale && !has_passed(since_ + probe_timeout)) return;
     const bool waits_for_manager =
         seen_.manager ? seen_.manager->has_leader
-                      : rules().asks_patroni && !has_passed(seen_.started + probe_patience);
+                      : rules().asks_patroni && !has_passed(seen_.started + probe_timeout);
     auto found = choose_first_primary(record_, seen_);
     if (waits_for_manager)
         found = {.reason = "Patroni's leader is not a backend, or does not respond as a primary."};
     if (found.node >= 0) return start_history(*seen_.find(found.node));
-    if (is_observer_ || !has_passed(since_ + probe_patience)) return;
+    if (is_observer_ || !has_passed(since_ + probe_timeout)) return;
     raise_alert("no primary", "no server can be used as the primary", found.reason,
                 hint_to_promote(found.next_best));
     if (rules().promotes() && has_passed(seen_.started + rules().startup_grace))
@@ -127,7 +122,7 @@ void failover_machine::find_first_primary()
 }
 
 /// If all servers but one are standbys, the one that is down was their primary.
-void failover_machine::assume_silent_primary()
+void primary_tracking::assume_silent_primary()
 {
     const server_evidence* silent = nullptr;
     const server_evidence* newest = nullptr;
@@ -152,7 +147,7 @@ void failover_machine::assume_silent_primary()
 }
 
 /// Records the server as the primary of the timeline that it reports.
-void failover_machine::start_history(const server_evidence& server)
+void primary_tracking::start_history(const server_evidence& server)
 {
     const auto& facts = server.facts;
     clear_alert("no primary");
@@ -164,7 +159,7 @@ void failover_machine::start_history(const server_evidence& server)
     record_.fork_lsn = facts.fork_lsn;
     record_.lsn = facts.lsn;
     record_.replicated_lsn = 0;
-    unstored_.reset();
+    own_.unstored.reset();
     record_.start_time = facts.start_time;
     record_.is_restored = false;
     record_.sync = {};
@@ -175,8 +170,7 @@ void failover_machine::start_history(const server_evidence& server)
         node.sync = sync_role::none;
         node.gone_lsn = 0;
         node.was_abandoned = false;
-        timers(each.id()) = {.changed_at = when_.now,
-                             .failed_back_at = timers(each.id()).failed_back_at};
+        changed_at(each.id()) = when_.now;
     }
     auto& own = record_.edit(server.id());
     own.history = node_history::current;
@@ -185,7 +179,7 @@ void failover_machine::start_history(const server_evidence& server)
     track_synchronous_set(record_, seen_, server);
 }
 
-void failover_machine::set_primary(const server_evidence& server)
+void primary_tracking::set_primary(const server_evidence& server)
 {
     const int old = record_.primary;
     if (old != server.id()) {
@@ -224,11 +218,10 @@ void failover_machine::set_primary(const server_evidence& server)
             record_.edit(each.id()).history = node_history::diverged;
     }
     clear_alert("commits wait");
-    commits_wait_since_.reset();
 }
 
 /// The primary's name has moved to a promoted standby, or it has gone through an archive recovery.
-void failover_machine::take_new_timeline(const server_evidence& server)
+void primary_tracking::take_new_timeline(const server_evidence& server)
 {
     const auto message =
         fmt::format("node {} is on timeline {}", server.id(), server.facts.timeline);
@@ -241,32 +234,7 @@ void failover_machine::take_new_timeline(const server_evidence& server)
     start_history(server);
 }
 
-/// Servers are probed at different times, so a standby that has just been repointed can look like
-/// one that is not a backend. The warning waits until all servers have been probed again.
-void failover_machine::warn_of_external_standbys()
-{
-    const auto& externals = record_.sync.externals;
-    const auto is_current = [](const auto& each) { return each.gone_lsn == 0; };
-    if (std::ranges::count_if(externals, is_current) < std::max(record_.sync.count, 1) ||
-        !rules().promotes()) {
-        externals_since_.reset();
-        has_warned_of_externals_ = false;
-        return;
-    }
-    if (!externals_since_) externals_since_ = when_.now;
-    const bool is_confirmed = std::ranges::all_of(seen_.servers, [&](const server_evidence& each) {
-        return !each.answers || each.progress.answered_at > *externals_since_;
-    });
-    if (!is_confirmed || std::exchange(has_warned_of_externals_, true)) return;
-    say(message_level::warning,
-        fmt::format("synchronous standby \"{}\" is not a backend",
-                    std::ranges::find_if(externals, is_current)->name),
-        "It may be the only standby that has a commit, so no standby is promoted automatically.",
-        "Set backend_application_nameN to the name of each node, or change "
-        "synchronous_standby_names.");
-}
-
-void failover_machine::track_primary()
+void primary_tracking::track_primary()
 {
     const auto found = condition();
     const bool is_own =
@@ -283,7 +251,6 @@ void failover_machine::track_primary()
     record_.address = place_of(server.id());
     record_.failover_slot_count = server.facts.failover_slot_count;
     track_synchronous_set(record_, seen_, server);
-    warn_of_external_standbys();
     if (server.facts.lsn != 0) note_positions(server);
     // Until a lost member has left the set, a failover is refused: don't wait for sr_check_period.
     for (const auto& lost : seen_.servers) {
@@ -291,15 +258,15 @@ void failover_machine::track_primary()
             !(lost.is_absent || lost.is_writable()))
             continue;
         for (const auto& each : seen_.servers) {
-            if (each.answers) poll(each, timers(lost.id()).changed_at);
+            if (each.answers) poll(each, changed_at(lost.id()));
         }
     }
 }
 
 /// A server that comes back with less WAL is noticed only against these positions.
-void failover_machine::note_positions(const server_evidence& server)
+void primary_tracking::note_positions(const server_evidence& server)
 {
-    auto& latest = unstored_ ? *unstored_ : unstored_.emplace();
+    auto& latest = own_.unstored ? *own_.unstored : own_.unstored.emplace();
     latest.written = server.facts.lsn;
     latest.confirmed = std::max(latest.confirmed, confirmed_position(record_, seen_, server));
     for (const auto& each : seen_.servers) {
@@ -309,62 +276,21 @@ void failover_machine::note_positions(const server_evidence& server)
     }
 }
 
-void failover_machine::store_positions()
+void primary_tracking::store_positions()
 {
-    if (!unstored_ || !record_.has_history || !primary()) return;
+    if (!own_.unstored || !record_.has_history || !primary()) return;
     auto stored = std::tie(record_.lsn, record_.sync.confirmed_lsn, record_.replicated_lsn);
-    const std::tuple latest{unstored_->written,
-                            std::max(unstored_->confirmed, record_.sync.confirmed_lsn),
-                            std::max(unstored_->replicated, record_.replicated_lsn)};
+    const std::tuple latest{own_.unstored->written,
+                            std::max(own_.unstored->confirmed, record_.sync.confirmed_lsn),
+                            std::max(own_.unstored->replicated, record_.replicated_lsn)};
     if (stored != latest) {
         const bool is_urgent = !primary()->is_writable() || primary()->is_lost ||
-                               unstored_->written >= record_.lsn + position_step;
-        if (!is_urgent && !has_passed(position_stored_at_ + position_period)) return;
-        position_stored_at_ = when_.now;
+                               own_.unstored->written >= record_.lsn + position_step;
+        if (!is_urgent && !has_passed(own_.position_stored_at + position_period)) return;
+        own_.position_stored_at = when_.now;
         stored = latest;
     }
-    unstored_.reset();
-}
-
-void failover_machine::watch_commits()
-{
-    const bool is_serving = !record_.plan.is_active() && condition() == primary_condition::fit;
-    if (is_serving && !primary()->answers) return;
-    if (!is_serving || !lacks_synchronous_standbys(primary()->facts)) {
-        commits_wait_since_.reset();
-        return clear_alert("commits wait");
-    }
-    if (!commits_wait_since_) commits_wait_since_ = when_.now;
-    poll(*primary(), *commits_wait_since_);
-    if (primary()->looked_at < *commits_wait_since_ + commit_patience) return;
-    raise_alert(
-        "commits wait",
-        fmt::format("commits on node {} wait for synchronous standbys", record_.primary),
-        fmt::format("Too few of the standbys in synchronous_standby_names = '{}' stream from it.",
-                    record_.sync.setting),
-        fmt::format(
-            "Make another server a standby of node {}, or change synchronous_standby_names there.",
-            record_.primary));
-}
-
-/// Patroni's leader is the primary as soon as it is writable.
-void failover_machine::follow_manager()
-{
-    const auto* const leader = seen_.managers_leader();
-    if (!leader) return;
-    const bool is_recorded = record_.has_history && leader->id() == record_.primary;
-    if (is_recorded && condition() != primary_condition::other_history) return;
-    poll(*leader, plan_begun_);
-    if (!leader->is_writable() || leader->is_lost) return;
-    if (!record_.has_history) return start_history(*leader);
-    // A member that is cut off from the others may report a leader of the past. The report is
-    // current if Patroni has rewound the recorded primary to that leader.
-    const bool is_older =
-        !is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline;
-    if (is_older && !(primary() && streams_from(record_, seen_, *primary(), *leader))) return;
-    if (!record_.plan.is_active())
-        begin(plan_step::choosing, false, "Patroni reports a different leader.");
-    adopt(*leader);
+    own_.unstored.reset();
 }
 
 }  // namespace pgtorii::ha

@@ -1,6 +1,6 @@
 // The last two steps of a failover or switchover: fencing and promoting.
 
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/plan_steps.hpp"
 
 #include "ha/record/replication.hpp"
 
@@ -19,36 +19,11 @@ constexpr clock::duration promote_answer_limit = 60s;
 
 }  // namespace
 
-bool failover_machine::take_candidate(const server_evidence& next)
-{
-    auto& plan = record_.plan;
-    plan.candidate = next.id();
-    enter(plan_step::fencing);
-    if (!rules().fence_command.empty() && primary() && !has_run_fence_command_ &&
-        !is_demoted(*primary()))
-        return true;
-    enter(plan_step::promoting);
-    ++record_.epoch;
-    plan.candidate_start = next.facts.start_time;
-    report_loss(next);
-    if (const auto* const sender = sender_of(record_, seen_, next);
-        sender && sender->is_standby() && sender != primary() && &next != primary()) {
-        say(message_level::warning,
-            fmt::format("node {} stops streaming from the standby node {}", next.id(),
-                        sender->id()),
-            {},
-            fmt::format("Drop its replication slot on node {}, if it has one: it would retain WAL.",
-                        sender->id()));
-    }
-    plan.loss = plan_event().detail;
-    return true;
-}
-
-bool failover_machine::fence()
+bool promotion_steps::fence()
 {
     const auto& plan = record_.plan;
     if (step_.result && step_.result->is_done) {
-        has_run_fence_command_ = true;
+        own_.has_run_fence_command = true;
         if (plan.is_switchover && planned()) return take_candidate(*planned());
         enter(plan_step::choosing);  // the standbys may have received more WAL meanwhile
         return true;
@@ -80,21 +55,8 @@ bool failover_machine::fence()
     return await_command("fence_command", rules().fence_command);
 }
 
-/// Returns true if a reload has removed the command, which counts as its success.
-bool failover_machine::await_command(std::string parameter, const std::string& command)
-{
-    const auto order = run_command(std::move(parameter), command, record_.primary,
-                                   record_.plan.candidate, main_node(record_.primary), false);
-    step_.result.reset();
-    if (order == 0)
-        step_.result = {.is_done = true};
-    else
-        step_.awaited.push_back(order);
-    return order == 0;
-}
-
 /// The server's own answer shows whether a promotion has worked, not the result of the order.
-bool failover_machine::promote()
+bool promotion_steps::promote()
 {
     auto& plan = record_.plan;
     const auto* const next = planned();
@@ -129,11 +91,11 @@ bool failover_machine::promote()
     if (is_by_script) return await_command("failover_command", rules().failover_command);
     if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
         step_.begun > since_) {
-        promotion_failure_ = step_.result->cause;
-        timers(next->id()).retry_at = when_.now + promotion_retry_pause;
+        own_.promotion_failure = step_.result->cause;
+        own_.candidates[next->id()].retry_at = when_.now + promotion_retry_pause;
         say(message_level::error, fmt::format("could not promote node {}", next->id()),
-            promotion_failure_);
-        return give_up_candidate(promotion_failure_);
+            own_.promotion_failure);
+        return give_up_candidate(own_.promotion_failure);
     }
     // A promotion can't be taken back, so that a request with an unknown fate is repeated.
     if (!step_.result || has_passed(step_.ended + promotion_retry_pause)) {
@@ -144,24 +106,25 @@ bool failover_machine::promote()
 }
 
 /// failover_command has ended, and the candidate is still a standby. The script is not run again.
-bool failover_machine::end_script(const server_evidence& next)
+bool promotion_steps::end_script(const server_evidence& next)
 {
     auto& commands = record_.plan.commands_run;
     if (std::ranges::count(commands, next.id()) == 0) commands.push_back(next.id());
-    promotion_failure_ = step_.result ? step_.result->cause : "";
+    own_.promotion_failure = step_.result ? step_.result->cause : "";
     const auto ended = std::max(step_.begun, step_.ended);
     if (!are_all_fresh(ended)) return false;
     // The script may have chosen another server.
-    const int other = choose_promoted(record_, seen_, rules(), lost_at()).node;
+    const int other = choose_promoted(record_, evidence_since(ended), rules(), lost_at()).node;
     if (other >= 0) return adopt(*seen_.find(other));
     if (!has_passed(ended + promotion_patience)) return false;
     const auto why =
         fmt::format("failover_command has finished, but node {} is not a primary", next.id());
-    say(message_level::error, why, promotion_failure_);
-    return give_up_candidate(promotion_failure_.empty() ? why : why + ": " + promotion_failure_);
+    say(message_level::error, why, own_.promotion_failure);
+    return give_up_candidate(own_.promotion_failure.empty() ? why
+                                                            : why + ": " + own_.promotion_failure);
 }
 
-bool failover_machine::await_promotion(const server_evidence& next)
+bool promotion_steps::await_promotion(const server_evidence& next)
 {
     if (!has_passed(step_.begun + promotion_patience)) return false;
     const auto message = fmt::format("promotion of node {} is unconfirmed", next.id());
@@ -185,14 +148,14 @@ bool failover_machine::await_promotion(const server_evidence& next)
 
 /// No session has written to the candidate. Should it turn out promoted, it is judged like any
 /// server that others have promoted.
-bool failover_machine::give_up_candidate(const std::string& why)
+bool promotion_steps::give_up_candidate(const std::string& why)
 {
     if (planned()) record_.edit(planned()->id()).was_abandoned = true;
     // A primary that has stopped with standby.signal commits nothing more.
     if (const auto* const old = primary(); record_.plan.is_switchover && planned() && old &&
                                            record_.node(old->id()).has_standby_signal &&
                                            (old->is_absent || old->is_standby()))
-        timers(planned()->id()).last_commit_lsn = record_.plan.end_lsn;
+        own_.candidates[planned()->id()].last_commit_lsn = record_.plan.end_lsn;
     if (record_.plan.is_switchover) return call_off(why);
     say(message_level::warning,
         fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);

@@ -1,7 +1,7 @@
 // The replication slots that pgtorii has created. A slot enters the record only after its creation
 // has succeeded: a crash may leave a slot behind, but never leads to the loss of someone else's.
 
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/slot_upkeep.hpp"
 
 #include "ha/record/replication.hpp"
 
@@ -18,12 +18,12 @@ constexpr std::chrono::seconds slot_retry_pause{5};
 
 }  // namespace
 
-void failover_machine::note_slots(const running_order& ended)
+void slot_upkeep::on_result(const running_order& ended)
 {
     const auto& order = ended.order;
     const auto& result = *ended.result;
     const auto forget = [this](int node, const std::string& name) {
-        slot_checks_.erase({node, name});
+        own_.slot_checks.erase({node, name});
         std::erase_if(record_.slots, [&](const created_slot& each) {
             return each.node == node && each.name == name;
         });
@@ -55,7 +55,7 @@ void failover_machine::note_slots(const running_order& ended)
 }
 
 /// pgtorii rejoin has created the slot that this standby will use on the primary.
-outcome failover_machine::adopt_slot(int standby)
+outcome slot_upkeep::adopt_slot(int standby)
 {
     if (!rules().is_managed || !primary() || standby == record_.primary ||
         record_.slots.size() >= cluster_record::slot_count_max)
@@ -66,18 +66,8 @@ outcome failover_machine::adopt_slot(int standby)
     return std::nullopt;
 }
 
-std::vector<std::string> failover_machine::slots_of(int standby, int node) const
-{
-    std::vector<std::string> names;
-    for (const auto& each : record_.slots) {
-        if (each.standby == standby && each.node == node && !each.name.empty())
-            names.push_back(each.name);
-    }
-    return names;
-}
-
 /// A standby that is down, or a former primary, needs its slot when it comes back.
-bool failover_machine::is_obsolete(const created_slot& slot) const
+bool slot_upkeep::is_obsolete(const created_slot& slot) const
 {
     const auto* const standby = seen_.find(slot.standby);
     if (!standby || standby == primary()) return true;
@@ -87,7 +77,7 @@ bool failover_machine::is_obsolete(const created_slot& slot) const
            !node.must_follow && !node.must_move && is_current_standby(record_, *standby);
 }
 
-void failover_machine::drop_slots()
+void slot_upkeep::update()
 {
     using enum failover_order::kind;
     if (!rules().is_managed || record_.is_paused || record_.plan.is_active() ||
@@ -103,7 +93,7 @@ void failover_machine::drop_slots()
             is_busy(slot.standby) ||
             std::ranges::count(record_.moved, slot.standby, &moved_standby::node) > 0;
         if (!seen_.find(slot.node)->answers || is_busy(slot.node) || is_moving) continue;
-        auto& timer = slot_checks_[{slot.node, slot.name}];
+        auto& timer = own_.slot_checks[{slot.node, slot.name}];
         if (slot.name.empty()) {
             if (!seen_.find(slot.standby)->answers || !has_passed(timer.due)) continue;
             timer.due = when_.now + slot_retry_pause;

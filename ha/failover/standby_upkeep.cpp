@@ -1,6 +1,4 @@
-// Work on the servers after a plan has ended: undoing its changes, or moving the standbys.
-
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/standby_upkeep.hpp"
 
 #include "ha/record/replication.hpp"
 #include "ha/record/synchronous.hpp"
@@ -20,14 +18,63 @@ constexpr int restore_count_max = 5;
 
 }  // namespace
 
-bool failover_machine::may_retry(const server_evidence& server)
+void standby_upkeep::update()
 {
-    const auto retry_at = timers(server.id()).retry_at;
+    if (!record_.plan.is_active() && std::exchange(own_.epoch, record_.epoch) != record_.epoch)
+        own_.nodes.clear();
+    std::erase_if(own_.conninfos, [this](const auto& each) {
+        return std::ranges::count(record_.moved, each.first, &moved_standby::node) == 0;
+    });
+    undo_demotions();
+    undo_changes();
+    move_standbys();
+    run_follow_commands();
+}
+
+void standby_upkeep::on_result(const running_order& ended, bool was_awaited)
+{
+    if (ended.order.what == failover_order::kind::follow && !ended.result->conninfo.empty())
+        own_.conninfos[ended.order.node] = ended.result->conninfo;
+    if (!was_awaited) end_order(ended);
+}
+
+bool standby_upkeep::is_undoing() const
+{
+    using enum failover_order::kind;
+    return is_running(unfence) || is_running(restore) || is_running(undo_demotion);
+}
+
+/// With standby.signal, one crashed backend would turn a primary into a standby.
+void standby_upkeep::undo_demotions()
+{
+    if (record_.plan.is_restarting()) return;
+    for (const auto& each : seen_.servers) {
+        if (!record_.node(each.id()).has_standby_signal) continue;
+        if (each.is_standby() && each.id() != record_.primary)
+            record_.edit(each.id()).has_standby_signal = false;
+        else if (each.is_writable() && may_retry(each))
+            give({.what = failover_order::kind::undo_demotion, .node = each.id()});
+    }
+}
+
+std::vector<std::string> standby_upkeep::slots_of(int standby, int node) const
+{
+    std::vector<std::string> names;
+    for (const auto& each : record_.slots) {
+        if (each.standby == standby && each.node == node && !each.name.empty())
+            names.push_back(each.name);
+    }
+    return names;
+}
+
+bool standby_upkeep::may_retry(const server_evidence& server)
+{
+    const auto retry_at = own_.nodes[server.id()].retry_at;
     return !is_busy(server.id()) && has_passed(retry_at) && is_fresh(server, retry_at) &&
            server.answers;
 }
 
-void failover_machine::undo_changes()
+void standby_upkeep::undo_changes()
 {
     using enum failover_order::kind;
     const bool is_idle = record_.has_history && !record_.plan.holds_clients();
@@ -38,14 +85,14 @@ void failover_machine::undo_changes()
                                   (each.facts.in_recovery || fenced != each.facts.timeline);
         const bool is_own = record_.is_fenced && each.id() == record_.primary;
         if (!is_idle || !(is_own || is_left_over) || !may_retry(each)) continue;
-        if (is_own && fenced == 0 && std::exchange(timers(each.id()).is_unfenced, false))
+        if (is_own && fenced == 0 && std::exchange(own_.nodes[each.id()].is_unfenced, false))
             record_.is_fenced = false;
         else
             give({.what = unfence, .node = each.id()});
     }
     std::erase_if(record_.moved, [this](const auto& each) { return !seen_.find(each.node); });
     for (const auto& each : record_.moved) {
-        // drop_slots() sees to the slots on a candidate that is down.
+        // slot_upkeep sees to the slots on a candidate that is down.
         const auto* const holder = seen_.find(each.candidate);
         if (is_idle && may_retry(*seen_.find(each.node)))
             give({.what = restore,
@@ -55,18 +102,12 @@ void failover_machine::undo_changes()
                   .port = each.port,
                   .names = holder && holder->answers ? slots_of(each.node, each.candidate)
                                                      : std::vector<std::string>{},
-                  .conninfo = conninfos_[each.node]});
+                  .conninfo = own_.conninfos[each.node]});
     }
-    const bool is_undoing = std::ranges::any_of(running_, [](const auto& each) {
-        const auto what = each.second.order.what;
-        return what == unfence || what == restore || what == undo_demotion;
-    });
-    if (!is_undoing)
-        std::ranges::move(std::exchange(answers_after_undo_, {}), std::back_inserter(out_.answers));
 }
 
 /// Points standbys at a new primary. One that has followed it once is left to its administrator.
-void failover_machine::move_standbys()
+void standby_upkeep::move_standbys()
 {
     if (!rules().moves_standbys() || record_.plan.is_active() ||
         condition() != primary_condition::fit)
@@ -82,8 +123,8 @@ void failover_machine::move_standbys()
         if (streams_from(record_, seen_, each, *primary()) &&
             (is_cascaded || !sender || sender == primary())) {
             if (each.progress.is_steady) record_.edit(each.id()).must_move = false;
-            poll(each, timers(each.id()).changed_at);
-        } else if ((!is_cascaded || has_passed(timers(each.id()).changed_at + cascade_patience)) &&
+            poll(each, changed_at(each.id()));
+        } else if ((!is_cascaded || has_passed(changed_at(each.id()) + cascade_patience)) &&
                    may_retry(each)) {
             give({.what = failover_order::kind::follow,
                   .node = each.id(),
@@ -94,7 +135,7 @@ void failover_machine::move_standbys()
 }
 
 /// As in Pgpool-II: for every other node, one at a time, in the order of their ids.
-void failover_machine::run_follow_commands()
+void standby_upkeep::run_follow_commands()
 {
     if (record_.plan.holds_clients() || condition() != primary_condition::fit ||
         is_busy(-1, "follow_primary_command") ||
@@ -109,13 +150,13 @@ void failover_machine::run_follow_commands()
     }
 }
 
-void failover_machine::end_command(const running_order& ended)
+void standby_upkeep::end_command(const running_order& ended)
 {
     const auto& order = ended.order;
     const auto& result = *ended.result;
     if (ended.parameter == "follow_primary_command" && order.other == record_.primary)
         record_.edit(order.node).must_follow = false;
-    timers(order.node).changed_at = when_.now;
+    changed_at(order.node) = when_.now;
     for (const auto& each : seen_.servers) is_fresh(each, when_.now);
     auto* event = find_event(ended.event);
     if (!event && !result.is_done)
@@ -127,7 +168,7 @@ void failover_machine::end_command(const running_order& ended)
 }
 
 /// An order has ended that no step waits for.
-void failover_machine::end_order(const running_order& ended)
+void standby_upkeep::end_order(const running_order& ended)
 {
     using enum failover_order::kind;
     const auto& order = ended.order;
@@ -137,10 +178,11 @@ void failover_machine::end_order(const running_order& ended)
         order.what != undo_demotion)
         return;
     if (order.what == follow && order.other != record_.primary) {  // its plan was called off
-        timers(order.node).retry_at = when_.now;  // a probe must show what it has received there
+        own_.nodes[order.node].retry_at =
+            when_.now;  // a probe must show what it has received there
         return;
     }
-    auto& times = timers(order.node);
+    auto& times = own_.nodes[order.node];
     times.failure_count = result.is_done ? 0 : times.failure_count + 1;
     times.retry_at =
         when_.now + (result.is_done ? 0s : 1s * (1 << std::min(times.failure_count - 1, 5)));
@@ -150,7 +192,7 @@ void failover_machine::end_order(const running_order& ended)
     if (order.what == restore && (result.is_done || times.failure_count >= restore_count_max))
         std::erase_if(record_.moved, [&](const auto& each) { return each.node == order.node; });
     if (order.what == follow && result.is_done) {
-        times.changed_at = when_.now;
+        changed_at(order.node) = when_.now;
         times.retry_at += cascade_patience;
         say(message_level::log, fmt::format("node {} follows node {}", order.node, order.other));
     }

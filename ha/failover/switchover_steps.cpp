@@ -1,6 +1,6 @@
 // A switchover up to the promotion: checking, leaving, (closing,) catching up, gathering.
 
-#include "ha/failover/failover_machine.hpp"
+#include "ha/failover/plan_steps.hpp"
 
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
@@ -23,7 +23,7 @@ bool replays_late(const server_evidence& standby)
 }  // namespace
 
 /// The standbys that stream directly from the old primary. A cascaded one follows its sender.
-std::vector<const server_evidence*> failover_machine::standbys_to_move() const
+std::vector<const server_evidence*> switchover_steps::standbys_to_move() const
 {
     std::vector<const server_evidence*> found;
     for (const auto& each : seen_.servers) {
@@ -37,12 +37,15 @@ std::vector<const server_evidence*> failover_machine::standbys_to_move() const
 }
 
 /// Returns why the candidate would not be able to commit; empty if it would.
-std::string failover_machine::objection_to_switchover() const
+std::string switchover_steps::objection_to_switchover() const
 {
     const auto& next = *planned();
     if (!primary()->answers)
         return fmt::format("the primary does not respond; pcp_detach_node -n {} starts a failover",
                            record_.primary);
+    if (const auto& failure = primary()->write_failure; !failure.empty())
+        return fmt::format("the primary cannot write; pcp_detach_node -n {} starts a failover. {}",
+                           record_.primary, failure);
     if (!next.answers) return fmt::format("node {} went down", next.id());
     if (seen_.manager) return {};
     if (std::ranges::any_of(record_.nodes, &node_record::must_follow))
@@ -59,7 +62,7 @@ std::string failover_machine::objection_to_switchover() const
 }
 
 /// Returns why the candidate would lack synchronous standbys; empty if it would not.
-std::string failover_machine::synchronous_objection(bool counts_old_primary) const
+std::string switchover_steps::synchronous_objection(bool counts_old_primary) const
 {
     const auto& next = *planned();
     const auto moved = standbys_to_move();
@@ -88,7 +91,7 @@ std::string failover_machine::synchronous_objection(bool counts_old_primary) con
                                     : "");
 }
 
-bool failover_machine::has_replayed_target()
+bool switchover_steps::has_replayed_target()
 {
     const auto& next = *planned();
     poll(next, step_.begun);
@@ -98,7 +101,7 @@ bool failover_machine::has_replayed_target()
     return next.answers && is_replayed;
 }
 
-bool failover_machine::call_off_if_late()
+bool switchover_steps::call_off_if_late()
 {
     if (!has_passed(std::max(step_.begun, step_.ended) + catch_up_limit)) return false;
     const bool has_it = planned()->facts.received_lsn >= step_.target_lsn;
@@ -107,7 +110,7 @@ bool failover_machine::call_off_if_late()
 }
 
 /// Changes nothing, and holds no client.
-bool failover_machine::check()
+bool switchover_steps::check()
 {
     if (!are_all_fresh(step_.begun) || !step_.awaited.empty()) return false;
     // What an earlier plan has changed is being undone.
@@ -148,11 +151,11 @@ bool failover_machine::check()
     enter(plan_step::leaving);
     await({.what = failover_order::kind::leave,
            .node = record_.primary,
-           .limit = named_->asked.until_left});
+           .limit = own_.named->asked.until_left});
     return true;
 }
 
-bool failover_machine::leave()
+bool switchover_steps::leave()
 {
     if (!step_.result) return false;
     if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
@@ -161,7 +164,7 @@ bool failover_machine::leave()
 }
 
 /// follow_manager() ends the plan when Patroni's new leader is writable.
-bool failover_machine::delegate()
+bool switchover_steps::delegate()
 {
     if (!step_.awaited.empty()) return false;
     if (!step_.result) {
@@ -173,7 +176,7 @@ bool failover_machine::delegate()
            call_off("Patroni has not changed its leader");
 }
 
-bool failover_machine::catch_up()
+bool switchover_steps::catch_up()
 {
     if (!step_.awaited.empty()) return false;
     if (!step_.result) {
@@ -193,7 +196,6 @@ bool failover_machine::catch_up()
             "It diverges if it streams from the old primary again.",
             fmt::format("Stop node {} before you start it.", record_.primary));
     }
-    std::erase_if(conninfos_, [this](const auto& each) { return each.first != record_.primary; });
     for (const auto* each : standbys_to_move()) {
         record_.moved.push_back({.node = each->id(),
                                  .candidate = planned()->id(),
@@ -210,7 +212,7 @@ bool failover_machine::catch_up()
 
 /// The standbys move after the last commit and before the promotion. The old primary keeps writing
 /// WAL, such as checkpoints, and a standby that received any past the fork would need pg_rewind.
-bool failover_machine::gather()
+bool switchover_steps::gather()
 {
     if (!step_.awaited.empty()) return false;
     if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});

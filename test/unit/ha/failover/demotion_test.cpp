@@ -1,4 +1,4 @@
-#include "ha/failover/demotion_conninfo.hpp"
+#include "ha/orders/demotion_conninfo.hpp"
 #include "test/unit/ha/failover/running_world.hpp"
 
 #include <catch2/catch.hpp>

@@ -3,7 +3,7 @@
 #include "core/runtime/executor.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/client/sql_connection_io.hpp"
-#include "ha/failover/failover_order.hpp"
+#include "ha/orders/failover_order.hpp"
 #include "ha/view/cluster_config.hpp"
 
 #include <map>

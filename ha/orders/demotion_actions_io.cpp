@@ -1,10 +1,10 @@
-#include "ha/failover/demotion_actions_io.hpp"
+#include "ha/orders/demotion_actions_io.hpp"
 
 #include "core/base/sql_text.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/conninfo.hpp"
-#include "ha/failover/demotion_conninfo.hpp"
-#include "ha/failover/sql_action_io.hpp"
+#include "ha/orders/demotion_conninfo.hpp"
+#include "ha/orders/slot_actions_io.hpp"
 #include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
@@ -106,7 +106,7 @@ awaitable<order_result> demote_server(order_target target, std::string conninfo)
     sql_action candidate{target, target.other};
     const auto slot = co_await choose_slot(old, candidate, target.node.id);
     if (old.has_failed()) co_return old.result();
-    const auto created = co_await candidate.create_slot(slot);
+    const auto created = co_await create_slot(candidate, slot);
     if (candidate.has_failed()) co_return candidate.result();
     if (!slot.empty())
         co_await old.run("ALTER SYSTEM SET primary_slot_name = " + quote_literal(slot));

@@ -1,4 +1,4 @@
-#include "ha/failover/script_io.hpp"
+#include "ha/orders/script_io.hpp"
 
 #include "core/runtime/log.hpp"
 #include "core/runtime/subprocess.hpp"

@@ -1,5 +1,7 @@
 #pragma once
 
+#include "ha/orders/slot_order.hpp"
+
 #include <chrono>
 #include <cstdint>
 #include <string>
@@ -27,6 +29,7 @@ struct failover_order {
         stop_restart,    ///< Kill restart_command, if it is still running.
         check_slot,  ///< Drop the slot `text` of `node` if the standby `other` does not name it.
         drop_slot,   ///< Drop the slot `text` of `node`, unless it is in use.
+        maintain_slots,  ///< Carry out `slots` on `node`.
     };
     kind what;
     int node = -1;
@@ -42,6 +45,7 @@ struct failover_order {
     std::string conninfo{};      ///< `restore`: the whole previous value, if it is still known.
     bool is_queued = false;      ///< Queued commands run one after the other.
     bool is_restart = false;     ///< The command is restart_command.
+    slot_request slots{};
     std::uint64_t id = 0;
 };
 
@@ -54,6 +58,7 @@ struct order_result {
     std::string created_slot{};  ///< On `other`; also if the order has failed.
     bool is_slot_gone = false;   ///< Of `check_slot` and `drop_slot`.
     std::string slot_name{};  ///< Of `check_slot` without a name: the standby's primary_slot_name.
+    slot_report slots{};
 };
 
 /// An administrator's command.

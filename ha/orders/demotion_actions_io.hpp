@@ -1,6 +1,6 @@
 #pragma once
 
-#include "ha/failover/server_actions_io.hpp"
+#include "ha/orders/server_actions_io.hpp"
 
 #include <string>
 

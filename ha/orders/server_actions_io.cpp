@@ -1,10 +1,9 @@
-#include "ha/failover/server_actions_io.hpp"
+#include "ha/orders/server_actions_io.hpp"
 
 #include "core/base/sql_text.hpp"
-#include "core/runtime/log.hpp"
 #include "ha/client/conninfo.hpp"
-#include "ha/failover/demotion_actions_io.hpp"
-#include "ha/failover/sql_action_io.hpp"
+#include "ha/orders/demotion_actions_io.hpp"
+#include "ha/orders/slot_actions_io.hpp"
 
 #include <fmt/format.h>
 
@@ -89,7 +88,7 @@ awaitable<order_result> follow_server(const order_target& target, const failover
     const auto slot_row = "FROM pg_replication_slots WHERE slot_name = " + quote_literal(slot);
     const auto file = co_await sender.ask(
         "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()");
-    auto created = co_await sender.create_slot(slot);
+    auto created = co_await create_slot(sender, slot);
     if (sender.has_failed()) co_return sender.result();
     co_await standby.set_conninfo(conninfo_to(before, to.hostname, to.port));
     if (order.sender >= 0 && !standby.has_failed()) {
@@ -139,57 +138,6 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
                                " AND pg_is_in_recovery()");
     }
     co_return candidate.result();
-}
-
-/// Whether the standby streams from the server in its primary_conninfo. After a change of that
-/// setting, the old WAL receiver runs until replay has caught up, and probes show it even longer.
-awaitable<bool> has_settled(const order_target& target)
-{
-    sql_action standby{target, target.other};
-    const std::string row = " FROM pg_stat_wal_receiver WHERE status = 'streaming'";
-    const auto host = co_await standby.ask("SELECT sender_host" + row);
-    const auto port = co_await standby.ask("SELECT sender_port" + row);
-    const auto setting = co_await standby.ask("SELECT current_setting('primary_conninfo')");
-    auto options = read_conninfo(setting).value_or(conninfo_options{});
-    options.try_emplace("port", "5432");
-    const auto lists = [&](const char* name, const std::string& value) {
-        return ("," + options[name] + ",").find("," + value + ",") != std::string::npos;
-    };
-    co_return !host.empty() && (lists("host", host) || lists("hostaddr", host)) &&
-        lists("port", port);
-}
-
-/// Carries out check_slot and drop_slot.
-awaitable<order_result> review_slot(const order_target& target, const failover_order& order)
-{
-    if (order.text.empty()) {
-        sql_action standby{target, target.other};
-        auto name = co_await standby.ask("SELECT current_setting('primary_slot_name')::name");
-        auto result = standby.result();
-        result.slot_name = std::move(name);
-        co_return result;
-    }
-    sql_action server{target, target.node};
-    const auto row = "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
-                     quote_literal(order.text);
-    const auto is_active = co_await server.ask("SELECT active " + row);
-    bool drops = is_active == "f" && order.what == failover_order::kind::drop_slot;
-    if (is_active == "f" && !drops && order.other >= 0) {
-        sql_action standby{target, target.other};
-        const auto names_other = co_await standby.ask(
-            "SELECT current_setting('primary_slot_name') <> " + quote_literal(order.text));
-        drops = names_other == "t";
-    }
-    if (drops && order.sender >= 0) drops = co_await has_settled(target);
-    if (drops) co_await server.run("SELECT pg_drop_replication_slot(slot_name) " + row);
-    auto result = server.result();
-    result.is_slot_gone = result.is_done && (drops || is_active.empty());
-    if (drops && result.is_done)
-        runtime::log::write(config::message_level::log, {},
-                            {.message = fmt::format("dropped replication slot \"{}\" on node {}",
-                                                    order.text, order.node),
-                             .detail = "pgtorii created it, and no standby needs it any more."});
-    co_return result;
 }
 
 /// Evaluates the candidate's pg_hba.conf for each standby. A rule that can't be evaluated in SQL
@@ -295,7 +243,8 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
     case demote: co_return co_await demote_server(target, order.conninfo);
     case undo_demotion: co_return co_await remove_standby_signal(target);
     case check_slot:
-    case drop_slot: co_return co_await review_slot(target, order);
+    case maintain_slots:
+    case drop_slot: co_return co_await run_slot_order(target, order);
     case stop_restart:
     case command:
     case leave:

@@ -2,7 +2,7 @@
 
 #include "core/base/sql_text.hpp"
 #include "ha/client/conninfo.hpp"
-#include "ha/failover/server_actions_io.hpp"
+#include "ha/orders/server_actions_io.hpp"
 
 #include <fmt/format.h>
 
@@ -84,16 +84,6 @@ public:
         co_await hide_statements();
         co_await run("ALTER SYSTEM SET primary_conninfo = " + quote_literal(conninfo));
         co_await run("SELECT pg_reload_conf()");
-    }
-    /// Returns the name if the slot was created; empty if it existed, or if the name is empty.
-    runtime::awaitable<std::string> create_slot(std::string name)
-    {
-        if (name.empty()) co_return name;
-        const auto created = co_await ask(
-            fmt::format("SELECT pg_create_physical_replication_slot({0}, true) WHERE NOT EXISTS"
-                        " (SELECT FROM pg_replication_slots WHERE slot_name = {0})",
-                        quote_literal(name)));
-        co_return created.empty() ? created : name;
     }
 
     void fail(std::string why)

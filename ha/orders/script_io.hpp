@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/executor.hpp"
-#include "ha/failover/failover_order.hpp"
+#include "ha/orders/failover_order.hpp"
 
 #include <functional>
 #include <string>

@@ -1,0 +1,41 @@
+#pragma once
+
+#include "ha/failover/plan_runner.hpp"
+#include "ha/failover/slot_upkeep.hpp"
+
+namespace pgtorii::ha {
+
+/// pcp_detach_node, pcp_attach_node, pcp_promote_node, and the pause of automatic failover.
+class admin_requests : machine_part {
+public:
+    struct pending_request {
+        admin_request asked;
+        std::optional<clock::time_point> since{};
+    };
+    using memory = std::vector<pending_request>;
+
+    admin_requests(const machine_part& step, memory& own, node_states& nodes, plan_runner& plan,
+                   slot_upkeep& slots)
+        : machine_part(step),
+          own_(own),
+          nodes_(nodes),
+          plan_(plan),
+          slots_(slots)
+    {
+    }
+
+    void take_requests();
+
+private:
+    bool take_request(const admin_request& asked, clock::time_point since);
+    outcome set_paused(bool is_paused);
+    void show_pause();
+    std::optional<outcome> attach(const server_evidence& server, clock::time_point since);
+
+    memory& own_;
+    node_states& nodes_;
+    plan_runner& plan_;
+    slot_upkeep& slots_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,28 @@
+#pragma once
+
+#include "ha/failover/machine_part.hpp"
+
+namespace pgtorii::ha {
+
+/// Reports a primary whose commits fail, wait, or would block a failover.
+class commit_alerts : machine_part {
+public:
+    struct memory {
+        std::optional<clock::time_point> commits_wait_since{};
+        std::optional<clock::time_point> externals_since{};  ///< Enough to block a failover.
+        bool has_warned_of_externals = false;
+    };
+
+    commit_alerts(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+
+    void update();
+
+private:
+    void watch_commits();
+    void watch_writes();
+    void warn_of_external_standbys();
+
+    memory& own_;
+};
+
+}  // namespace pgtorii::ha

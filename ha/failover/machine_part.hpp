@@ -1,0 +1,105 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+#include "ha/orders/failover_order.hpp"
+#include "ha/record/cluster_record.hpp"
+#include "ha/record/primary_condition.hpp"
+#include "ha/view/cluster_event.hpp"
+#include "ha/view/evidence.hpp"
+#include "ha/view/refusal.hpp"
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// What one step of failover_machine asks for. The record is stored before any of it is done.
+struct decision {
+    std::vector<failover_order> orders;
+    std::vector<log_text> log;
+    std::vector<std::pair<std::uint64_t, outcome>> answers;  ///< By admin_request::id.
+    /// Each node is to be probed at this time or later.
+    std::vector<std::pair<int, clock::time_point>> probes;
+    clock::time_point wake_at = clock::time_point::max();
+};
+
+struct running_order {
+    failover_order order;
+    std::string parameter{};  ///< Of a command.
+    std::uint64_t event = 0;  ///< It ends with the order.
+    std::optional<order_result> result{};
+};
+
+/// The base of the parts of failover_machine. A part lives for one step, and refers to that step's
+/// input and output. What it needs in later steps is in its `memory`, which no other part sees.
+class machine_part {
+public:
+    struct shared_memory {
+        cluster_record record;
+        clock::time_point since;
+        bool is_observer = false;
+        std::map<std::uint64_t, running_order> running{};
+        std::uint64_t order_count = 0;
+        std::map<int, clock::time_point> changed_at{};  ///< A node's state or history.
+    };
+
+    machine_part(shared_memory& shared, const cluster_evidence& seen, const cluster_config& config,
+                 moment when, decision& out);
+    /// The same step with other evidence.
+    machine_part(const machine_part& step, const cluster_evidence& seen);
+
+    void say(config::message_level level, std::string message, std::string detail = {},
+             std::string hint = {});
+
+protected:
+    /// A server that has not answered a probe by then counts as unreachable.
+    static constexpr std::chrono::seconds probe_timeout{3};
+
+    const failover_config& rules() const { return config_.failover; }
+    const server_evidence* primary() const { return seen_.find(record_.primary); }
+    primary_condition condition() const { return condition_of_primary(record_, seen_); }
+    clock::time_point& changed_at(int node) { return shared_.changed_at[node]; }
+    int main_node(int including = -1) const;
+    std::string place_of(int node) const;
+
+    // Orders
+    std::uint64_t give(failover_order order);
+    bool is_busy(int node, std::string_view parameter = {}) const;
+    bool is_running(failover_order::kind what) const;
+    std::uint64_t run_command(std::string parameter, const std::string& command, int node,
+                              int successor, int old_main, bool is_queued);
+    void end_event_with(std::uint64_t order, std::uint64_t event);
+
+    // Probes and timers
+    bool is_fresh(const server_evidence& server, clock::time_point since);
+    bool are_all_fresh(clock::time_point since);
+    cluster_evidence evidence_since(clock::time_point since) const;
+    void poll(const server_evidence& server, clock::time_point since);
+    bool has_passed(clock::time_point limit);
+
+    // failover_events.cpp
+    failover_record& add_event(std::string kind, int node, std::string cause);
+    failover_record* find_event(std::uint64_t number);
+    void block(failover_record& event, std::string message, std::string detail, std::string hint);
+    void raise_alert(const std::string& kind, std::string message, std::string detail,
+                     std::string hint);
+    void clear_alert(const std::string& kind);
+    std::string hint_to_promote(int node) const;
+
+    cluster_record& record_;
+    const cluster_evidence& seen_;
+    const cluster_config& config_;
+    const moment when_;
+    const clock::time_point since_;
+    const bool is_observer_;
+    decision& out_;
+
+private:
+    shared_memory& shared_;
+};
+
+}  // namespace pgtorii::ha

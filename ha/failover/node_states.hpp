@@ -1,0 +1,36 @@
+#pragma once
+
+#include "ha/failover/machine_part.hpp"
+
+namespace pgtorii::ha {
+
+/// The state of each node that no plan deals with, and the scripts that run when it changes.
+class node_states : machine_part {
+public:
+    struct node_memory {
+        bool is_reserved = false;  ///< A publisher that was detached, until it serves again.
+        std::optional<clock::time_point> streaming_since{};
+        std::optional<clock::time_point> failed_back_at{};
+    };
+    using memory = std::map<int, node_memory>;
+
+    node_states(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+
+    void track_nodes();
+    void choose_fixed_primary();
+    void set_state(int node, node_state next);
+    void detach(int node);
+    void fail_back(int node);
+
+private:
+    void track_standby(const server_evidence& server);
+    bool seems_ahead(const server_evidence& standby) const;
+    void track_writable(const server_evidence& server);
+    void track_return(const server_evidence& server);
+    bool may_fail_back(int node, bool streams);
+    void degenerate(int node, node_state next, std::string kind, std::string cause);
+
+    memory& own_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,329 @@
+#include "ha/failover/plan_runner.hpp"
+
+#include "ha/failover/plan_steps.hpp"
+#include "ha/record/replication.hpp"
+
+#include <algorithm>
+#include <fmt/format.h>
+
+namespace pgtorii::ha {
+namespace {
+
+using config::message_level;
+
+const char* name_of(plan_step step)
+{
+    constexpr const char* names[] = {"idle",    "checking",    "leaving",   "delegating",
+                                     "closing", "catching up", "gathering", "choosing",
+                                     "fencing", "promoting"};
+    return names[static_cast<int>(step)];
+}
+
+}  // namespace
+
+bool is_plan_at_work(const cluster_record& record)
+{
+    return std::ranges::any_of(record.events, [&](const failover_record& each) {
+        return each.number == record.plan.event && each.outcome == failover_record::in_progress;
+    });
+}
+
+/// Takes over what the previous process or leader has left unfinished.
+void plan_runner::resume()
+{
+    const auto& plan = record_.plan;
+    if (record_.is_paused)
+        say(config::message_level::warning, "automatic failover is paused", {},
+            "Run pcp_resume_failover to resume it.");
+    for (auto& event : record_.events) {
+        if (event.is_open_pause()) continue;
+        if (event.outcome == failover_record::in_progress && event.number != plan.event)
+            event.outcome = "interrupted";
+        if (event.is_open()) event.hint.clear();  // so that this log gets the warning, too
+    }
+    if (!plan.is_active() || plan.step == plan_step::promoting || plan.is_restarting()) return;
+    if (plan.is_switchover)
+        call_off("pgtorii was restarted, or the watchdog leader has changed");
+    else
+        enter(plan_step::closing);
+}
+
+bool plan_runner::on_result(const running_order& ended)
+{
+    if (std::erase(step_.awaited, ended.order.id) == 0) return false;
+    if (ended.order.what == failover_order::kind::check_demotion)
+        own_.demotion_conninfo = ended.result->conninfo;
+    if (!step_.result || step_.result->is_done) step_.result = ended.result;
+    step_.ended = when_.now;
+    return true;
+}
+
+void plan_runner::update()
+{
+    while (advance()) {
+    }
+    if (record_.plan.is_restarting() || !primary() || !primary()->is_writable()) return;
+    for (auto& each : own_.candidates) each.second.last_commit_lsn = 0;
+}
+
+/// A candidate is judged only by probes of the present step, and not while a script rebuilds it.
+cluster_evidence plan_runner::evidence_for_step() const
+{
+    const auto step = record_.plan.step;
+    if (step != plan_step::checking && step != plan_step::choosing) return seen_;
+    auto recent = evidence_since(step_.begun);
+    for (auto& each : recent.servers) {
+        if (step == plan_step::choosing && each.is_standby() &&
+            is_busy(each.id(), "follow_primary_command"))
+            each.answers = false;
+    }
+    return recent;
+}
+
+bool plan_runner::advance()
+{
+    const auto& plan = record_.plan;
+    // Past the catch-up the old primary is not needed any more, and fence_command may stop it.
+    if (plan.is_switchover && plan.step < plan_step::fencing &&
+        plan.step != plan_step::delegating) {
+        if (condition() != primary_condition::fit) return call_off("the primary went down");
+        if (!planned() || planned()->is_lost || !planned()->facts.in_recovery)
+            return call_off(fmt::format("node {} went down", plan.candidate));
+    }
+    if (!plan.is_active()) return failover_steps{*this, seen_}.begin_if_lost();
+    const auto seen = evidence_for_step();
+    failover_steps failover{*this, seen};
+    switchover_steps switchover{*this, seen};
+    promotion_steps promotion{*this, seen};
+    switch (plan.step) {
+    case plan_step::checking: return switchover.check();
+    case plan_step::leaving: return switchover.leave();
+    case plan_step::delegating: return switchover.delegate();
+    case plan_step::closing: return failover.close();
+    case plan_step::catching_up: return switchover.catch_up();
+    case plan_step::gathering: return switchover.gather();
+    case plan_step::choosing: return end_if_primary_is_back() || failover.choose();
+    case plan_step::fencing: return plan.restarts ? switchover.restart() : promotion.fence();
+    case plan_step::none:
+    case plan_step::promoting: break;
+    }
+    return promotion.promote();
+}
+
+void plan_runner::begin(plan_step first, bool is_switchover, std::string cause)
+{
+    if (rules().promotes())
+        say(message_level::log,
+            fmt::format("=== Starting degeneration. shutdown host {} ===",
+                        place_of(record_.primary)),
+            cause);
+    const auto* const kind = is_switchover        ? "switchover"
+                             : rules().promotes() ? "failover"
+                                                  : "primary lost";
+    const auto event = add_event(kind, record_.primary, std::move(cause)).number;
+    record_.plan = {.step = first, .is_switchover = is_switchover, .event = event};
+    if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, seen_);
+    own_.plan_begun = when_.now;
+    step_ = {.begun = when_.now};
+    own_.has_run_fence_command = false;
+}
+
+void plan_runner::enter(plan_step next)
+{
+    auto& event = plan_event();
+    const std::string name =
+        record_.plan.is_restarting() ? "restarting" : name_of(record_.plan.step);
+    auto phase = std::ranges::find(event.phases, name, &failover_record::phase::name);
+    if (phase == event.phases.end()) phase = event.phases.insert(phase, {.name = name});
+    phase->length += std::chrono::duration_cast<std::chrono::milliseconds>(when_.now - step_.begun);
+    event.outcome = failover_record::in_progress;
+    event.hint.clear();
+    record_.plan.step = next;
+    step_ = {.begun = when_.now};
+}
+
+void plan_runner::await(failover_order order)
+{
+    step_.result.reset();
+    step_.awaited.push_back(give(std::move(order)));
+}
+
+/// Returns true if a reload has removed the command, which counts as its success.
+bool plan_runner::await_command(std::string parameter, const std::string& command)
+{
+    const auto order = run_command(std::move(parameter), command, record_.primary,
+                                   record_.plan.candidate, main_node(record_.primary), false);
+    step_.result.reset();
+    if (order == 0)
+        step_.result = {.is_done = true};
+    else
+        step_.awaited.push_back(order);
+    return order == 0;
+}
+
+/// A plan from an older file has no event yet.
+failover_record& plan_runner::plan_event()
+{
+    if (auto* const found = find_event(record_.plan.event)) return *found;
+    auto& added =
+        add_event("failover", record_.primary, "It was in progress when pgtorii stopped.");
+    record_.plan.event = added.number;
+    return added;
+}
+
+/// The earliest sign that the primary was lost.
+clock::time_point plan_runner::lost_at() const
+{
+    const auto begun = record_.plan.is_active() ? own_.plan_begun : when_.now;
+    const auto failing = primary() ? primary()->progress.failing_since : begun;
+    return failing == clock::time_point{} ? begun : std::min(begun, failing);
+}
+
+/// In the other conditions, an administrator or a manager may be in the middle of a switchover.
+bool plan_runner::may_replace_primary() const
+{
+    if (!rules().promotes() || record_.is_paused || !record_.has_history || !primary() ||
+        primary()->config.disallow_failover)
+        return false;
+    const auto found = condition();
+    return found == primary_condition::down || found == primary_condition::detached ||
+           found == primary_condition::other_history || primary()->stays_closed;
+}
+
+bool plan_runner::end_if_primary_is_back()
+{
+    if (own_.named) return false;
+    if (!record_.has_history) return call_off("no primary is known");
+    if (condition() != primary_condition::fit || !primary()->answers || primary()->has_failed ||
+        primary()->stays_closed || !is_fresh(*primary(), step_.begun))
+        return false;
+    const bool has_run_command = !record_.plan.commands_run.empty();
+    call_off("the primary is available again");
+    if (has_run_command) nodes_.fail_back(record_.primary);
+    return true;
+}
+
+/// Whether this is the recorded primary, in recovery because of a switchover.
+bool plan_runner::is_demoted(const server_evidence& server) const
+{
+    return server.id() == record_.primary && record_.node(server.id()).has_standby_signal &&
+           server.is_standby() && !is_foreign(record_, server.facts);
+}
+
+/// False while it replays its own WAL, or if its data directory was replaced.
+bool plan_runner::has_all_wal(const server_evidence& demoted) const
+{
+    auto needed = std::max(record_.replicated_lsn, record_.sync.confirmed_lsn);
+    for (const auto& each : seen_.servers) {
+        if (is_current_standby(record_, each)) needed = std::max(needed, each.facts.lsn);
+    }
+    return is_position_known(demoted) && demoted.facts.received_lsn >= needed;
+}
+
+/// Patroni's leader is the primary as soon as it is writable.
+void plan_runner::follow_manager()
+{
+    const auto* const leader = seen_.managers_leader();
+    if (!leader) return;
+    const bool is_recorded = record_.has_history && leader->id() == record_.primary;
+    if (is_recorded && condition() != primary_condition::other_history) return;
+    poll(*leader, own_.plan_begun);
+    if (!leader->is_writable() || leader->is_lost) return;
+    if (!record_.has_history) return tracking_.start_history(*leader);
+    // A member that is cut off from the others may report a leader of the past. The report is
+    // current if Patroni has rewound the recorded primary to that leader.
+    const bool is_older =
+        !is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline;
+    if (is_older && !(primary() && streams_from(record_, seen_, *primary(), *leader))) return;
+    if (!record_.plan.is_active())
+        begin(plan_step::choosing, false, "Patroni reports a different leader.");
+    adopt(*leader);
+}
+
+bool plan_runner::take_candidate(const server_evidence& next)
+{
+    auto& plan = record_.plan;
+    plan.candidate = next.id();
+    enter(plan_step::fencing);
+    if (!rules().fence_command.empty() && primary() && !own_.has_run_fence_command &&
+        !is_demoted(*primary()))
+        return true;
+    enter(plan_step::promoting);
+    ++record_.epoch;
+    plan.candidate_start = next.facts.start_time;
+    report_loss(next);
+    if (const auto* const sender = sender_of(record_, seen_, next);
+        sender && sender->is_standby() && sender != primary() && &next != primary()) {
+        say(message_level::warning,
+            fmt::format("node {} stops streaming from the standby node {}", next.id(),
+                        sender->id()),
+            {},
+            fmt::format("Drop its replication slot on node {}, if it has one: it would retain WAL.",
+                        sender->id()));
+    }
+    plan.loss = plan_event().detail;
+    return true;
+}
+
+bool plan_runner::adopt(const server_evidence& server)
+{
+    const bool has_run_command =
+        !record_.plan.commands_run.empty() || record_.plan.step == plan_step::promoting;
+    if (!has_run_command && !own_.named && server.id() != record_.primary && may_replace_primary())
+        run_command("failover_command", rules().failover_command, record_.primary, server.id(),
+                    main_node(record_.primary), true);
+    ++record_.epoch;
+    report_loss(server);
+    record_.plan.loss = plan_event().detail;
+    return finish(server);
+}
+
+bool plan_runner::finish(const server_evidence& server)
+{
+    const int old = record_.primary;
+    const bool follows = record_.plan.restarts && record_.plan.candidate == server.id();
+    enter(plan_step::none);
+    auto& event = plan_event();
+    event.outcome = "done";
+    event.new_primary = server.id();
+    event.detail = std::exchange(record_.plan, {}).loss;
+    own_.promotion_failure.clear();
+    own_.candidates.clear();
+    tracking_.set_primary(server);
+    if (follows && old >= 0) record_.edit(old).must_follow = false;
+    if (own_.named && own_.named->asked.node != server.id())
+        answer(not_promotable(fmt::format("node {} has become the primary", server.id())));
+    answer(std::nullopt);
+    out_.wake_at = when_.now;
+    if (rules().has_manager) return false;
+    say(message_level::log, fmt::format("failover: set new primary node: {}", server.id()));
+    say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
+    say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
+    if (rules().follow_primary_command.empty() && old >= 0 && old != server.id() && !follows) {
+        say(message_level::log, fmt::format("node {} stays down until it is a standby", old), {},
+            fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
+                        old));
+    }
+    return false;  // the evidence is older than this record
+}
+
+/// standby_upkeep restores what the plan has changed on servers.
+bool plan_runner::call_off(const std::string& why)
+{
+    enter(plan_step::none);
+    auto& event = plan_event();
+    event.outcome = why;
+    event.new_primary = -1;
+    event.lost_bytes = 0;
+    if (!record_.plan.loss.empty()) event.detail.clear();
+    if (rules().promotes() || record_.plan.is_switchover)
+        say(message_level::log,
+            fmt::format("{} of node {} was canceled", event.kind, record_.primary), why);
+    record_.plan = {};
+    own_.promotion_failure.clear();
+    answer(not_promotable(why));
+    out_.wake_at = when_.now;
+    return true;
+}
+
+}  // namespace pgtorii::ha

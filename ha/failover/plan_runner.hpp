@@ -1,0 +1,107 @@
+#pragma once
+
+#include "ha/failover/failover_candidate.hpp"
+#include "ha/failover/node_states.hpp"
+#include "ha/failover/primary_tracking.hpp"
+
+namespace pgtorii::ha {
+
+/// Whether a plan is under way and not blocked.
+bool is_plan_at_work(const cluster_record& record);
+
+/// Begins and ends cluster_record::plan, and runs its steps. The steps are in the derived classes
+/// of plan_steps.hpp; each returns true if the plan has moved on.
+class plan_runner : protected machine_part {
+public:
+    struct step_progress {
+        clock::time_point begun{};
+        std::vector<std::uint64_t> awaited{};
+        std::optional<order_result> result{};  ///< Of all awaited orders; a failure prevails.
+        clock::time_point ended{};             ///< When the last of them ended.
+        std::uint64_t target_lsn = 0;
+        int attempt_count = 0;
+        std::optional<clock::time_point> demoted_at{};  ///< The old primary was seen as a standby.
+    };
+    /// pcp_promote_node
+    struct named_candidate {
+        admin_request asked;
+        bool is_forced = false;  ///< The failover was blocked when it came.
+    };
+    struct candidate_memory {
+        clock::time_point retry_at{};    ///< Of its promotion.
+        std::uint64_t safe_in_plan = 0;  ///< change_plan::event: it had all synchronous commits.
+        /// change_plan::end_lsn of its canceled switchover, while the old primary cannot commit.
+        std::uint64_t last_commit_lsn = 0;
+    };
+    struct memory {
+        step_progress step;
+        clock::time_point plan_begun;
+        std::optional<named_candidate> named{};
+        std::vector<std::pair<std::uint64_t, outcome>> answers{};
+        std::map<int, candidate_memory> candidates{};
+        std::string demotion_conninfo{};     ///< Not stored, for its password.
+        bool has_run_fence_command = false;  ///< In this plan.
+        std::string promotion_failure{};     ///< The last one in this plan.
+    };
+
+    plan_runner(const machine_part& step, memory& own, primary_tracking& tracking,
+                node_states& nodes)
+        : machine_part(step),
+          own_(own),
+          step_(own.step),
+          tracking_(tracking),
+          nodes_(nodes)
+    {
+    }
+    /// The same with other evidence.
+    plan_runner(const plan_runner& plan, const cluster_evidence& seen)
+        : plan_runner(machine_part{plan, seen}, plan.own_, plan.tracking_, plan.nodes_)
+    {
+    }
+
+    void resume();
+    /// Returns whether the present step has waited for the order.
+    bool on_result(const running_order& ended);
+    void follow_manager();
+    void update();
+    bool call_off(const std::string& why);
+
+    // promotion_request.cpp
+    outcome refuses_promotion(const server_evidence& server) const;
+    void name_candidate(const admin_request& asked);
+    void send_answers();
+
+protected:
+    /// A script or a promotion that takes longer is shown as blocked.
+    static constexpr std::chrono::seconds promotion_patience{10};
+
+    const server_evidence* planned() const { return seen_.find(record_.plan.candidate); }
+    failover_record& plan_event();
+    clock::time_point lost_at() const;
+    bool may_replace_primary() const;
+    bool is_demoted(const server_evidence& server) const;
+    bool has_all_wal(const server_evidence& demoted) const;
+
+    void begin(plan_step first, bool is_switchover, std::string cause);
+    void enter(plan_step next);
+    void await(failover_order order);
+    bool await_command(std::string parameter, const std::string& command);
+    bool take_candidate(const server_evidence& next);
+    bool adopt(const server_evidence& server);
+    bool finish(const server_evidence& server);
+    bool end_if_primary_is_back();
+    void answer(outcome how);
+
+    memory& own_;
+    step_progress& step_;
+    primary_tracking& tracking_;
+
+private:
+    bool advance();
+    cluster_evidence evidence_for_step() const;
+    void report_loss(const server_evidence& successor);  // loss_report.cpp
+
+    node_states& nodes_;
+};
+
+}  // namespace pgtorii::ha

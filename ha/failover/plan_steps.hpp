@@ -1,0 +1,67 @@
+#pragma once
+
+#include "ha/failover/plan_runner.hpp"
+
+namespace pgtorii::ha {
+
+/// A failover up to the choice of the candidate.
+class failover_steps : plan_runner {
+public:
+    using plan_runner::plan_runner;
+
+    bool begin_if_lost();
+    bool close();
+    bool choose();
+
+private:
+    bool are_standbys_moving();
+    bool is_server_returning();
+    bool choose_named();
+    bool is_fetching_wal();
+    std::string reason_to_wait(int node);
+    bool wait_for_candidate(const candidate& standby, const candidate& promoted);
+};
+
+/// A switchover up to the promotion.
+class switchover_steps : plan_runner {
+public:
+    using plan_runner::plan_runner;
+
+    bool check();
+    bool leave();
+    bool delegate();
+    bool catch_up();
+    bool gather();
+    bool restart();
+
+private:
+    std::vector<const server_evidence*> standbys_to_move() const;
+    std::string objection_to_switchover() const;
+    std::string synchronous_objection(bool counts_old_primary) const;
+    bool has_replayed_target();
+    bool call_off_if_late();
+
+    // demotion_steps.cpp
+    std::string name_after_demotion() const;
+    std::string objection_to_demotion() const;
+    bool begin_demotion();
+    bool await_restart(const server_evidence& old);
+    bool await_shutdown_checkpoint(const server_evidence& old);
+    bool is_candidate_ready() const;
+};
+
+/// The last two steps of both.
+class promotion_steps : plan_runner {
+public:
+    using plan_runner::plan_runner;
+
+    bool fence();
+    bool promote();
+
+private:
+    bool end_script(const server_evidence& next);
+    bool await_promotion(const server_evidence& next);
+    bool give_up_candidate(const std::string& why);
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,43 @@
+#pragma once
+
+#include "ha/failover/machine_part.hpp"
+
+#include <functional>
+
+namespace pgtorii::ha {
+
+/// How the record gets a primary, and what it keeps of that primary's answers.
+class primary_tracking : machine_part {
+public:
+    /// cluster_record::lsn, synchronous_set::confirmed_lsn and cluster_record::replicated_lsn
+    struct wal_positions {
+        std::uint64_t written;
+        std::uint64_t confirmed;
+        std::uint64_t replicated;
+    };
+    struct memory {
+        bool may_start_anew = false;  ///< The option -D.
+        std::optional<wal_positions> unstored{};
+        clock::time_point position_stored_at{};
+    };
+
+    primary_tracking(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+
+    void check_restart();
+    bool accepts_restore() const;
+    void forget_other_cluster(const std::function<void()>& end_plan);
+    void find_first_primary();
+    void track_primary();
+    void store_positions();
+    void start_history(const server_evidence& server);
+    void set_primary(const server_evidence& server);
+
+private:
+    void assume_silent_primary();
+    void take_new_timeline(const server_evidence& server);
+    void note_positions(const server_evidence& server);
+
+    memory& own_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,32 @@
+#pragma once
+
+#include "ha/failover/machine_part.hpp"
+
+namespace pgtorii::ha {
+
+/// Keeps the replication slots in line with the roles of the servers.
+class slot_upkeep : machine_part {
+public:
+    struct slot_check {
+        clock::time_point due{};
+        /// At the last check: it is obsolete; its standby streams.
+        std::pair<bool, bool> state{};
+    };
+    struct memory {
+        std::map<std::pair<int, std::string>, slot_check> slot_checks;  ///< By node and name.
+    };
+
+    slot_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+
+    /// For every order that has ended.
+    void on_result(const running_order& ended);
+    void update();
+    outcome adopt_slot(int standby);
+
+private:
+    bool is_obsolete(const created_slot& slot) const;
+
+    memory& own_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,42 @@
+#pragma once
+
+#include "ha/failover/machine_part.hpp"
+
+namespace pgtorii::ha {
+
+/// Work on the servers after a plan has ended: undoing its changes, or moving the standbys.
+class standby_upkeep : machine_part {
+public:
+    struct node_memory {
+        clock::time_point retry_at{};  ///< Of an order.
+        int failure_count = 0;         ///< Of those.
+        bool is_unfenced = false;      ///< A probe has yet to confirm it.
+    };
+    struct memory {
+        std::uint64_t epoch = 0;  ///< To which `nodes` applies.
+        std::map<int, node_memory> nodes{};
+        /// Of cluster_record::moved, before the move. Not stored, for their passwords.
+        std::map<int, std::string> conninfos{};
+    };
+
+    standby_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+
+    /// For every order that has ended.
+    void on_result(const running_order& ended, bool was_awaited);
+    void update();
+    bool is_undoing() const;
+
+private:
+    void undo_demotions();
+    void undo_changes();
+    void move_standbys();
+    void run_follow_commands();
+    bool may_retry(const server_evidence& server);
+    void end_command(const running_order& ended);
+    void end_order(const running_order& ended);
+    std::vector<std::string> slots_of(int standby, int node) const;
+
+    memory& own_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,14 @@
+#pragma once
+
+#include "ha/orders/sql_action_io.hpp"
+
+namespace pgtorii::ha {
+
+/// Returns the name if the slot was created; empty if it existed, or if the name is empty.
+runtime::awaitable<std::string> create_slot(sql_action& server, std::string name);
+
+/// Carries out check_slot, drop_slot and maintain_slots.
+runtime::awaitable<order_result> run_slot_order(const order_target& target,
+                                                const failover_order& order);
+
+}  // namespace pgtorii::ha
