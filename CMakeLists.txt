@@ -165,7 +165,7 @@ target_link_libraries(pgtorii PRIVATE pgtorii_admin)
 set(PGTORII_PROGRAMS pgpool pg_enc pg_md5 pcp_attach_node pcp_detach_node pcp_failover_history pcp_health_check_stats
   pcp_invalidate_query_cache pcp_log_rotate pcp_node_count pcp_node_info pcp_pause_failover pcp_pool_status
   pcp_proc_count pcp_proc_info pcp_promote_node pcp_recovery_node pcp_reload_config pcp_resume_failover pcp_stop_pgpool
-  pcp_watchdog_info)
+  pcp_serve_alone pcp_watchdog_info)
 foreach(name IN LISTS PGTORII_PROGRAMS)
   list(APPEND program_links COMMAND ${CMAKE_COMMAND} -E create_symlink pgtorii ${CMAKE_BINARY_DIR}/${name})
 endforeach()

@@ -160,7 +160,7 @@ awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& ask
 awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, std::string& out)
 {
     auto* const cluster = gate.cluster();
-    if (!cluster && std::string_view{"CDdOSUu"}.find(asked.letter) != std::string_view::npos)
+    if (!cluster && std::string_view{"CDdKOSUu"}.find(asked.letter) != std::string_view::npos)
         co_return core::witness_refusal();
     switch (asked.letter) {
     case 'N':
@@ -177,6 +177,7 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
         protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});
         co_return std::nullopt;
     }
+    case 'K': co_return succeed(out, 'k', cluster->serve_alone());
     case 'S': co_return succeed(out, 's', co_await cluster->adopt_slot(asked.number));
     case 'U':
     case 'u':
@@ -213,6 +214,7 @@ std::string deed_of(const pcp_request& asked)
     case 'J':
     case 'j': return fmt::format("promote node {}", asked.number);
     case 'G': return "invalidate the query cache";
+    case 'K': return "serve without a quorum";
     case 'O': return fmt::format("recover node {}", asked.number);
     case 'S': return fmt::format("record the replication slot of node {}", asked.number);
     case 'T': return "stop";

@@ -30,11 +30,12 @@ constexpr command_form command_forms[] = {
     {'A', argument::setting},   {'B', argument::none},      {'C', argument::number},
     {'D', argument::number},    {'d', argument::number},    {'F', argument::none},
     {'G', argument::none},      {'H', argument::number},    {'I', argument::number},
-    {'J', argument::promotion}, {'j', argument::promotion}, {'L', argument::none},
-    {'N', argument::none},      {'O', argument::number},    {'P', argument::number},
-    {'S', argument::number},    {'T', argument::letter},    {'t', argument::letter},
-    {'U', argument::none},      {'u', argument::none},      {'V', argument::letter},
-    {'W', argument::number},    {'Y', argument::none},      {'Z', argument::letter},
+    {'J', argument::promotion}, {'j', argument::promotion}, {'K', argument::none},
+    {'L', argument::none},      {'N', argument::none},      {'O', argument::number},
+    {'P', argument::number},    {'S', argument::number},    {'T', argument::letter},
+    {'t', argument::letter},    {'U', argument::none},      {'u', argument::none},
+    {'V', argument::letter},    {'W', argument::number},    {'Y', argument::none},
+    {'Z', argument::letter},
 };
 
 /// A number and nothing else. Pgpool-II takes a text that is none for 0, and would detach node 0.

@@ -82,6 +82,8 @@ constexpr program programs[] = {
      'Z', 0, 'z', scope, print_done},
     {"pcp_resume_failover", "resume automatic failover", "", nullptr, false,  //
      'u', 0, 'u', nothing, print_done},
+    {"pcp_serve_alone", "let a watchdog node serve writes without a quorum", "", nullptr, false,  //
+     'K', 0, 'k', nothing, print_done},
     {"pcp_stop_pgpool", "stop the server", "ms", nullptr, false,  //
      'T', 't', 't', mode, print_done},
     {"pcp_watchdog_info", "show the watchdog nodes", "N", &watchdog, false,  //

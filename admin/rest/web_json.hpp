@@ -46,6 +46,7 @@ runtime::awaitable<web_answer> attach_server(web_call& call);
 runtime::awaitable<web_answer> detach_server(web_call& call);
 runtime::awaitable<web_answer> promote_server(web_call& call);
 runtime::awaitable<web_answer> recover_server(web_call& call);
+runtime::awaitable<web_answer> serve_alone(web_call& call);
 runtime::awaitable<web_answer> pause_failover(web_call& call);
 runtime::awaitable<web_answer> resume_failover(web_call& call);
 // web_watchdog.cpp

@@ -46,6 +46,7 @@ constexpr web_route routes[] = {
     {"POST", "/api/queries/reset", act, &reset_queries, "reset the query statistics"},
     {"POST", "/api/failover/pause", act, &pause_failover, "pause automatic failover"},
     {"POST", "/api/failover/resume", act, &resume_failover, "resume automatic failover"},
+    {"POST", "/api/watchdog/serve-alone", act, &serve_alone, "serve without a quorum"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
     {"POST", "/api/cache/forget", act, &forget_cache, "invalidate the query cache"},
     {"POST", "/api/drain", act, &drain, "drain"},

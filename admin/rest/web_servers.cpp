@@ -156,6 +156,11 @@ awaitable<web_answer> recover_server(web_call& call)
     co_return answer_of(co_await call.house.gate.cluster()->recover(call.id));
 }
 
+awaitable<web_answer> serve_alone(web_call& call)
+{
+    co_return answer_of(call.house.gate.cluster()->serve_alone());
+}
+
 awaitable<web_answer> pause_failover(web_call& call)
 {
     co_return answer_of(co_await call.house.gate.cluster()->set_failover_paused(true));

@@ -129,6 +129,13 @@ void check_watchdog(const settings& values, findings& found)
                           "not supported",
                           "Watchdog nodes always exchange heartbeats. Set wd_lifecheck_method to "
                           "heartbeat, or to query to also test their client ports."}});
+    if (values.use_watchdog && !values.failover_when_quorum_exists)
+        found.push_back({severity::warning,
+                         "failover_when_quorum_exists",
+                         {"failover_when_quorum_exists = off does not allow a failover without a "
+                          "watchdog quorum",
+                          "With three or more nodes, a node without a quorum also holds writes. If "
+                          "the other nodes are stopped, run pcp_serve_alone."}});
     if (values.wd_lifecheck_method != lifecheck::heartbeat) return;
     for (std::size_t i = 0; i < values.heartbeats.size(); ++i) {
         const auto& address = values.heartbeats[i];

@@ -72,8 +72,8 @@ constexpr parameter watchdog_rows[] = {
         "same backend failure before failing over."),
     row<&settings::failover_when_quorum_exists>(
         "failover_when_quorum_exists", "on",
-        "With the watchdog on, allows a failover only while the watchdog cluster has a quorum; "
-        "otherwise the failing node is quarantined locally."),
+        "With the watchdog on, off lets the report of one node mark a server down. A failover "
+        "needs a quorum with either value."),
     row<&settings::if_cmd_path>(
         "if_cmd_path", "/sbin",
         "Directory prefixed to if_up_cmd and if_down_cmd unless they start with a slash."),

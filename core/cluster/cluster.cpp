@@ -237,6 +237,20 @@ void cluster::check_budget(const ha::node_view& node)
     }
 }
 
+/// Logs each reason of an outage that outlasts a plain restart, and the end of that outage.
+void cluster::log_outage(clock::time_point now)
+{
+    const auto& outage = view_->outage;
+    if (outage.detail.empty() && !std::exchange(logged_outage_, {}).empty())
+        runtime::log::write(config::message_level::log, {}, {.message = "writes are served again"});
+    if (!outage.stalled_since || now < *outage.stalled_since + ha::outage::grace ||
+        std::exchange(logged_outage_, outage.detail) == outage.detail)
+        return;
+    runtime::log::write(
+        config::message_level::warning, {},
+        {.message = "writes cannot be served", .detail = outage.detail, .hint = outage.hint});
+}
+
 void cluster::renew_connections()
 {
     pool_.renew();
@@ -277,6 +291,7 @@ void cluster::open_missing_links()
 
 void cluster::sweep(clock::time_point now)
 {
+    log_outage(now);
     if (pool_.has_strangers()) recall_idle();
     pool_.drop_ended();
     pool_.expire(now, idle_life_of(*settings_), static_cast<std::size_t>(settings_->min_pool_size),

@@ -104,6 +104,7 @@ public:
     runtime::awaitable<ha::outcome> promote(int node,
                                             std::chrono::milliseconds until_left) override;
     runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) override;
+    ha::outcome serve_alone() override;
     runtime::awaitable<ha::outcome> adopt_slot(int node) override;
     runtime::awaitable<ha::outcome> recover(int node) override;
     void pause(const std::string& database) override;
@@ -118,6 +119,7 @@ public:
 private:
     ha::cluster_view_ptr allowed_view();
     void check_budget(const ha::node_view& node);
+    void log_outage(clock::time_point now);
     void open_missing_links();
     void recall_idle();
     void leave_database(const std::string& database);
@@ -156,6 +158,7 @@ private:
     std::atomic<std::uint32_t> iteration_count_{0};
     std::unique_ptr<query_cache> cache_;  // null if memory_cache_enabled is off
     ha::cluster_view_ptr view_;
+    std::string logged_outage_;
     std::uint64_t view_count_ = 0;  // of views that the watchdog has restricted
     paused_databases paused_;
     full_pool_log full_pools_;

@@ -125,6 +125,13 @@ awaitable<ha::outcome> cluster::set_failover_paused(bool is_paused)
     return decide({.what = is_paused ? kind::pause : kind::resume});
 }
 
+ha::outcome cluster::serve_alone()
+{
+    if (process_.watchdog && monitor_->state().config().failover.is_managed)
+        return process_.watchdog->serve_alone();
+    return ha::refusal{.message = "this node needs no watchdog quorum to serve writes"};
+}
+
 awaitable<ha::outcome> cluster::adopt_slot(int node)
 {
     if (node < 0 || static_cast<std::size_t>(node) >= view()->nodes.size())

@@ -65,6 +65,8 @@ public:
                                                     std::chrono::milliseconds until_left) = 0;
     /// Pauses or resumes automatic failover; in a watchdog, on all nodes.
     virtual runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) = 0;
+    /// Lets this watchdog node serve writes without a quorum.
+    virtual ha::outcome serve_alone() = 0;
     /// Records that pgtorii rejoin has created this standby's replication slot on the primary.
     virtual runtime::awaitable<ha::outcome> adopt_slot(int node) = 0;
     /// Rebuilds a node that is down as a copy of the primary, which may take hours. The recovery

@@ -2,6 +2,8 @@
 
 #include "ha/monitor/cluster_state.hpp"
 
+#include "ha/monitor/primary_outage.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -220,8 +222,25 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
         const bool is_same = before && before->status == out.status && before->role == out.role;
         out.last_status_change = is_same ? before->last_status_change : wall;
     }
+    if (next->primary < 0 || next->nodes[static_cast<std::size_t>(next->primary)].is_closed) {
+        next->outage = explain_outage(*next, decided_, evidence(), config_.failover, now_);
+        if (next->outage.stalled_since && view_ && view_->outage.stalled_since &&
+            view_->outage.needs_administrator == next->outage.needs_administrator)
+            next->outage.stalled_since = view_->outage.stalled_since;
+    }
+    if (next->primary >= 0) {
+        // Without histories to compare, any other server may lack commits.
+        next->lossy_epoch =
+            compares_histories() ? decided_.lossy_epoch : static_cast<std::uint64_t>(primary_);
+        next->is_synchronous =
+            decided_.sync.count > 0 || !primary->facts.synchronous_names.value_or("").empty();
+    } else if (view_) {
+        next->lossy_epoch = view_->lossy_epoch;
+        next->is_synchronous = view_->is_synchronous;
+    }
     if (view_ && view_->primary == next->primary && view_->leaving == next->leaving &&
-        view_->nodes == next->nodes)
+        view_->nodes == next->nodes && view_->outage == next->outage &&
+        view_->lossy_epoch == next->lossy_epoch && view_->is_synchronous == next->is_synchronous)
         return nullptr;
     view_ = std::move(next);
     return view_;

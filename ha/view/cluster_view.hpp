@@ -1,10 +1,14 @@
 #pragma once
 
+#include "core/base/clock.hpp"
+
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -99,6 +103,26 @@ struct node_view {
     friend bool operator==(const node_view&, const node_view&) = default;
 };
 
+/// Why sessions cannot use the primary, for their errors and for the log. Empty while they can.
+struct outage {
+    /// Long enough for a plain restart of a server, or for watchdog nodes that start together.
+    static constexpr std::chrono::seconds grace{5};
+
+    std::string detail{};
+    std::string hint{};
+    /// Since when nothing is known to be under way that would end it.
+    std::optional<clock::time_point> stalled_since{};
+    bool needs_administrator = false;
+
+    /// Returns when clients stop waiting for its end, however late they have arrived.
+    clock::time_point wait_end(std::chrono::seconds hold_timeout) const
+    {
+        if (!stalled_since) return clock::time_point::max();
+        return *stalled_since + (needs_administrator ? grace : std::max(grace, hold_timeout));
+    }
+    friend bool operator==(const outage&, const outage&) = default;
+};
+
 /// The published state of the cluster: immutable, replaced as a whole. Workers hold one by
 /// shared_ptr; `epoch` tells whether theirs is still the newest.
 struct cluster_view {
@@ -108,6 +132,10 @@ struct cluster_view {
     /// The primary of before, which a switchover leaves: transactions that have begun there may
     /// end, and no other begins. `primary` is -1 meanwhile.
     int leaving = -1;
+    ha::outage outage{};
+    /// Changes when a primary takes over that may lack commits of the previous one.
+    std::uint64_t lossy_epoch = 0;
+    bool is_synchronous = false;  ///< The primary has synchronous_standby_names.
 
     /// Whether there is such a node, and it is in use.
     bool is_valid(int node) const

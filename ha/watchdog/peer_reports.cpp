@@ -67,6 +67,13 @@ cluster_evidence judged_sight(cluster_evidence seen, const consensus& leader, do
     return seen;
 }
 
+bool majority_misses(const server_evidence& server, const consensus& leader,
+                     clock::time_point since, clock::time_point now)
+{
+    const down_rules majority{.age_max = now - since};
+    return judge_server(server.id(), leader, majority, now).is_down;
+}
+
 bool misses_primary_alone(const cluster_evidence& seen, int primary, const consensus& self,
                           clock::time_point now)
 {

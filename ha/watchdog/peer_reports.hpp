@@ -27,4 +27,9 @@ cluster_evidence judged_sight(cluster_evidence seen, const consensus& leader, do
 bool misses_primary_alone(const cluster_evidence& seen, int primary, const consensus& self,
                           clock::time_point now);
 
+/// Returns true if more than half of the nodes have failed to reach the server, in probes that
+/// began after `since`.
+bool majority_misses(const server_evidence& server, const consensus& leader,
+                     clock::time_point since, clock::time_point now);
+
 }  // namespace pgtorii::ha

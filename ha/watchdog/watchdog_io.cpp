@@ -6,6 +6,7 @@
 #include "ha/view/boot_clock.hpp"
 #include "ha/view/failover_memory.hpp"
 #include "ha/view/status_file_io.hpp"
+#include "ha/watchdog/lone_service.hpp"
 #include "ha/watchdog/peer_reports.hpp"
 
 #include <fmt/format.h>
@@ -116,6 +117,7 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
              .failover_require_consensus = settings->failover_require_consensus,
              .allow_multiple_failover_requests_from_node =
                  settings->allow_multiple_failover_requests_from_node},
+      promotes_(cluster_config_of(*settings).failover.promotes()),
       trusted_(
           home_, settings,
           [this](std::size_t answer_count, std::size_t count) { on_trusted(answer_count, count); }),
@@ -150,6 +152,7 @@ void watchdog::start()
 
 void watchdog::reconfigure(const settings_ptr& settings)
 {
+    promotes_ = cluster_config_of(*settings).failover.promotes();
     trusted_.reconfigure(settings);
     life_.reconfigure(settings);
     address_.reconfigure(*settings);
@@ -287,6 +290,14 @@ void watchdog::look_around()
     consensus_.on_reports(reports_of(seen, clock::now()), now);
     if (leading_term() > 0) consensus_.on_missed(missed_standbys(seen, consensus_, rules_, now));
     tell_votes(now);
+    const bool do_others_count =
+        rules_.failover_require_consensus || !rules_.failover_when_quorum_exists;
+    if (const auto text = outvoted_.step(seen, consensus_, promotes_ && do_others_count, now))
+        log_of_watchdog(text->level, text->message, text->detail, text->hint);
+    if (lone_primary_ >= 0) {
+        const auto objection = objection_to_lone_service(lone_primary_, newest(), seen);
+        if (!objection.empty()) end_lone_service(objection);
+    }
     if (!sight_flaw_.empty() && (seen.primary >= 0 || now >= sight_flaw_until_)) {
         sight_flaw_.clear();
         set_flaw();
@@ -345,6 +356,7 @@ void watchdog::obey()
 {
     for (const auto& each : consensus_.take_events()) on_event(each);
     follow_lease();
+    follow_quorum();
     // Before any message says that this member's clients don't write.
     if (const auto now = present_permission(); now != permission_) {
         permission_ = now;
@@ -392,9 +404,42 @@ void watchdog::follow_lease()
     address_.on_lease(clock::now() + length);
 }
 
+void watchdog::follow_quorum()
+{
+    if (!lacks_voters(consensus_, boot_now()))
+        no_quorum_since_.reset();
+    else if (!no_quorum_since_)
+        no_quorum_since_ = clock::now();
+    // A leader relies on its grants to know which nodes write.
+    if (lone_primary_ >= 0 && has_leader()) end_lone_service("The watchdog has a leader again.");
+}
+
+outcome watchdog::serve_alone()
+{
+    const auto seen = household_.look();
+    auto objection = objection_to_lone_service(seen.primary, newest(), seen);
+    if (!no_quorum_since_) objection = "The watchdog has a quorum, or has only just lost it.";
+    if (!objection.empty())
+        return refusal{.message = "this node cannot serve alone", .detail = objection};
+    lone_primary_ = seen.primary;
+    log_of_watchdog(message_level::warning, "this watchdog node serves writes without a quorum",
+                    "There is no failover until the watchdog has a leader again.",
+                    "Do not start the other watchdog nodes where they cannot reach this one.");
+    react();
+    return std::nullopt;
+}
+
+void watchdog::end_lone_service(const std::string& why)
+{
+    lone_primary_ = -1;
+    log_of_watchdog(message_level::log, "this watchdog node no longer serves alone", why);
+}
+
 write_permission watchdog::present_permission() const
 {
     using enum write_permission::kind;
+    if (lone_primary_ >= 0)
+        return {.is = open, .primary = lone_primary_, .no_quorum_since = no_quorum_since_};
     const auto now = boot_now();
     const auto& agreed = consensus_.agreed();
     const auto& state = agreed.id.number > 0 ? agreed : consensus_.newest();
@@ -406,12 +451,15 @@ write_permission watchdog::present_permission() const
                   : is_ending  ? ending
                                : open,
             .primary = state.memory.primary,
-            .missed = consensus_.missed()};
+            .missed = consensus_.missed(),
+            .no_quorum_since = no_quorum_since_};
 }
 
 cluster_evidence watchdog::judged(cluster_evidence seen) const
 {
-    return judged_sight(std::move(seen), consensus_, rules_, boot_now());
+    seen = judged_sight(std::move(seen), consensus_, rules_, boot_now());
+    outvoted_.apply(seen, consensus_.missed());
+    return seen;
 }
 
 void watchdog::tell_state()
@@ -438,6 +486,8 @@ void watchdog::report()
     made.address_step = name_of(address.step);
     made.address_failure = address.failure;
     made.is_escalated = address.is_escalated;
+    if (lone_primary_ >= 0)
+        made.why_leaderless += "; this node serves writes alone (pcp_serve_alone)";
     board_.set(std::move(made));
 }
 

@@ -14,6 +14,7 @@
 #include "ha/watchdog/life_check_io.hpp"
 #include "ha/watchdog/member_proposals_io.hpp"
 #include "ha/watchdog/order_broadcast_io.hpp"
+#include "ha/watchdog/outvoted_leader.hpp"
 #include "ha/watchdog/server_votes.hpp"
 #include "ha/watchdog/trusted_servers_io.hpp"
 #include "ha/watchdog/vote_log.hpp"
@@ -76,6 +77,8 @@ public:
 
     /// What this member's clients may do at the primary.
     const write_permission& permission() const { return permission_; }
+    /// Lets this node's clients write to the present primary until there is a leader again.
+    outcome serve_alone();
     /// Of all that is decided.
     const agreed_state& newest() const { return consensus_.newest(); }
     const agreed_state& agreed() const { return consensus_.agreed(); }
@@ -118,6 +121,8 @@ private:
     void on_trusted(std::size_t answer_count, std::size_t count);
     void set_flaw();
     void look_around();
+    void follow_quorum();
+    void end_lone_service(const std::string& why);
     void tell_votes(clock::time_point now);
     runtime::awaitable<void> let_go();
     runtime::awaitable<void> hand_over(std::string why);
@@ -142,6 +147,10 @@ private:
     household household_;
     vote_log talk_;
     const down_rules rules_;
+    bool promotes_;  // by the configuration
+    outvoted_leader outvoted_{2 * config_.consensus.times.election};
+    std::optional<clock::time_point> no_quorum_since_;
+    int lone_primary_ = -1;  // see serve_alone()
     write_permission permission_{.is = write_permission::kind::closed};
     trusted_servers trusted_;
     life_check life_;

@@ -1,6 +1,23 @@
 #include "ha/watchdog/write_permission.hpp"
 
 namespace pgtorii::ha {
+namespace {
+
+outage watchdog_outage(const write_permission& allowed)
+{
+    if (!allowed.no_quorum_since)
+        return {.detail = "The watchdog is electing a leader or changing the primary.",
+                .hint = "See SHOW POOL_WATCHDOG and SHOW POOL_FAILOVERS."};
+    return {
+        .detail =
+            "This watchdog node has no quorum, so the other nodes may have replaced the primary.",
+        .hint = "Start the other watchdog nodes; SHOW POOL_WATCHDOG lists them. If you are sure "
+                "that they are stopped, run pcp_serve_alone.",
+        .stalled_since = allowed.no_quorum_since,
+        .needs_administrator = true};
+}
+
+}  // namespace
 
 cluster_view_ptr restricted_view(const cluster_view_ptr& seen, const write_permission& allowed,
                                  std::uint64_t epoch)
@@ -16,9 +33,12 @@ cluster_view_ptr restricted_view(const cluster_view_ptr& seen, const write_permi
         node.why_down = down_reason::unreachable;
     }
     const int primary = seen->primary >= 0 ? seen->primary : seen->leaving;
+    if (primary < 0 && allowed.no_quorum_since)
+        made->outage.detail += " There is no failover while the watchdog has no quorum.";
     if (primary < 0) return made;
     const bool is_other = allowed.primary >= 0 && allowed.primary != primary;
     if (allowed.is == open && !is_other) return made;
+    if (seen->primary >= 0 || allowed.no_quorum_since) made->outage = watchdog_outage(allowed);
     made->primary = -1;
     made->leaving = primary;
     if (allowed.is != closed) return made;

@@ -4,6 +4,7 @@
 #include "ha/view/cluster_view.hpp"
 
 #include <cstdint>
+#include <optional>
 
 namespace pgtorii::ha {
 
@@ -17,6 +18,8 @@ struct write_permission {
     kind is = kind::open;
     int primary = -1;     ///< The members agree on this one; -1: on none yet.
     server_set missed{};  ///< Standbys that most members can't reach: they are down for all.
+    /// Since when too few nodes can vote to elect a leader.
+    std::optional<clock::time_point> no_quorum_since{};
     friend bool operator==(const write_permission&, const write_permission&) = default;
 };
 

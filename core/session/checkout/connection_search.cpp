@@ -43,6 +43,14 @@ struct link_search {
     protocol::pg_error why_not{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
+protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outage)
+{
+    if (outage.detail.empty()) return error;
+    error.detail = outage.detail;
+    error.hint = outage.hint;
+    return error;
+}
+
 /// Waits for a server that can be the way's. False: there is none, and the client has been told.
 task<bool> find_server(connection_parts session, unit_route& route, const link_search& search)
 {
@@ -51,7 +59,7 @@ task<bool> find_server(connection_parts session, unit_route& route, const link_s
     if (session.lease().listener()) review_listener_pin(session);
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client().send_refusal(search.why_not);
+        session.client().send_refusal(with_outage(search.why_not, session.cluster().view->outage));
         co_return false;
     }
     if (search.is_read && serve_elsewhere(session, route)) co_return true;
@@ -154,7 +162,11 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
                 !is_final && is_blind_to_names(session.transaction(), session.work()));
             link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {
-                if (!outcome.error.sqlstate.empty()) search.why_not = outcome.error;
+                if (!outcome.error.sqlstate.empty())
+                    search.why_not = outcome.error;
+                else
+                    search.why_not.detail = fmt::format("Could not connect to server {}: {}.",
+                                                        route.node, outcome.error.message);
                 search.why_not.severity = "ERROR";
                 if (!reroute(session, route, outcome)) co_return nullptr;
                 continue;

@@ -116,7 +116,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     if (lets_nobody_in(node)) {
         outcome.error = {.sqlstate = "57P03",
                          .message = "the database system is not accepting connections",
-                         .detail = fmt::format("Server {} is starting up or shutting down.", node)};
+                         .detail = fmt::format("Server {} does not accept new connections.", node)};
         co_return outcome;
     }
     const bool is_main = node == cluster_->view->primary;  // that may change meanwhile
@@ -180,7 +180,7 @@ bool lease::is_given_up(const server_link& link, opening& outcome) const
         outcome.what = opening::outcome::abandoned;
         return true;
     }
-    if (!is_dead(link)) return false;
+    if (!is_dead(link) || (!client_.is_logged_in && is_for_logins_only(link.node()))) return false;
     outcome.what = opening::outcome::unreachable;
     outcome.error.message = "the server is down";
     return true;

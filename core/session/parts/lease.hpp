@@ -165,9 +165,14 @@ public:
     }
     /// Waits for a primary that the session does not avoid, or for `or_else`. An avoided primary is
     /// tried again after a second, since one refused connection proves little. Returns false if
-    /// there is none by `until`.
+    /// there is none by `until`, or by outage_wait_end() unless `until` is the maximum.
     runtime::task<bool> wait_for_primary(clock::time_point until,
                                          std::function<bool()> or_else = {});
+    /// Returns the time from which waiting for a primary is pointless.
+    clock::time_point outage_wait_end() const;
+    /// Returns true if the node is the primary, and is unused only for lack of a watchdog quorum.
+    /// It may still authenticate a client, which can then run SHOW commands.
+    bool is_for_logins_only(int node) const;
     /// A new cluster view wakes the session, whatever connections it has.
     bool waits_for_view = false;
     /// Returns true if PAUSE holds the session back. One with connections goes on, and PAUSE waits.

@@ -37,6 +37,7 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
         is_found = node >= 0 && !avoids(node) && !lets_nobody_in(node);
         is_found = is_found || (or_else && or_else());
         if (is_found || cluster_->loop.now() >= until) break;
+        if (until != clock::time_point::max() && cluster_->loop.now() >= outage_wait_end()) break;
         if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);
         client_.note(co_await client_.wait());
         client_.flush();
@@ -45,6 +46,19 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     waits_for_view = false;
 
     co_return is_found;
+}
+
+clock::time_point lease::outage_wait_end() const
+{
+    return cluster_->view->outage.wait_end(client_.settings->failover_hold_timeout);
+}
+
+bool lease::is_for_logins_only(int node) const
+{
+    const auto& view = *cluster_->view;
+    const auto id = static_cast<std::size_t>(node);
+    return id < view.nodes.size() && view.nodes[id].status == ha::node_status::quarantine &&
+           cluster_->loop.now() >= outage_wait_end();
 }
 
 bool lease::is_paused() const

@@ -18,15 +18,6 @@ using runtime::task;
 
 namespace {
 
-protocol::pg_error no_server_error()
-{
-    return {.severity = "FATAL",
-            .sqlstate = "57P03",
-            .message = "pgpool is not accepting any new connections",
-            .detail = "all backend nodes are down, pgpool requires at least one valid node",
-            .hint = "repair the backend nodes and restart pgpool"};
-}
-
 bool offers_scram(std::span<const std::byte> challenge)
 {
     const auto asked =
@@ -40,6 +31,20 @@ bool offers_scram(std::span<const std::byte> challenge)
 constexpr std::chrono::seconds login_patience{5};
 
 }  // namespace
+
+protocol::pg_error client_login::no_server_error() const
+{
+    const auto& view = *client_.cluster().view;
+    protocol::pg_error error{.severity = "FATAL",
+                             .sqlstate = "57P03",
+                             .message = "pgpool is not accepting any new connections",
+                             .detail = view.outage.detail,
+                             .hint = view.outage.hint};
+    if (view.main_node() >= 0) return error;
+    // Scripts look for Pgpool-II's text.
+    error.detail.insert(0, "all backend nodes are down, pgpool requires at least one valid node. ");
+    return error;
+}
 
 /// Who lets a client in while the primary lets in nobody: a standby, since his reads can go on
 /// there. -1: none, or a server that hasn't been seen yet may be the primary; `takes_any`: it has
@@ -75,6 +80,9 @@ task<int> client_login::find_login_node(bool needs_primary, clock::time_point gi
     if (co_await lease_.wait_for_primary(until)) co_return client_.cluster().view->primary;
     const int any = stand_in(true);
     if (any >= 0) co_return any;
+    for (const auto& node : client_.cluster().view->nodes) {
+        if (lease_.is_for_logins_only(node.id) && !lease_.avoids(node.id)) co_return node.id;
+    }
     // Whatever it says, it is better than to say that there is none.
     co_return client_.cluster().view->is_valid(client_.cluster().view->primary)
         ? client_.cluster().view->primary
@@ -143,7 +151,6 @@ task<opening> client_login::open_with_turn(bool relays)
     const bool is_stranger = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
-    last.error = no_server_error();
     for (;;) {
         client_.wants_cancel = false;  // nothing is running that it could mean
         const int node = co_await find_login_node(needs_primary, give_up);
@@ -179,6 +186,12 @@ task<opening> client_login::open_with_turn(bool relays)
             if (!goes_on && !needs_primary) break;
         }
         if (home_.loop.now() >= give_up) break;
+        const bool was_last = node < 0 || node == client_.cluster().view->primary;
+        if (was_last && home_.loop.now() >= lease_.outage_wait_end()) break;
+    }
+    if (last.what == opening::outcome::unreachable) {
+        if (last.error.message.empty()) last.error = no_server_error();
+        if (last.error.hint.empty()) last.error.hint = client_.cluster().view->outage.hint;
     }
     lease_.return_turn();  // the client may take its time now
     co_return last;

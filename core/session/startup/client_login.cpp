@@ -250,6 +250,17 @@ task<bool> client_login::enter(const cancel_key& key)
     }
     lease_.end_being_stranger();
     auto& link = *lease_.links.back();
+    if (lease_.is_for_logins_only(link.node())) {
+        // These sessions cannot exist without their connection.
+        const bool is_refused = link.was_challenged || client_.is_replication;
+        if (is_refused)
+            client_.send_fatal(no_server_error());
+        else
+            send_welcome(lease_.welcome_by(link), key, {});
+        lease_.drop(link);
+        lease_.return_turn();
+        co_return !is_refused && !client_.is_over();
+    }
     lease_.is_exclusive = link.was_challenged || client_.is_replication;
     const auto told = lease_.welcome_by(link);
     send_welcome(told, key, std::exchange(link.login_notices, {}));

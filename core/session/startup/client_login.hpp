@@ -61,6 +61,7 @@ private:
 
     runtime::task<opening> open_login_link(bool relays);
     runtime::task<opening> open_with_turn(bool relays);
+    protocol::pg_error no_server_error() const;
     int stand_in(bool takes_any) const;
     runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up);
     bool may_try_another(const server_link& link, opening& outcome);

@@ -91,6 +91,7 @@ max_pool = 1
     {
         co_return std::nullopt;
     }
+    ha::outcome serve_alone() override { return std::nullopt; }
     runtime::awaitable<ha::outcome> adopt_slot(int /*node*/) override { co_return std::nullopt; }
     void pause(const std::string& /*database*/) override {}
     void resume(const std::string& /*database*/) override {}

@@ -1,0 +1,41 @@
+#pragma once
+
+#include "ha/consensus/consensus.hpp"
+#include "ha/view/cluster_event.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <optional>
+
+namespace pgtorii::ha {
+
+/// Decides what a leader does that reaches the primary while most nodes do not. The primary counts
+/// as failed only if it can be replaced, since it still serves the leader's clients. No I/O.
+class outvoted_leader {
+public:
+    /// The other nodes get `patience` to notice that a primary is back, and a blocked failover
+    /// gets as long to continue.
+    explicit outvoted_leader(clock::duration patience) : patience_(patience) {}
+
+    /// Called regularly, on any node. `may_fail_over` is what the configuration allows. Returns a
+    /// message for the log when the decision changes.
+    std::optional<log_text> step(const cluster_evidence& seen, const consensus& self,
+                                 bool may_fail_over, clock::time_point now);
+
+    /// Marks the primary as failed if that is the decision. The standbys that most nodes have
+    /// `missed` are then no candidates.
+    void apply(cluster_evidence& seen, const server_set& missed) const;
+
+private:
+    struct dispute {
+        int primary = -1;
+        clock::time_point since{};
+        clock::time_point unblocked_at{};
+        std::optional<bool> replaces{};
+        bool has_given_up = false;
+    };
+
+    clock::duration patience_;
+    dispute dispute_;
+};
+
+}  // namespace pgtorii::ha
