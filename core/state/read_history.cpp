@@ -27,6 +27,7 @@ void read_history::completed(const routing::statement_facts& facts)
                           savepoints_.end());
     } else if (facts.kind == commit || facts.kind == rollback) {
         savepoints_.clear();
+        has_results_ = false;
         is_in_block_ = facts.chain;
     } else if (facts.kind == set_transaction || facts.kind == begin) {
         // The modes for a new BEGIN lack what was set before it, and what a savepoint may undo.

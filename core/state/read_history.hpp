@@ -2,6 +2,7 @@
 
 #include "routing/sql/statement_facts.hpp"
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,6 +18,7 @@ public:
     {
         has_only_read_ = true;
         is_in_block_ = false;
+        has_results_ = false;
         lost_node = -1;
         savepoints_.clear();
     }
@@ -28,6 +30,19 @@ public:
     /// The same for a SET or set_config().
     void note_setting(std::string_view name);
 
+    /// A request is about to be served. `lossy_epoch` is that of the cluster view.
+    void before_read(std::uint64_t lossy_epoch)
+    {
+        if (!has_results_) lossy_epoch_ = lossy_epoch;
+    }
+    /// The client receives the result of a query.
+    void note_result() { has_results_ = true; }
+    /// Returns false if the client may have seen commits that a failover has lost since.
+    bool may_continue_in(std::uint64_t lossy_epoch) const
+    {
+        return !has_results_ || lossy_epoch == lossy_epoch_;
+    }
+
     bool has_only_read() const { return has_only_read_; }
     /// Returns the statements that define the open savepoints, to be run after the settings.
     std::string savepoint_statements() const;
@@ -38,6 +53,8 @@ public:
 private:
     bool has_only_read_ = true;
     bool is_in_block_ = false;
+    bool has_results_ = false;
+    std::uint64_t lossy_epoch_ = 0;  // before the first result
     std::vector<std::string> savepoints_;
 };
 

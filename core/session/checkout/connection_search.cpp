@@ -232,6 +232,16 @@ task<server_link*> move_to_next_primary(connection_parts session)
         lose_transaction(session);
         co_return nullptr;
     }
+    auto& reads = session.work().reads;
+    if (!reads.may_continue_in(session.cluster().view->lossy_epoch)) {
+        auto error =
+            rolled_back_error(reads.lost_node >= 0 ? reads.lost_node : session.work().now.node());
+        error.detail += " It may have read commits that the new primary lacks.";
+        session.client().send_refusal(error);
+        lose_transaction(session);
+        co_return nullptr;
+    }
+    reads.before_read(session.cluster().view->lossy_epoch);
     transaction.is_at(link->node());
     transaction.is_deferred = true;
     co_return link;

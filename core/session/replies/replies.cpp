@@ -195,6 +195,9 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
+    if (const auto tag = protocol::as_text(body);
+        tag.starts_with("SELECT") || tag.starts_with("COPY") || tag.starts_with("EXPLAIN"))
+        work.reads.note_result();
     if (work.timer.has_sole())
         work.timer.complete_sole(rows_in(protocol::as_text(body)));
     else if (!work.timer.is_empty())
@@ -385,6 +388,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         });
         return !is_ours;
     case 's':
+        if (!is_ours) work.reads.note_result();
         if (const auto* const fetch = is_ours ? nullptr : work.timer.next())
             note_completion(session.client(), work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.

@@ -1,11 +1,12 @@
 """A READ COMMITTED transaction that has only read goes on at another server. Any other gets 40001."""
 
+import contextlib
 import itertools
 import signal
 
 import harness
 from restarts import Restarts
-from scenario import PORT, Operated, kill, prepared, scenario
+from scenario import PORT, Operated, cut, kill, prepared, scenario
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
@@ -20,10 +21,37 @@ def after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
     return client
 
 
+@contextlib.contextmanager
+def lossless(**settings):
+    """Yields two servers and pgtorii. A failover loses no commit, and the next primary commits alone."""
+    with prepared(harness.Cluster(1)) as cluster:
+        cluster.primary.set("synchronous_standby_names", "standby1")
+        with Operated(cluster, **settings) as gate:
+            gate.until_probed(cluster.primary, 2)
+            yield cluster.servers, gate
+
+
+def test_a_transaction_that_may_have_read_a_lost_commit_fails():
+    for settings in ({}, {"pool_mode": "transaction"}, {"backend_clustering_mode": "raw", "waits": False}):
+        with scenario(1, **PATIENT, **settings) as (servers, gate):
+            cut(servers[1])
+            gate.write()
+            readers = [after(gate, *["BEGIN", "COMMIT"] * earlier, "BEGIN", form(READ))
+                       for earlier in (0, 3) for form in (query, ask)]
+            begun = after(gate, READ, "BEGIN", "SET LOCAL work_mem = '7MB'")
+            kill(servers[0])
+            gate.until_primary(1)
+            for client in readers:
+                answer = client.query(READ)
+                assert answer.error and answer.error["C"] == "40001" and answer.status == "E", (settings, answer)
+                assert client.query("ROLLBACK").status == "I" and client.query(READ).one == "0"
+            assert begun.query(READ).one == "0"
+
+
 def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
     for how, settings in ((signal.SIGQUIT, {"load_balance_mode": "off"}),
                           (signal.SIGINT, {"pool_mode": "transaction"})):
-        with scenario(1, **settings) as (servers, gate):
+        with lossless(**settings) as (servers, gate):
             servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO plain;
                 ALTER TABLE t ENABLE ROW LEVEL SECURITY;
                 CREATE POLICY own ON t USING (i = current_setting('app.i')::int)""")
@@ -48,7 +76,7 @@ def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
 
 def test_a_read_under_way_is_run_again():
     for lost, weights in ((0, (1, 0)), (1, (0, 1))):
-        with scenario(1, weights=weights, health_check_max_retries=2) as (servers, gate):
+        with lossless(weights=weights, health_check_max_retries=2) as (servers, gate):
             requests = {query(f"{PORT}, count(*) FROM t"): "TDCZ", ask(f"{PORT}, count(*) FROM t"): "12TDCZ"}
             if lost == 0:
                 requests |= {query("COMMIT"): "CZ", ask("SET LOCAL work_mem = '7MB'"): "12nCZ",
@@ -71,7 +99,7 @@ def test_role_and_settings_survive_a_loss_at_any_step():
     steps = ["BEGIN", "SET LOCAL ROLE plain", "SELECT set_config('app.i', '7', true)", who, who, "COMMIT"]
     for mode, lost, weights in (("session", 0, (1, 0)), ("transaction", 0, (1, 0)), ("transaction", 0, (0, 1)),
                                 ("transaction", 1, (0, 1))):
-        with scenario(1, weights=weights, pool_mode=mode, num_init_children=30) as (servers, gate):
+        with lossless(weights=weights, pool_mode=mode, num_init_children=30) as (servers, gate):
             servers[0].cluster.run("GRANT ALL ON t TO plain")
             # After several transactions, BEGIN is deferred.
             cases = [(after(gate, *map(form, steps * earlier + steps[:step])), form, steps[step:])
@@ -88,7 +116,7 @@ def test_role_and_settings_survive_a_loss_at_any_step():
 
 def test_the_loss_of_the_primary_during_a_checkout():
     other = "SELECT current_setting('app.other', true)"
-    with scenario(1, weights=(1, 0), pool_mode="transaction") as (servers, gate):
+    with lossless(weights=(1, 0), pool_mode="transaction") as (servers, gate):
         prepared = after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ, other)
         looking_up = after(gate, "BEGIN", READ)  # its next statement waits for the catalog
         after(gate, "DEALLOCATE ALL", "SET app.other = 1")
@@ -104,7 +132,7 @@ def test_the_loss_of_the_primary_during_a_checkout():
 
 
 def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
-    with scenario(1, pool_mode="transaction", **PATIENT) as (servers, gate):
+    with lossless(pool_mode="transaction", **PATIENT) as (servers, gate):
         client = after(gate, f"PREPARE s AS {READ}", "EXECUTE s")
         servers[0].terminate("SELECT pid FROM pg_stat_activity WHERE application_name <> 'harness'"
                              " AND backend_type = 'client backend'")
@@ -117,7 +145,7 @@ def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
 
 
 def test_a_read_is_run_again_while_the_health_check_still_retries():
-    with scenario(1, failover_on_backend_error="off", health_check_max_retries=100, **PATIENT) as (servers, gate):
+    with lossless(failover_on_backend_error="off", health_check_max_retries=100, **PATIENT) as (servers, gate):
         client = after(gate, "BEGIN", READ)
         servers[0].freeze()
         client.send(query(READ))
@@ -131,7 +159,7 @@ def test_a_read_is_run_again_while_the_health_check_still_retries():
 
 def test_a_transaction_right_after_a_failover_can_move_again():
     """Without the catalog's facts, its read would count as an unknown function."""
-    with scenario(1, worker_threads=1, **PATIENT) as (servers, gate):
+    with lossless(worker_threads=1, **PATIENT) as (servers, gate):
         client, looking_up = after(gate, "SELECT 1"), after(gate, "SELECT 1")
         servers[0].freeze()
         looking_up.send(query("SELECT abs(1)"))
@@ -161,7 +189,7 @@ def test_a_waiting_write_notices_that_its_server_was_restarted():
 
 
 def test_other_transactions_fail():
-    with scenario(1, weights=(1, 0), num_init_children=30) as (servers, gate):
+    with lossless(weights=(1, 0), num_init_children=30) as (servers, gate):
         servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); CREATE VIEW locking AS SELECT * FROM t FOR SHARE;
             CREATE FUNCTION locks() RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(2)';
             CREATE FUNCTION writes() RETURNS void LANGUAGE sql AS 'INSERT INTO t VALUES (3)';
@@ -191,7 +219,7 @@ def test_other_transactions_fail():
 
 def test_a_write_behind_outdated_facts_is_not_dropped():
     for is_noticed in (False, True):
-        with scenario(1, worker_threads=1, **PATIENT) as (servers, gate):
+        with lossless(worker_threads=1, **PATIENT) as (servers, gate):
             servers[0].cluster.run("CREATE FUNCTION f() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
             backends = "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"
             client = after(gate, "BEGIN", "SELECT f()")
@@ -209,7 +237,7 @@ def test_a_write_behind_outdated_facts_is_not_dropped():
 
 
 def test_the_default_isolation_level_of_the_lost_server_counts():
-    with scenario(1, weights=(1, 0)) as (servers, gate):
+    with lossless(weights=(1, 0)) as (servers, gate):
         servers[0].set("default_transaction_isolation", "repeatable read")
         gate.until_probed(servers[0])
         strict, explicit = after(gate, "BEGIN", READ), after(gate, "BEGIN ISOLATION LEVEL READ COMMITTED", READ)
