@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/base/always_assert.hpp"
+#include "core/state/commit_wait.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -112,6 +113,8 @@ public:
         always_assert(awaits_catalog_check_);
         awaits_catalog_check_ = false;
     }
+
+    core::commit_wait commit_wait;
 
     // What the statements of the request have done. These do not depend on each other.
     std::size_t statement_index = 0;  ///< The number of completed statements of a Query.

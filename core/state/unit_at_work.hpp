@@ -131,8 +131,9 @@ struct unit_way {
 struct own_work {
     bool is_at_work = false;  ///< What the link at work says is ours. Never while somebody waits.
     bool has_failed = false;
-    std::uint64_t shape = 0;  ///< Of what our Describe has told last.
-    std::string value;        ///< First column of the last row.
+    bool was_wait_canceled = false;  ///< See commit_wait.
+    std::uint64_t shape = 0;         ///< Of what our Describe has told last.
+    std::string value;               ///< First column of the last row.
     /// While this is set, it collects the body of each DataRow, however long.
     std::optional<std::vector<std::string>> rows;
     /// Queries that were sent ahead to the primary since the last request, and their values.
@@ -174,7 +175,8 @@ struct unit_at_work {
     read_history reads;
     // See session/replies/marked_replies.hpp.
     std::string held_results;
-    std::string held_completion;  ///< A CommandComplete behind them.
+    std::string held_completion;      ///< A CommandComplete behind them.
+    std::string unconfirmed_replies;  ///< While commit_wait is holding.
     // By ledger tag.
     sent_notes<prepared_ptr> parses;
     sent_notes<prepared_ptr> executes;

@@ -69,9 +69,11 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
 
     // A standby that confirms a later commit has this one, too.
     sql = fmt::format("BEGIN; SET LOCAL synchronous_commit = {}; "
+                      "SET LOCAL client_min_messages = warning; "
                       "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', ''); COMMIT",
                       report.waits_for_apply ? "remote_apply" : "on");
-    if (co_await ask_primary(session, link, std::move(sql))) co_return found;
+    if (co_await ask_primary(session, link, std::move(sql)) && !work.own.was_wait_canceled)
+        co_return found;
     co_return failure("The transaction is committed on the primary, but no synchronous standby "
                       "has confirmed it.");
 }
@@ -174,6 +176,7 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
         if (found.outcome == commit_outcome::committed &&
             !co_await complete_request(session, *link, owed))
             client.is_gone = true;
+        lease.cancel(*link);  // a barrier would go on waiting after its connection is closed
         drop_link(client, lease, session.work(), *link);
     }
     client.wants_cancel = false;

@@ -196,11 +196,14 @@ task<bool> lose_link(connection_parts session, server_link& link)
         is_by_hand = !co_await is_gone(client, session.lease(), node);
         if (client.is_over()) co_return false;
     }
+    // The warning also reveals the commit of a statement that was taken for a read.
+    const bool has_committed =
+        std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation now{.is_main = is_main,
                        .is_bound = is_bound(session.lease(), session.pinning()),
                        .is_by_hand = is_by_hand,
                        .in_transaction = transaction.status() != 'I' || is_open,
-                       .may_be_committed = tracker.unit_may_commit()};
+                       .may_be_committed = has_committed || tracker.unit_may_commit()};
     const bool ends = loss_of(now) == loss::session_ends;
     // Its last statement may have been committed: the session's reads have to see it.
     if (is_main && std::exchange(transaction.touches_data, false)) session.causal().note_touched();
@@ -226,7 +229,8 @@ task<bool> lose_link(connection_parts session, server_link& link)
     lost_commit lost{link, lost_at};
     drop_link(client, session.lease(), work, link);
     if (is_cut) co_return false;  // in the middle of a message nothing else can be said
-    if (is_main && now.may_be_committed && work.commit.is_enabled() && !work.now.has_failed()) {
+    if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
+        !work.now.has_failed()) {
         const auto found = co_await resolve_commit(session, std::move(lost));
         if (is_session_over(session)) co_return false;
         if (found.outcome == commit_outcome::committed) {

@@ -3,6 +3,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/finish/catalog_checks.hpp"
+#include "core/session/finish/commit_barrier.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
@@ -130,6 +131,7 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
         // The request has been answered. The loss is found like that of an idle connection.
         if (std::exchange(is_lost, false)) link->is_lost = true;
     }
+    if (now.commit_wait.is_holding()) co_await confirm_commit(session, is_lost ? nullptr : link);
     auto outcome = connection_lost;
     if (!is_lost)
         outcome = close_request(session, link);

@@ -10,11 +10,11 @@
 namespace pgtorii::core {
 
 /// Returns true if the last reply to a relayed request depends on a server: the connection is lost,
-/// the catalog must be checked, or the transaction must be aborted on the primary.
+/// the catalog must be checked, a commit confirmed, or the transaction aborted on the primary.
 inline bool must_settle(const unit_at_work& work, const relay_state& relayed)
 {
     return relayed.now != relay_state::status::done || work.now.awaits_catalog_check() ||
-           work.now.awaits_abort();
+           work.now.awaits_abort() || work.now.commit_wait.is_holding();
 }
 /// Ends a relayed request of which must_settle() is true.
 runtime::task<request_outcome> settle_request(session_state& session, relay_state relayed);

@@ -6,6 +6,7 @@
 #include "core/session/relay/retry_on_primary.hpp"
 #include "core/session/relay/segments.hpp"
 #include "core/session/relay/streaming.hpp"
+#include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/replies.hpp"
 
 #include <utility>
@@ -51,20 +52,20 @@ bool pump_request(connection_parts session, server_link& link)
 }
 
 /// Returns whether the client has sent a cancel request.
-bool forward_cancel(client& client, lease& lease, server_link& link)
+bool forward_cancel(send_parts session, server_link& link)
 {
-    if (!client.wants_cancel) return false;
-    client.wants_cancel = false;
-    lease.cancel(link);
+    if (!session.client().wants_cancel) return false;
+    session.client().wants_cancel = false;
+    cancel_statement(session, link);
     return true;
 }
 
-void end_wait(idle_parts session, relay_state& state)
+void end_wait(session_state& session, relay_state& state)
 {
-    if (session.idle_time().is_too_long(session.transaction().is_open()))
+    if (session.idle_time.is_too_long(session.transaction.is_open()))
         state.now = relay_state::status::timed_out;
     else
-        (void)forward_cancel(session.client(), session.lease(), *state.link);
+        (void)forward_cancel(session, *state.link);
 }
 
 /// Goes on at `link`, or ends the relay if that is null.
@@ -106,7 +107,7 @@ task<> relay_segment(session_state& session, relay_state& state)
         }
     }
     note_waiting(session, link);
-    if (forward_cancel(client, session.lease, link)) co_return;
+    if (forward_cancel(session, link)) co_return;
     if (session.work->now.is_segmented() && session.stream.has_begun_unit(client.input.size()) &&
         may_take_segment(client, link)) {
         co_await wait_for_rest(session);
@@ -135,7 +136,7 @@ task<> relay(session_state& session, relay_state& state, const unit& what)
             suspend_idle_timeout(session);
         if (work.now.is_segmented()) return relay_segment(session, state);
         note_waiting(session, link);
-    } while (forward_cancel(session.client, session.lease, link));
+    } while (forward_cancel(session, link));
     return {};
 }
 

@@ -9,6 +9,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/streaming.hpp"
+#include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
@@ -35,7 +36,7 @@ task<bool> settle(connection_parts session, server_link& link)
         goes_on = pump_replies(session, link) && !client.is_over();
         if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
         client.note(co_await client.wait());
-        if (std::exchange(client.wants_cancel, false)) session.lease().cancel(link);
+        if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
     }
     // Found again by the caller's next pump.
     if (!goes_on && !client.is_over()) link.is_lost = true;

@@ -2,6 +2,7 @@
 
 #include "core/session/parts/stage_parts.hpp"
 #include "core/state/loss.hpp"
+#include "protocol/byte_reader.hpp"
 
 #include <cstddef>
 #include <span>
@@ -21,6 +22,10 @@ inline void pass(client& client, cache_state& caching, unit_at_work& work,
                  std::span<const std::byte> bytes)
 {
     auto& repair = work.repair;
+    if (work.now.commit_wait.is_holding()) [[unlikely]] {
+        if (!client.is_over()) work.unconfirmed_replies += protocol::as_text(bytes);
+        return;
+    }
     if (caching.recorded) caching.recorded->add(bytes);
     if (!repair.takes(bytes)) return client.send(bytes);
     // A server that sends this much (notices) before its result keeps the request.

@@ -7,6 +7,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
+#include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
@@ -52,12 +53,25 @@ constexpr bool ends_hold(char type)
     }
 }
 
-/// A server that restarts after a crash tells its clients that they lose their connection. At a
-/// shutdown it also warns of a local commit, which resolve_commits may find to be lost.
-bool is_crash_notice(const unit_at_work& work, std::span<const std::byte> notice)
+/// Returns true if the client receives the notice.
+bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body, bool is_ours)
 {
-    const auto sqlstate = protocol::read_error(notice).sqlstate;
-    return sqlstate == "57P02" || (sqlstate == "57P01" && work.commit.is_enabled());
+    const auto notice = protocol::read_error(body);
+    const bool is_internal = is_ours || work.own.is_at_work;
+    // The message may be translated. The routine has only warnings.
+    if (notice.routine == "SyncRepWaitForLSN") {
+        if (is_internal) {
+            work.own.was_wait_canceled = true;
+        } else {
+            work.now.commit_wait.note(commit_wait::sign::warning);
+            if (work.repair.may_run_again()) release_held(client, work);
+        }
+    }
+    // A server that restarts after a crash tells its clients that they lose their connection. At a
+    // shutdown it also warns of a local commit, which resolve_commits may find to be lost.
+    const bool is_crash =
+        notice.sqlstate == "57P02" || (notice.sqlstate == "57P01" && work.commit.is_enabled());
+    return !is_internal && !is_crash;
 }
 
 /// Replies whose body tells the session something. Rows and COPY data pass by.
@@ -399,7 +413,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         return !is_ours;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return !work.own.is_at_work && !is_ours && !is_crash_notice(work, body);
+    case 'N': return on_notice(session.client(), work, body, is_ours);
     case 'A':
         if (auto* const listener = session.lease().listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));
@@ -487,6 +501,10 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         if (work.repair.may_run_again() && ends_hold(header->type) &&
             reply.what == protocol::verdict::forward)
             release_held(client, work);
+        if (work.now.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
+            judge_suspected_reply(session, bytes.subspan(run, at - run), bytes.subspan(at, there),
+                                  reply)) [[unlikely]]
+            run = at;
         bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
                               ? true
                               : on_reply(session, link, header->type, body, reply);
@@ -547,6 +565,7 @@ bool reply_reader::read(server_link& link) const
     if (got.has_error()) return false;
     if (*got == 0) return true;
     if (!client.is_served) session.work->drained_bytes += *got;
+    if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     link.carry.clear();
     const auto bytes = std::span<const std::byte>{scratch}.first(carried + *got);
     client.is_in_message = true;

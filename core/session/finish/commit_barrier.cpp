@@ -1,0 +1,103 @@
+#include "core/session/finish/commit_barrier.hpp"
+
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/canceled_waits.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/replies.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+constexpr std::chrono::seconds barrier_limit{1};
+/// Without any sign of a cancel request, the standbys may just be slow.
+constexpr std::chrono::seconds slow_barrier_limit{10};
+
+/// A transaction waits for standbys only if it has written WAL.
+constexpr std::string_view barrier_sql =
+    "SET LOCAL client_min_messages = warning; "
+    "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE "
+    "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) 'remote_apply'; "
+    "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', '')";
+
+constexpr std::string_view hides_warning_sql =
+    "SELECT pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error' AND "
+    "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')";
+
+/// The transaction that COMMIT AND CHAIN has begun must be left as new.
+std::string as_transaction(std::string_view sql, const server_link& link)
+{
+    return std::string{sql} + (link.status == 'I' ? "" : "; COMMIT AND CHAIN");
+}
+
+task<bool> run_barrier(loss_parts session, server_link& link, std::chrono::seconds limit)
+{
+    auto& client = session.client();
+    auto& own = session.work().own;
+    while (link.cancels_under_way > 0 && !client.is_ending) client.note(co_await client.wait());
+    own.has_failed = own.was_wait_canceled = false;
+    send_internal_query(session.home(), link, as_transaction(barrier_sql, link));
+    runtime::deadline pause{client.events, event_pause};
+    client.home.loop.arm(pause, limit);
+    while (!client.is_ending && pump_internal(session, link)) {
+        if (link.ledger.is_idle()) co_return !own.has_failed && !own.was_wait_canceled;
+        // Closing the connection would leave the server process waiting.
+        if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
+            if (link.cancels_under_way == 0) session.lease().cancel(link);
+            client.home.loop.arm(pause, barrier_limit);
+        }
+        client.note(co_await client.wait());
+    }
+    link.is_spoiled = true;
+    co_return false;
+}
+
+task<bool> is_commit_confirmed(loss_parts session, server_link* link)
+{
+    auto& work = session.work();
+    const bool is_only_slow = work.now.commit_wait.strongest() == commit_wait::sign::slow;
+    if (!link || session.client().is_over()) co_return is_only_slow;
+    if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_limit);
+    const auto sql = as_transaction(hides_warning_sql, *link);
+    if (!co_await run_internal(session, *link, sql, query_purpose::state_check) ||
+        work.own.value != "t")
+        co_return true;
+    co_return co_await run_barrier(session, *link, slow_barrier_limit);
+}
+
+}  // namespace
+
+task<> confirm_commit(loss_parts session, server_link* link)
+{
+    auto& work = session.work();
+    auto& client = session.client();
+    if (client.has_said_goodbye && client.is_over()) co_return;
+    if (link && (link != session.lease().main_link() || !link->ledger.is_idle())) link = nullptr;
+    const char status = link ? link->status : 'I';
+    const bool is_confirmed = co_await is_commit_confirmed(session, link);
+    // The loss is found like that of an idle connection.
+    if (link && (!link->ledger.is_idle() || link->status != status))
+        link->is_lost = link->is_spoiled = true;
+    if (client.is_over() ||
+        (!is_confirmed && (!link || work.now.commit_wait.has_later_replies()))) {
+        // A FATAL error of the server may be among the held replies.
+        client.has_said_goodbye = false;
+        if (!client.is_gone) end_unconfirmed(client, work);
+        co_return;
+    }
+    auto replies = std::exchange(work.unconfirmed_replies, {});
+    work.now.commit_wait = {};
+    if (!is_confirmed) {
+        const auto error = unconfirmed_commit_error();
+        client.write_log(config::message_level::log, {.message = error.message});
+        client.note_error(error.sqlstate);
+        replies = with_error_for_completion(replies, error);
+    }
+    client.send(std::as_bytes(std::span{replies}));
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,86 @@
+#include "core/session/replies/canceled_waits.hpp"
+
+#include "core/session/replies/held_replies.hpp"
+#include "protocol/message.hpp"
+#include "protocol/server_messages.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// A request of this duration hardly notices another round trip.
+constexpr std::chrono::milliseconds slow_commit_time{100};
+
+constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
+
+bool may_wait_for_standbys(pin_parts session, const server_link& link)
+{
+    return session.cluster().view->is_synchronous && session.record().tracker.unit_may_commit() &&
+           link.node() == session.lease().main_node() && !session.work().own.is_at_work;
+}
+
+}  // namespace
+
+void cancel_statement(pin_parts session, server_link& link)
+{
+    if (may_wait_for_standbys(session, link))
+        session.work().now.commit_wait.note(commit_wait::sign::cancel_sent);
+    session.lease().cancel(link);
+}
+
+void note_slow_commit(pin_parts session, const server_link& link)
+{
+    if (session.home().loop.now() - link.last_request_at >= slow_commit_time &&
+        may_wait_for_standbys(session, link))
+        session.work().now.commit_wait.note(commit_wait::sign::slow);
+}
+
+bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earlier,
+                           std::span<const std::byte> message, const protocol::step& reply)
+{
+    auto& work = session.work();
+    auto& client = session.client();
+    if (client.is_over() && work.now.commit_wait.is_holding()) return false;
+    const auto header = *protocol::peek_header(message);
+    const auto body = message.subspan(protocol::frame_header::size);
+    auto text = protocol::as_text(body);
+    text = header.type == 'E' ? protocol::read_error(body).sqlstate.value_or("")
+                              : text.substr(0, text.find('\0'));
+    const bool is_last = !work.facts || work.now.has_query_within ||
+                         work.now.statement_index + 1 >= work.facts->statements.size();
+    auto next = work.now.commit_wait;
+    const bool was_holding = next.is_holding();
+    if (!was_holding) work.unconfirmed_replies.clear();
+    const auto action = next.on(
+        {.type = header.type,
+         .text = text,
+         .ends_query = reply.kind == protocol::expected_kind::query && is_last,
+         .is_of_sync = reply.kind == protocol::expected_kind::sync,
+         .has_failed = work.now.has_failed(),
+         .can_wait = !work.now.is_open_ended() &&
+                     work.unconfirmed_replies.size() + header.total() <= unconfirmed_bytes_max});
+    if (!was_holding && action == commit_wait::action::pass) return false;
+
+    pass(client, session.caching(), work, earlier);
+    session.caching().recorded = nullptr;
+    work.now.commit_wait = next;
+    if (action == commit_wait::action::give_up) end_unconfirmed(client, work);
+    if (action == commit_wait::action::pass) {
+        const auto held = std::exchange(work.unconfirmed_replies, {});
+        client.send(std::as_bytes(std::span{held}));
+    }
+    return true;
+}
+
+void end_unconfirmed(client& client, unit_at_work& work)
+{
+    work.unconfirmed_replies = std::string{};
+    const auto error = unconfirmed_commit_error();
+    client.write_log(config::message_level::log, {.message = error.message});
+    client.send_fatal(error);
+    client.is_ending = true;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,27 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+#include <cstddef>
+#include <span>
+
+// Holds back the success of a commit whose wait for synchronous standbys may have been canceled.
+// finish/commit_barrier.hpp decides what becomes of it.
+
+namespace pgtorii::core {
+
+/// Forwards the client's cancel request for what runs on `link`.
+void cancel_statement(pin_parts session, server_link& link);
+
+/// Called before replies are read while replication is synchronous.
+void note_slow_commit(pin_parts session, const server_link& link);
+
+/// Lets commit_wait judge a reply for the client, of which `message` may be only the beginning.
+/// Returns true if it has passed on `earlier`, the unsent replies before this one.
+bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earlier,
+                           std::span<const std::byte> message, const protocol::step& reply);
+
+/// Discards the held replies, and ends the session with SQLSTATE 08007.
+void end_unconfirmed(client& client, unit_at_work& work);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,64 @@
+#pragma once
+
+#include "protocol/pg_error.hpp"
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::core {
+
+/// PostgreSQL reports success for a commit whose wait for synchronous standbys was canceled. This
+/// class follows one request, and decides which replies are held back for that reason. No I/O.
+class commit_wait {
+public:
+    /// The signs of a canceled wait, the weakest first. client_min_messages can hide the warning.
+    enum class sign : std::uint8_t { none, slow, cancel_sent, warning };
+
+    /// A reply for the client, and the state of its request.
+    struct reply {
+        char type = 0;
+        std::string_view text{};  ///< The command tag, the SQLSTATE, or the transaction status.
+        bool ends_query = false;  ///< It belongs to the last statement of a Query.
+        bool is_of_sync = false;
+        bool has_failed = false;
+        /// False if the client may need it to end the request, or if too much is held.
+        bool can_wait = true;
+    };
+    enum class action : std::uint8_t {
+        pass,     ///< Send what is held, and this reply.
+        hold,     ///< Hold it until a barrier has confirmed the commit.
+        give_up,  ///< No barrier can run: end the session.
+    };
+
+    void note(sign seen)
+    {
+        if (seen > sign_) sign_ = seen;
+    }
+    sign strongest() const { return sign_; }
+    bool is_suspected() const { return sign_ != sign::none; }
+
+    /// Needs to be called only while is_suspected().
+    action on(const reply& next);
+    bool is_holding() const { return is_holding_; }
+    /// Returns true if statements have run after the commit. A client would take an ERROR to mean
+    /// that they were skipped.
+    bool has_later_replies() const { return has_later_replies_; }
+
+private:
+    bool may_report_commit(const reply& next) const;
+
+    sign sign_ = sign::none;
+    bool is_holding_ = false;
+    bool has_later_replies_ = false;
+    bool ends_with_commit_ = false;
+    bool was_cancel_used_ = false;  // on a statement, which has failed
+};
+
+/// Returns the error for a commit that no barrier has confirmed.
+protocol::pg_error unconfirmed_commit_error();
+
+/// Returns the whole messages of `held`, with `error` in place of the last statement's completion.
+std::string with_error_for_completion(std::string_view held, const protocol::pg_error& error);
+
+}  // namespace pgtorii::core

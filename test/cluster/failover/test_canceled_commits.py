@@ -1,0 +1,149 @@
+"""A commit whose wait for a synchronous standby was canceled succeeds only if a barrier confirms it."""
+
+import contextlib
+import time
+
+import harness
+from relay import Relay
+from scenario import Operated, cut, point, prepared, row_count
+from test_moved_transactions import after
+from test_resolve_commits import run
+from wire import FLUSH, SYNC, Wire, ask, cancel_request, message, query
+
+INSERT = "INSERT INTO t VALUES (1)"
+QUIET = "SET client_min_messages = error"
+WAITING = "wait_event = 'SyncRep'"
+# The last request of each form commits one row.
+FORMS = [
+    [query(INSERT)],
+    [ask(INSERT + " RETURNING i")],
+    [query(f"SELECT 1; {INSERT}")],
+    [query(f"BEGIN; {INSERT}; COMMIT")],
+    [query(f"DO $$BEGIN {INSERT}; COMMIT; END$$")],
+    [query("COPY t FROM STDIN") + message(b"d", b"1\n") + message(b"c")],
+    [run("BEGIN", INSERT, "COMMIT") + SYNC],
+    ["BEGIN", INSERT, query("COMMIT")],
+    ["BEGIN", "SET LOCAL client_min_messages = error", INSERT, ask("COMMIT")],
+    ["BEGIN", INSERT, query("COMMIT AND CHAIN")],
+]
+
+
+def make_cluster() -> harness.Cluster:
+    return prepared(harness.Cluster(1), "standby1")
+
+
+class Translating(Relay):
+    def altered(self, data: bytes) -> bytes:
+        english = b"canceling wait for synchronous replication"
+        return data.replace(english, english[::-1])
+
+
+@contextlib.contextmanager
+def without_standby(cluster: harness.Cluster, **settings):
+    with Operated(cluster, weights=(1, 0), num_init_children=40, **settings) as gate:
+        cut(cluster.servers[1])
+        try:
+            yield gate
+        finally:
+            point(cluster.servers[1], cluster.primary.port)
+            cluster.primary.wait_for_backends(WAITING, 0)
+
+
+def waiting(cluster: harness.Cluster, gate: Operated, forms: list[list]) -> list[Wire]:
+    clients = [after(gate, *form[:-1]).send(form[-1]) for form in forms]
+    cluster.primary.wait_for_backends(WAITING, len(forms))
+    return clients
+
+
+def cancel(gate: Operated, clients: list[Wire]) -> None:
+    for client in clients:
+        Wire(gate.port).send(cancel_request(client.pid, client.secret))
+
+
+def signal_waiting(cluster: harness.Cluster, function: str = "pg_cancel_backend") -> None:
+    cluster.primary.run(f"SELECT {function}(pid) FROM pg_stat_activity WHERE {WAITING}")
+
+
+def expect_unknown(client: Wire, severity: str = "ERROR") -> None:
+    answer = client.answer("Z" if severity == "ERROR" else "E")
+    assert answer.error and (answer.error["C"], answer.error["S"]) == ("08007", severity), answer
+    assert not any(tag.startswith("COMMIT") for tag in answer.tags), answer
+    if severity == "ERROR":
+        assert client.query("SELECT 7").one == "7"
+    else:
+        assert client.is_closed()
+    client.close()
+
+
+def test_a_cancel_request_gives_08007(cluster):
+    for settings in ({}, {"pool_mode": "transaction"}, {"resolve_commits": "on"}):
+        with without_standby(cluster, **settings) as gate:
+            before = row_count(cluster.primary)
+            clients = waiting(cluster, gate, FORMS + [[QUIET, *form] for form in FORMS])
+            cancel(gate, clients)
+            for client in clients:
+                expect_unknown(client)
+            assert row_count(cluster.primary) == before + len(clients)
+            assert cluster.primary.count_backends(WAITING) == 0
+
+
+def test_two_phase_commit(cluster):
+    with without_standby(cluster) as gate:
+        for form in (["BEGIN", INSERT, query("PREPARE TRANSACTION 'p'")], [ask("COMMIT PREPARED 'p'")]):
+            clients = waiting(cluster, gate, [form])
+            cancel(gate, clients)
+            expect_unknown(*clients)
+
+
+def test_the_session_ends_if_the_request_has_gone_on(cluster):
+    forms = [["BEGIN", INSERT, last] for last in (
+        query("COMMIT; SELECT 1"), query("COMMIT; BEGIN"), query("COMMIT; COPY t FROM STDIN"),
+        query("COMMIT; SELECT repeat('x', 3000000)"), run("COMMIT", "SELECT 1") + SYNC, run("COMMIT") + FLUSH)]
+    with without_standby(cluster) as gate:
+        clients = waiting(cluster, gate, forms + [[QUIET, *form] for form in forms])
+        cancel(gate, clients)
+        for client in clients:
+            expect_unknown(client, "FATAL")
+
+
+def test_a_cancel_that_bypasses_pgtorii_in_any_language(cluster):
+    with Translating(target=cluster.primary.port) as line, without_standby(cluster, backend_port0=line.port) as gate:
+        clients = waiting(cluster, gate, FORMS[:2] + [[QUIET, *form] for form in FORMS[:2]])
+        time.sleep(0.2)  # without the warning, only a slow commit is checked
+        signal_waiting(cluster)
+        for client in clients:
+            expect_unknown(client)
+
+
+def test_a_terminated_wait_and_a_canceled_barrier(cluster):
+    for resolves in ("off", "on"):
+        with without_standby(cluster, resolve_commits=resolves) as gate:
+            clients = waiting(cluster, gate, [[query(INSERT)], [QUIET, ask(INSERT)]])
+            signal_waiting(cluster, "pg_terminate_backend")
+            if resolves == "on":
+                cluster.primary.wait_for_backends(f"{WAITING} AND query LIKE 'BEGIN; SET LOCAL%'", 2)
+                signal_waiting(cluster)
+            for client in clients:
+                expect_unknown(client)
+
+
+def test_a_confirmed_barrier_gives_success(cluster):
+    with without_standby(cluster) as gate:
+        plain, chained = waiting(cluster, gate, [[QUIET, *FORMS[0]], [QUIET, *FORMS[-1]]])
+        time.sleep(0.2)
+        signal_waiting(cluster)
+        cluster.primary.wait_for_backends(f"{WAITING} AND query LIKE '%pg_logical_emit_message%'", 2)
+        assert not plain.has_unread()
+        point(cluster.servers[1], cluster.primary.port)
+        assert plain.answer().kinds == chained.answer().kinds == "CZ"
+        assert chained.query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE").status == "T"
+
+
+def test_a_canceled_statement_is_still_57014(cluster):
+    slow = "INSERT INTO t SELECT 1 FROM pg_sleep(600)"
+    with without_standby(cluster) as gate:
+        clients = [gate.wire().send(request) for request in (
+            query(slow), query(f"{INSERT}; {slow}"), run(INSERT, slow) + SYNC, query(f"BEGIN; COMMIT; BEGIN; {slow}"))]
+        cluster.primary.wait_for_backends("wait_event = 'PgSleep'", len(clients))
+        cancel(gate, clients)
+        assert [client.answer().error["C"] for client in clients] == ["57014"] * len(clients)
