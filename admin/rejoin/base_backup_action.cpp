@@ -1,5 +1,6 @@
 // The backup is taken beside the old data, on the same file systems, and replaces it when complete.
 
+#include "admin/rejoin/cluster_files.hpp"
 #include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 
@@ -27,12 +28,6 @@ std::map<std::string, fs::path> tablespace_locations(const action_context& conte
     return locations;
 }
 
-/// Clusters of different major versions can share the location of a tablespace.
-bool is_version_directory(const fs::path& entry, int major)
-{
-    return entry.filename().string().starts_with(fmt::format("PG_{}_", major));
-}
-
 std::string escape_mapping(std::string_view path)
 {
     std::string escaped;
@@ -48,7 +43,7 @@ command pg_basebackup(const action_context& context)
                          "--waldir", staging_in(server.directory() / "pg_wal"), "--checkpoint=fast",
                          "--progress", "--no-password", "--no-manifest", "-d"},
                         context.standby.conninfo);
-    made.environment.try_emplace("PGPASSWORD");  // as in check_replication()
+    made.environment.try_emplace("PGPASSWORD");  // as in replication_error()
     for (const auto& [oid, location] : tablespace_locations(context)) {
         made.words.push_back(fmt::format("--tablespace-mapping={}={}",
                                          escape_mapping(context.primary.tablespaces.at(oid)),
@@ -59,12 +54,13 @@ command pg_basebackup(const action_context& context)
     return made;
 }
 
-/// Keeps `to` itself, which may be a link or a mount point.
+/// Keeps `to` itself, which may be a link or a mount point, and the other files in pg_wal.
 void replace_contents(const fs::path& from, const fs::path& to)
 {
     fs::create_directories(to);
     for (const auto& each : entries_of(to)) {
-        if (each != from) fs::remove_all(each);
+        if (to.filename() != "pg_wal" || is_cluster_path("pg_wal" / each.filename(), {}))
+            fs::remove_all(each);
     }
     for (const auto& each : entries_of(from)) fs::rename(each, to / each.filename());
     flush_path(to);
@@ -75,9 +71,7 @@ void install_tablespaces(const action_context& context)
     const auto links = context.server.directory() / "pg_tblspc";
     const auto locations = tablespace_locations(context);
     for (const auto& link : entries_of(links)) {
-        for (const auto& each : entries_of(link)) {
-            if (is_version_directory(each, context.server.major())) fs::remove_all(each);
-        }
+        if (fs::is_directory(link)) fs::remove_all(link / context.primary.version_directory);
         if (!locations.contains(link.filename())) fs::remove_all(link);
     }
     for (const auto& staged : entries_of(staging_in(context.server.directory()) / "pg_tblspc")) {
@@ -105,7 +99,7 @@ void install_backup(const action_context& context)
         const auto name = each.filename().string();
         if (name == "backup_label")
             fs::rename(each, directory / name);
-        else if (fs::is_directory(each) && is_cluster_entry(name, true) && name != "pg_wal" &&
+        else if (fs::is_directory(each) && is_cluster_path(name, {}) && name != "pg_wal" &&
                  name != "pg_tblspc")
             replace_contents(each, directory / name);
     }
@@ -150,15 +144,12 @@ void take_base_backup(const action_context& context)
         run_checked(pg_basebackup(context));
     } catch (const std::exception&) {
         remove_partial_backup(context);
-        if (change.condition() == data_condition::intact) change.finish();
+        change.save_new_files();
+        if (change.condition() == data_condition::intact) change.abandon();
         throw;
     }
-    if (change.condition() == data_condition::intact) {
-        const auto fork = find_fork(context.local.history, context.primary.history);
-        const bool is_fork_known = fork && !context.local.differs_before_fork &&
-                                   (fork->end != no_end || !context.asked.allowed.discards_newer);
-        change.save_wal(is_fork_known ? fork->end : 0);
-    }
+    change.save_new_files();
+    if (change.condition() == data_condition::intact) change.save_wal(context.chosen.common_end());
     change.set_condition(data_condition::unusable);
     install_backup(context);
     remove_partial_backup(context);

@@ -67,8 +67,8 @@ pid_t fork_into(pid_t group)
     std::vector<char*> words;
     for (auto& each : what.words) words.push_back(each.data());
     words.push_back(nullptr);
-    // The owner of the data directory may have no access to the caller's working directory.
-    if (::chdir("/") == 0) ::execv(words.front(), words.data());
+    static_cast<void>(std::signal(SIGPIPE, SIG_DFL));
+    if (::chdir(what.directory.c_str()) == 0) ::execv(words.front(), words.data());
     std::perror(words.front());
     ::_exit(127);
 }
@@ -94,6 +94,7 @@ std::string read_available(runtime::descriptor& from)
 
 std::string program_name(const command& what)
 {
+    if (!what.name.empty()) return what.name;
     return std::filesystem::path{what.words.front()}.filename();
 }
 

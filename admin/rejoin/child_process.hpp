@@ -17,6 +17,9 @@ struct command {
     std::map<std::string, std::string> environment{};  ///< In addition to ours.
     std::ostream* progress = nullptr;     ///< Gets the program's standard error as it arrives.
     std::chrono::seconds silence_max{0};  ///< Zero: no limit.
+    /// The owner of the data directory may have no access to the caller's working directory.
+    std::string directory = "/";
+    std::string name{};  ///< For messages, instead of the program's.
 };
 
 struct command_result {

@@ -1,63 +1,30 @@
 #include "admin/rejoin/directory_change.hpp"
 
+#include "admin/rejoin/inventory.hpp"
+#include "admin/rejoin/link_isolation.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/wal_directory.hpp"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <ctime>
 #include <ostream>
-#include <sys/stat.h>
 #include <unistd.h>
 
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// The WAL directory and the tablespaces, which may be anywhere.
-std::vector<fs::path> linked_directories(const fs::path& directory)
+/// Creates an empty directory whose name contains the time.
+fs::path make_dated_directory(const fs::path& parent, std::string_view prefix)
 {
-    auto links = entries_of(directory / "pg_tblspc");
-    links.push_back(directory / "pg_wal");
-    return links;
-}
-
-/// A directory that can't be removed would stop the change halfway.
-void require_removable(const fs::path& path)
-{
-    struct stat own{};
-    struct stat parent{};
-    if (::lstat(path.c_str(), &own) != 0 || !S_ISDIR(own.st_mode)) return;
-    if (::access(path.c_str(), R_OK | W_OK | X_OK) != 0 ||
-        ::stat(path.parent_path().c_str(), &parent) != 0 || own.st_dev != parent.st_dev) {
-        throw failure{
-            fmt::format("directory \"{}\" is not writable, or is a mount point", path.c_str()),
-            "Move it out of the data directory, and leave a symbolic link."};
-    }
-    for (const auto& each : entries_of(path)) require_removable(each);
-}
-
-}  // namespace
-
-fs::path make_save_directory(const action_context& context)
-{
-    const auto& directory = context.server.directory();
-    const auto parent = context.asked.save_directory.empty()
-                            ? fs::path{directory.string() + ".rejoin"}
-                            : context.asked.save_directory;
-    const auto contains_parent = [&](const fs::path& each) { return is_within(parent, each); };
-    if (contains_parent(directory) ||
-        std::ranges::any_of(linked_directories(directory), contains_parent))
-        throw failure{"--save-dir must be outside the data directory, pg_wal and the tablespaces",
-                      "Specify another directory."};
     std::error_code cause;
     fs::create_directories(parent, cause);
-    auto name =
-        fmt::format("{}/{:%Y%m%dT%H%M%SZ}-XXXXXX", parent.c_str(), fmt::gmtime(std::time(nullptr)));
+    auto name = fmt::format("{}/{}{:%Y%m%dT%H%M%SZ}-XXXXXX", parent.c_str(), prefix,
+                            fmt::gmtime(std::time(nullptr)));
     if (cause || !::mkdtemp(name.data())) {
         throw failure{fmt::format("could not create a directory in \"{}\": {}", parent.c_str(),
                                   cause ? cause.message() : std::strerror(errno)),
@@ -68,13 +35,39 @@ fs::path make_save_directory(const action_context& context)
     return name;
 }
 
+void write_settings(const local_server& server, const std::map<std::string, std::string>& lines)
+{
+    const auto file = server.directory() / "postgresql.auto.conf";
+    replace_file(file, with_settings(read_bytes(file), lines));
+}
+
+/// Adds the files at or below `path` that have no duplicate at `copy`.
+void add_new_files(const fs::path& path, const fs::path& copy, std::vector<fs::path>& found)
+{
+    const auto type = fs::symlink_status(path).type();
+    const bool is_new = type != fs::symlink_status(copy).type();
+    if (type == fs::file_type::directory) {
+        for (const auto& each : entries_of(path))
+            add_new_files(each, copy / each.filename(), found);
+    } else if (type == fs::file_type::symlink) {
+        if (is_new || fs::read_symlink(path) != fs::read_symlink(copy)) found.push_back(path);
+    } else if (type == fs::file_type::regular) {
+        if (is_new || fs::last_write_time(path) != fs::last_write_time(copy)) found.push_back(path);
+    }
+}
+
+}  // namespace
+
+void seal_standby(const local_server& server)
+{
+    const auto conninfo = read_unsealed(server.setting("primary_conninfo"));
+    if (conninfo) write_settings(server, {{"primary_conninfo", format_sealed(*conninfo)}});
+}
+
 void configure_standby(const action_context& context)
 {
-    const auto& directory = context.server.directory();
-    const auto file = directory / "postgresql.auto.conf";
-    replace_file(directory / "standby.signal", {});
-    replace_file(
-        file, with_settings(read_bytes(file), context.standby.changes(context.server.settings())));
+    replace_file(context.server.directory() / "standby.signal", {});
+    write_settings(context.server, context.standby.changes(context.server.settings()));
 }
 
 directory_change::directory_change(const action_context& context)
@@ -83,21 +76,21 @@ directory_change::directory_change(const action_context& context)
 {
     if (context.local.unfinished) {
         journal_ = *context.local.unfinished;
+        save_new_files();
+        remove_own_files();
         return;
     }
     const auto& server = context.server;
     server.require_stopped();
-    for (const auto& each : own_files()) require_removable(each);
     journal_ = {.major = server.major(),
-                .saved = make_save_directory(context),
+                .saved = make_dated_directory(save_location(context), {}),
                 .source = context.primary.identity(),
                 .boot_id = context.local.boot_id};
     const auto version = read_bytes(directory_ / "PG_VERSION");
     try {
         fs::create_directory(saved() / "files");
-        for (const auto& each : own_files())
-            link_or_copy(each, saved() / "files" / each.filename());
-        flush_path(saved() / "files");
+        for (const auto& each : own_files(context))
+            duplicate(directory_ / each, saved() / "files" / each, hard_links::where_possible);
         replace_file(saved() / "settings", format_conninfo(server.settings()));
         save_wal(no_end);
         set_condition(data_condition::intact);
@@ -113,6 +106,11 @@ directory_change::directory_change(const action_context& context)
 
 void directory_change::set_condition(data_condition next)
 {
+    if (condition() == data_condition::intact && next != data_condition::intact) {
+        // pg_rewind overwrites files in place.
+        for (const auto& each : unknown_files(context_))
+            duplicate(directory_ / each, saved() / "unknown" / each, hard_links::never);
+    }
     journal_.condition = next;
     replace_file(directory_ / "PG_VERSION", format_journal(journal_));
 }
@@ -124,39 +122,46 @@ void directory_change::save_wal(std::uint64_t from) const
     wal_directory{directory_, context_.local.control}.save(from, saved());
 }
 
-std::vector<fs::path> directory_change::own_files() const
+void directory_change::save_new_files() const
 {
-    const auto links = linked_directories(directory_);
-    auto files = entries_of(directory_);
-    std::erase_if(files, [&](const fs::path& each) {
-        const auto name = each.filename().string();
-        std::error_code ignored;
-        const bool is_directory = fs::is_directory(each, ignored);
-        const auto is_below = [&](const fs::path& link) { return is_within(link, each); };
-        return is_cluster_entry(name, is_directory) || name.starts_with(temporary_prefix) ||
-               (is_directory && std::ranges::any_of(links, is_below));
-    });
-    return files;
+    std::vector<fs::path> found;
+    for (const auto& each : own_files(context_))
+        add_new_files(directory_ / each, saved() / "files" / each, found);
+    if (found.empty()) return;
+    const auto to = make_dated_directory(saved(), "found-");
+    for (const auto& each : found)
+        duplicate(each, to / each.lexically_relative(directory_), hard_links::where_possible);
+    context_.terminal << fmt::format(
+        "Files that appeared in the data directory meanwhile are in {}.\n", to.c_str());
 }
 
 void directory_change::remove_own_files() const
 {
-    for (const auto& each : own_files()) fs::remove_all(each);
+    for (const auto& each : own_files(context_)) fs::remove_all(directory_ / each);
 }
 
-void directory_change::finish()
+void directory_change::release(bool seals)
 {
+    restore_links(context_, saved());
     set_condition(data_condition::intact);
     remove_own_files();
     for (const auto& each : entries_of(saved() / "files"))
-        link_or_copy(each, directory_ / each.filename());
+        duplicate(each, directory_ / each.filename(), hard_links::where_possible);
     configure_standby(context_);
+    if (seals)
+        write_settings(context_.server,
+                       {{"primary_conninfo", format_sealed(context_.standby.conninfo)}});
     replace_file(directory_ / "PG_VERSION", fmt::format("{}\n", journal_.major));
-    for (const auto* const name : {"settings", "files", "recovery"}) fs::remove_all(saved() / name);
-    if (wal_directory{saved(), context_.local.control}.segments().empty())
-        fs::remove_all(saved());
-    else
+    for (const auto* const name : {"settings", "files", "links", "recovery"})
+        fs::remove_all(saved() / name);
+    if (wal_directory{saved(), context_.local.control}.segments().empty()) {
+        for (const auto* const name : {"global", "pg_wal"}) fs::remove_all(saved() / name);
+    } else {
         context_.terminal << fmt::format("The diverged WAL is in {}/pg_wal.\n", journal_.saved);
+    }
+    if (fs::exists(saved() / "unknown"))
+        context_.terminal << fmt::format("The unknown files are in {}/unknown.\n", journal_.saved);
+    if (fs::is_empty(saved())) fs::remove(saved());
 }
 
 }  // namespace pgtorii::admin::rejoin

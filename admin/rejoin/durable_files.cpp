@@ -20,6 +20,24 @@ namespace {
     throw failure{fmt::format("could not {} \"{}\": {}", verb, path.c_str(), std::strerror(errno))};
 }
 
+void link_or_copy(const fs::path& from, const fs::path& to, hard_links links)
+{
+    if (fs::is_symlink(from)) {
+        fs::copy_symlink(from, to);
+    } else if (fs::is_directory(from)) {
+        fs::create_directory(to, from);
+        for (const auto& each : entries_of(from)) link_or_copy(each, to / each.filename(), links);
+        flush_path(to);
+    } else if (fs::is_regular_file(from) &&
+               (links == hard_links::never || ::link(from.c_str(), to.c_str()) != 0)) {
+        copy_flushed(from, to);
+        fs::last_write_time(to, fs::last_write_time(from));
+        // The copy of a file of root's is ours, and PostgreSQL accepts no group access to our key.
+        if (read_bytes(to, 0, 64 << 10).find("PRIVATE KEY") != std::string::npos)
+            fs::permissions(to, fs::perms::group_all, fs::perm_options::remove);
+    }
+}
+
 }  // namespace
 
 std::string read_bytes(const fs::path& file, std::uint64_t offset, std::size_t size)
@@ -59,6 +77,23 @@ void replace_file(const fs::path& file, std::string_view contents)
     flush_path(target.parent_path());
 }
 
+void replace_link(const fs::path& link, const fs::path& target)
+{
+    const auto temporary = link.parent_path() / fmt::format("{}.tmp", temporary_prefix);
+    fs::remove(temporary);
+    fs::create_symlink(target, temporary);
+    fs::rename(temporary, link);
+    flush_path(link.parent_path());
+}
+
+void create_flushed(const fs::path& directory)
+{
+    if (fs::exists(directory)) return;
+    create_flushed(directory.parent_path());
+    fs::create_directory(directory);
+    flush_path(directory.parent_path());
+}
+
 void flush_path(const fs::path& path)
 {
     const runtime::descriptor file{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
@@ -81,20 +116,11 @@ void copy_flushed(const fs::path& from, const fs::path& to)
     flush_path(to);
 }
 
-void link_or_copy(const fs::path& from, const fs::path& to)
+void duplicate(const fs::path& from, const fs::path& to, hard_links links)
 {
-    if (fs::is_symlink(from)) {
-        fs::copy_symlink(from, to);
-    } else if (fs::is_directory(from)) {
-        fs::create_directory(to, from);
-        for (const auto& each : entries_of(from)) link_or_copy(each, to / each.filename());
-        flush_path(to);
-    } else if (fs::is_regular_file(from) && ::link(from.c_str(), to.c_str()) != 0) {
-        copy_flushed(from, to);
-        // The copy of a file of root's is ours, and PostgreSQL accepts no group access to our key.
-        if (read_bytes(to, 0, 64 << 10).find("PRIVATE KEY") != std::string::npos)
-            fs::permissions(to, fs::perms::group_all, fs::perm_options::remove);
-    }
+    create_flushed(to.parent_path());
+    link_or_copy(from, to, links);
+    flush_path(to.parent_path());
 }
 
 bool is_within(const fs::path& path, const fs::path& directory)

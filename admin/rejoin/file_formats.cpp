@@ -123,13 +123,17 @@ std::string with_settings(std::string_view text, const std::map<std::string, std
     return result;
 }
 
-bool is_cluster_entry(std::string_view name, bool is_directory)
+std::string expand_archive_command(std::string_view text, std::string_view path)
 {
-    if (is_directory)
-        return name == "base" || name == "global" || (name.starts_with("pg_") && name != "pg_log");
-    return name == "PG_VERSION" || name == "postmaster.pid" || name == "standby.signal" ||
-           name == "backup_manifest" || name.starts_with("backup_label") ||
-           name.starts_with("tablespace_map");
+    const std::map<std::string_view, std::string_view> values{
+        {"%p", path}, {"%f", path.substr(path.rfind('/') + 1)}, {"%%", "%"}};
+    std::string line;
+    while (!text.empty()) {
+        const auto value = values.find(text.substr(0, 2));
+        line += value == values.end() ? text.substr(0, 1) : value->second;
+        text.remove_prefix(value == values.end() ? 1 : 2);
+    }
+    return line;
 }
 
 std::string format_journal(const journal& entry)

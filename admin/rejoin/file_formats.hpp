@@ -47,9 +47,8 @@ start_options parse_postmaster_opts(std::string_view text);
 std::string with_settings(std::string_view text,
                           const std::map<std::string, std::string>& settings);
 
-/// Whether an entry at the top of a data directory belongs to the database cluster. All others,
-/// such as configuration, keys and logs, belong to the individual server.
-bool is_cluster_entry(std::string_view name, bool is_directory);
+/// Replaces %p, %f and %% for the file at `path`.
+std::string expand_archive_command(std::string_view text, std::string_view path);
 
 enum class data_condition : std::uint8_t {
     intact,     ///< The data files are usable. The server's own files may be missing.

@@ -140,8 +140,11 @@ void become_owner_of(const fs::path& directory)
         throw failure{fmt::format("could not become user \"{}\": {}", name, std::strerror(errno))};
 }
 
-local_server::local_server(const options& asked) : directory_(find_data_directory(asked))
+local_server::local_server(const options& asked)
+    : directory_(find_data_directory(asked)),
+      save_directory_(asked.save_directory)
 {
+    if (save_directory_.empty()) save_directory_ = directory_.string() + ".rejoin";
     const auto status = status_of(directory_);
     if (status.st_uid != ::geteuid())
         throw failure{"the command must be run by the owner of the data directory, or by root"};
@@ -167,6 +170,12 @@ void local_server::reload(const options& asked)
     const auto last_start = parse_postmaster_opts(read_bytes(own_files / "postmaster.opts"));
     find_programs(asked, last_start);
     read_settings(asked, last_start);
+}
+
+std::string local_server::setting(const std::string& name) const
+{
+    const auto found = settings_.find(name);
+    return found == settings_.end() ? "" : found->second;
 }
 
 std::optional<journal> local_server::unfinished() const
@@ -247,11 +256,15 @@ void local_server::read_settings(const options& asked, const start_options& last
     }
     settings_.clear();
     for (const auto* const name : setting_names) settings_[name] = run_checked(show(name)).output;
-    if (is_standby()) return;  // its recovery target is deliberate
     const auto add_if_set = [&](const char* name) {
         if (const auto value = run_checked(show(name)).output; !value.empty())
             settings_[name] = value;
     };
+    for (const auto* const name : {"archive_mode", "archive_command", "hot_standby"})
+        add_if_set(name);
+    if (major_ >= 15) add_if_set("archive_library");
+    for (const auto* const name : standby_limits) add_if_set(name);
+    if (is_standby()) return;  // its recovery target is deliberate
     for (const auto* const name : recovery_targets) add_if_set(name);
     if (major_ < 16) add_if_set("promote_trigger_file");
 }

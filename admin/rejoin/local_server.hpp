@@ -22,13 +22,15 @@ public:
     void reload(const options& asked);
 
     const fs::path& directory() const { return directory_; }
+    const fs::path& save_directory() const { return save_directory_; }
     int major() const { return major_; }
     std::string program(std::string_view name) const { return bin_directory_ / name; }
     /// The arguments with which `postgres` finds this server's configuration.
     const std::vector<std::string>& arguments() const { return arguments_; }
     /// The settings that matter here, as they were before an unfinished run.
     const ha::conninfo_options& settings() const { return settings_; }
-    const std::string& setting(const std::string& name) const { return settings_.at(name); }
+    /// Returns an empty value if settings() has none.
+    std::string setting(const std::string& name) const;
     bool is_standby() const { return fs::exists(directory_ / "standby.signal"); }
     std::optional<journal> unfinished() const;
 
@@ -43,6 +45,7 @@ private:
     void read_settings(const options& asked, const start_options& last_start);
 
     fs::path directory_;
+    fs::path save_directory_;
     fs::path bin_directory_;
     int major_ = 0;
     std::vector<std::string> arguments_;

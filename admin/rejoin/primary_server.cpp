@@ -1,7 +1,6 @@
 #include "admin/rejoin/primary_server.hpp"
 
 #include "admin/rejoin/rejoin_failure.hpp"
-#include "admin/rejoin/standby_settings.hpp"
 #include "config/text/text.hpp"
 #include "core/base/sql_text.hpp"
 #include "ha/view/number_text.hpp"
@@ -24,11 +23,26 @@ SELECT v.* FROM pg_current_wal_flush_lsn() lsn, left(pg_walfile_name(lsn), 8) tl
   ('timeline', tli),
   ('history', pg_read_file('pg_wal/' || tli || '.history', 0, 16777216, true)),
   ('system', (SELECT to_hex(system_identifier) FROM pg_control_system())),
+  ('version', current_setting('server_version_num')),
+  ('catalog', (SELECT catalog_version_no::text FROM pg_control_system())),
   ('checkpoint', (SELECT timeline_id::text FROM pg_control_checkpoint())),
   ('segment_bytes', (SELECT bytes_per_wal_segment::text FROM pg_control_init())),
   ('full_page_writes', current_setting('full_page_writes'))) v
 UNION ALL SELECT 'segments', string_agg(name, ' ') FROM pg_ls_dir('pg_wal') name
+UNION ALL SELECT name, setting FROM pg_settings WHERE name ~ '^max_'
 UNION ALL SELECT oid::text, pg_tablespace_location(oid) FROM pg_tablespace)";
+
+/// Opens the files that pg_rewind copies, except the data files. Before PostgreSQL 15, it does not
+/// open empty files, which include sockets.
+constexpr const char* open_files_sql = R"(
+WITH RECURSIVE files (path, isdir, size) AS (
+  SELECT '.', true, 0::bigint
+  UNION ALL SELECT child, s.isdir, s.size FROM (SELECT path FROM files WHERE isdir OFFSET 0) parent,
+    pg_ls_dir(path, true, false) name, concat(path, '/', name) child, pg_stat_file(child, true) s
+  WHERE child !~ '^./(base|pg_tblspc/[^/]+/PG_[^/]+)/[0-9]+$|/pgsql_tmp'
+    AND child !~ '^./pg_(dynshmem|notify|replslot|serial|snapshots|stat_tmp|subtrans)$')
+SELECT count(pg_read_binary_file(path, 0, 0, true)) FROM files
+WHERE NOT isdir AND (size > 0 OR current_setting('server_version_num')::int >= 150000))";
 
 primary_facts parse_facts(std::string_view output)
 {
@@ -50,6 +64,9 @@ primary_facts parse_facts(std::string_view output)
     facts.history =
         parse_history(values["history"], static_cast<std::uint32_t>(number("timeline", 16)));
     facts.position = number("position", 10);
+    facts.version_directory =
+        fmt::format("PG_{}_{}", number("version", 10) / 10'000, number("catalog", 10));
+    for (const auto* const name : standby_limits) facts.limits[name] = number(name, 10);
     facts.writes_full_pages = values["full_page_writes"] == "on";
     facts.has_checkpoint = number("checkpoint", 10) == facts.history.back().id;
     const auto segment_bytes = number("segment_bytes", 10);
@@ -95,11 +112,13 @@ primary_server::primary_server(const local_server& local, const options& asked,
         {{"host", address.host}, {"port", std::to_string(address.port)}, {"dbname", "postgres"}});
 }
 
-command primary_server::psql(const std::vector<std::string>& statements) const
+command primary_server::psql(const std::vector<std::string>& statements,
+                             ha::conninfo_options overrides) const
 {
+    overrides.insert(conninfo_.begin(), conninfo_.end());
     auto made = with_connection({psql_, "-XqAtw", "-v", "ON_ERROR_STOP=1", "-c",
                                  "SET search_path = pg_catalog; SET statement_timeout = 0", "-d"},
-                                conninfo_);
+                                overrides);
     for (const auto& each : statements) made.words.insert(made.words.end(), {"-c", each});
     made.silence_max = query_limit;
     return made;
@@ -139,18 +158,47 @@ bool primary_server::is_slot_in_use(const std::string& name, const std::string& 
                              quote_literal(own_name), quote_literal(name))) == "t";
 }
 
-void primary_server::check_replication(ha::conninfo_options standby) const
+bool primary_server::has_room_for(const std::string& slot) const
 {
-    if (standby.contains("sslpassword")) return;
+    return query("SELECT count(*) < current_setting('max_replication_slots')::int"
+                 " FROM pg_replication_slots WHERE NOT temporary AND slot_name <> " +
+                 quote_literal(slot)) == "t";
+}
+
+std::optional<std::string> primary_server::replication_error(ha::conninfo_options standby) const
+{
+    if (standby.contains("sslpassword")) return std::nullopt;
     standby["replication"] = "true";
     standby["dbname"] = "replication";  // for the password file, as in the WAL receiver
     auto identify = with_connection({psql_, "-XqAtw", "-c", "IDENTIFY_SYSTEM", "-d"}, standby);
     identify.environment.try_emplace("PGPASSWORD");  // the server will not have ours
     identify.silence_max = query_limit;
     const auto answer = child_process{identify}.finish();
-    if (answer.succeeded) return;
-    throw failure{"could not open a replication connection to the primary: " + answer.errors,
-                  "Check its pg_hba.conf and the password file, or use --replication-user."};
+    return answer.succeeded ? std::nullopt : std::optional{answer.errors};
+}
+
+std::string primary_server::find_unreadable_file() const
+{
+    auto open = psql({open_files_sql});
+    open.silence_max = {};
+    const auto answer = child_process{open}.finish();
+    return answer.succeeded ? "" : answer.errors;
+}
+
+standby_settings primary_server::read_standby_settings(const init::address& server) const
+{
+    try {
+        const auto row =
+            run_checked(psql({"SELECT current_setting('primary_slot_name'), "
+                              "current_setting('primary_conninfo')"},
+                             {{"host", server.host}, {"port", std::to_string(server.port)}}))
+                .output;
+        const auto bar = row.find('|');
+        return {read_unsealed(row.substr(bar + 1)).value_or(ha::conninfo_options{}),
+                row.substr(0, bar)};
+    } catch (const failure&) {
+        return {};
+    }
 }
 
 void primary_server::hold_wal()
@@ -185,7 +233,11 @@ void primary_server::provide_slot(const std::string& name)
         wal_holder_->finish();  // it may occupy the last free slot
         wal_holder_.reset();
     }
-    query(fmt::format("SELECT pg_create_physical_replication_slot({}, true)", quoted));
+    try {
+        query(fmt::format("SELECT pg_create_physical_replication_slot({}, true)", quoted));
+    } catch (const failure&) {
+        if (!has_slot(name)) throw;  // pgtorii may have created it meanwhile
+    }
 }
 
 }  // namespace pgtorii::admin::rejoin

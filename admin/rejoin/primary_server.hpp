@@ -2,6 +2,7 @@
 
 #include "admin/rejoin/child_process.hpp"
 #include "admin/rejoin/local_server.hpp"
+#include "admin/rejoin/standby_settings.hpp"
 
 #include <memory>
 #include <string>
@@ -26,8 +27,15 @@ public:
     bool has_slot(const std::string& name) const;
     /// Whether the slot is logical, or active for a client that is not named `own_name`.
     bool is_slot_in_use(const std::string& name, const std::string& own_name) const;
-    /// Verifies that a standby with this primary_conninfo is admitted.
-    void check_replication(ha::conninfo_options standby) const;
+    /// Whether the slot exists, or max_replication_slots allows another one.
+    bool has_room_for(const std::string& slot) const;
+    /// Returns nullopt if a standby with this primary_conninfo is admitted.
+    std::optional<std::string> replication_error(ha::conninfo_options standby) const;
+    /// Returns the error for a socket or other file at which pg_rewind would stop halfway; empty if
+    /// there is none.
+    std::string find_unreadable_file() const;
+    /// Asks any server of the cluster, with the same login. The result is empty if that fails.
+    standby_settings read_standby_settings(const init::address& server) const;
 
     /// Keeps checkpoints from removing WAL while this object lives, if a replication slot is free.
     void hold_wal();
@@ -36,7 +44,8 @@ public:
     void provide_slot(const std::string& name);
 
 private:
-    command psql(const std::vector<std::string>& statements) const;
+    command psql(const std::vector<std::string>& statements,
+                 ha::conninfo_options overrides = {}) const;
     std::string query(const std::string& sql) const { return run_checked(psql({sql})).output; }
 
     std::string psql_;

@@ -56,6 +56,8 @@ proxy_report ask_proxy(const init::address& proxy, const std::string& user)
     }
     std::map<std::string, std::string> settings;
     for (const auto& row : ask_as("pcp_pool_status", proxy, user)) settings[row[0]] = row[1];
+    const auto& mode = settings["synchronous_mode"];
+    report.has_synchronous_mode = mode == "on" || mode == "strict";
     for (const auto& node : ask_as("pcp_node_info", proxy, user)) {
         // The numbers are those of admin/pcp/pcp_answers.cpp.
         backend found{.address = {node[0], ha::number_from<int>(node[1], 10).value_or(0)},

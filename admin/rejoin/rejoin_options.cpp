@@ -18,11 +18,11 @@ Usage:
 
 Options:
   -D, --pgdata=DIR             data directory, or the directory of postgresql.conf
-  -n, --dry-run                show the action, and change nothing
+  -n, --dry-run                show the action and the files that it affects, and change nothing
       --allow-basebackup       replace the data with a base backup if nothing less works
       --discard-newer          proceed even if this server may have newer data than the primary
       --bindir=DIR             directory of PostgreSQL's programs (default: found automatically)
-      --save-dir=DIR           where the diverged WAL is kept (default: DATADIR.rejoin)
+      --save-dir=DIR           where WAL and other files are saved (default: DATADIR.rejoin)
       --help                   show this help
 
 Connection to pgtorii (the password is taken from ~/.pcppass or PCPPASSFILE):
@@ -33,7 +33,7 @@ Connection to pgtorii (the password is taken from ~/.pcppass or PCPPASSFILE):
 
 Connection to the primary (the password is taken from ~/.pgpass, PGPASSFILE or PGPASSWORD):
   -d, --conninfo=CONNINFO      libpq options for a superuser, such as "user=postgres sslmode=require"
-      --replication-user=NAME  user in primary_conninfo (default: unchanged, or that superuser)
+      --replication-user=NAME  user in primary_conninfo (default: unchanged, or that of the other servers)
       --application-name=NAME  name of the standby (default: unchanged, or backend_application_nameN)
   -S, --slot=NAME              replication slot, created if necessary (default: primary_slot_name)
 

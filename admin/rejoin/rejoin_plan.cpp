@@ -36,8 +36,14 @@ plan plan_rewind(const local_facts& local, const primary_facts& primary, timelin
     auto reason =
         fmt::format("the WAL diverged at {} on timeline {}", format_lsn(fork.end), fork.id);
     const auto obstacle = rewind_obstacle(local, primary, fork);
-    if (obstacle.empty()) return {action::rewind, std::move(reason)};
-    return {action::base_backup, fmt::format("{}, and {}", reason, obstacle)};
+    if (!obstacle.empty())
+        return {action::base_backup, fmt::format("{}, and {}", reason, obstacle)};
+    if (primary.read_error.empty()) return {action::rewind, std::move(reason)};
+    return {action::base_backup,
+            fmt::format("{}, and pg_rewind cannot read a file of the primary: {}", reason,
+                        primary.read_error),
+            "Make the file readable, or move it out of the primary's data directory; for a socket, "
+            "change unix_socket_directories."};
 }
 
 /// A second pg_rewind copies the same blocks again, provided that it reads the same WAL. It takes
@@ -120,11 +126,16 @@ plan decide(const local_facts& local, const primary_facts& primary, permissions 
                        (local.control.state == server_state::crashed && local.has_wal_past_fork);
         chosen =
             has_diverged ? plan_rewind(local, primary, *fork) : plan_follow(local, primary, *fork);
+        chosen.common.assign(primary.history.begin(),
+                             std::ranges::find(primary.history, fork->id, &timeline::id));
+        chosen.common.push_back(*fork);
     }
+    chosen.is_past_fork = has_diverged || local.has_wal_past_fork;
     chosen.forbids_start = has_diverged || !local.is_standby;
     if (chosen.what == action::base_backup && !allowed.allows_base_backup) {
         chosen.what = action::refuse;
-        chosen.hint = "Use --allow-basebackup to replace its data with a copy of the primary.";
+        chosen.hint += chosen.hint.empty() ? "Use" : " Or use";
+        chosen.hint += " --allow-basebackup to replace its data with a copy of the primary.";
     }
     return chosen;
 }

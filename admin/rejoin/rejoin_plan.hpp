@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 /// Chooses the least action that makes a data directory a standby of the primary. No I/O.
 namespace pgtorii::admin::rejoin {
@@ -19,6 +20,9 @@ struct primary_facts {
     bool writes_full_pages = true;
     bool has_checkpoint = true;                        ///< On its current timeline.
     std::map<std::string, std::string> tablespaces{};  ///< Absolute locations, by OID.
+    std::string version_directory{};                   ///< In each of those: "PG_15_202209061".
+    std::map<std::string, std::uint64_t> limits{};     ///< See standby_limits.
+    std::string read_error{};                          ///< For a file that pg_rewind would copy.
 
     /// Changes with each promotion.
     std::string identity() const;
@@ -68,6 +72,14 @@ struct plan {
     /// The primary has replaced this server, or its data is incomplete. It must stay down unless
     /// the action succeeds.
     bool forbids_start = false;
+    /// It may have WAL that the primary lacks. Connected to the primary, it would report that
+    /// position, and so confirm synchronous commits that it never receives.
+    bool is_past_fork = false;
+    /// The history that it shares with the primary; empty if that is not known.
+    std::vector<timeline> common{};
+
+    std::uint64_t common_end() const { return common.empty() ? 0 : common.back().end; }
+    bool copies() const { return what == action::rewind || what == action::base_backup; }
 };
 
 plan decide(const local_facts& local, const primary_facts& primary, permissions allowed);

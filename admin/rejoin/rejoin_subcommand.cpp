@@ -1,9 +1,12 @@
 #include "admin/rejoin/rejoin_subcommand.hpp"
 
 #include "admin/pcp_client/pcp_client_record.hpp"
-#include "admin/rejoin/proxy_report.hpp"
+#include "admin/rejoin/archive_backlog.hpp"
+#include "admin/rejoin/inventory.hpp"
+#include "admin/rejoin/link_isolation.hpp"
 #include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/standby_choice.hpp"
 #include "admin/rejoin/wal_directory.hpp"
 #include "config/text/secret.hpp"
 #include "config/text/text.hpp"
@@ -14,7 +17,6 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
-#include <cstdlib>
 #include <ostream>
 #include <thread>
 #include <utility>
@@ -39,23 +41,6 @@ void report_error(const std::exception& wrong, std::ostream& terminal)
              << '\n';
 }
 
-/// Adds libpq's variables to the options, because the server will not have this environment.
-ha::conninfo_options with_environment(ha::conninfo_options login)
-{
-    constexpr std::pair<const char*, const char*> variables[] = {{"user", "PGUSER"},
-                                                                 {"password", "PGPASSWORD"},
-                                                                 {"passfile", "PGPASSFILE"},
-                                                                 {"sslmode", "PGSSLMODE"},
-                                                                 {"sslrootcert", "PGSSLROOTCERT"},
-                                                                 {"sslcert", "PGSSLCERT"},
-                                                                 {"sslkey", "PGSSLKEY"},
-                                                                 {"sslcrl", "PGSSLCRL"}};
-    for (const auto& [name, variable] : variables) {
-        if (const char* const value = std::getenv(variable)) login.try_emplace(name, value);
-    }
-    return login;
-}
-
 /// Two servers that are promoted independently can have identical history files.
 bool differs_before(timeline fork, const wal_directory& wal, const local_facts& local,
                     const primary_server& source, const primary_facts& primary)
@@ -74,32 +59,9 @@ bool differs_before(timeline fork, const wal_directory& wal, const local_facts& 
     return source.wal_differs(segment_name(file, control.segment_bytes), page - file.start, bytes);
 }
 
-/// Whether another client of the primary has the slot.
-bool is_slot_taken(const local_server& server, const primary_server& source,
-                   const standby_settings& standby)
+/// Throws failure if the server would not stay a standby.
+void check_trigger_file(const action_context& context)
 {
-    if (standby.slot.empty()) return false;
-    if (!server.is_standby()) return source.is_slot_in_use(standby.slot, {});
-    // The primary may not have noticed yet that this standby is gone.
-    const auto name = standby.conninfo.find("application_name");
-    return name != standby.conninfo.end() && source.is_slot_in_use(standby.slot, name->second);
-}
-
-/// Whether the slot is that of one of this server's standbys, which has yet to be repointed.
-bool is_slot_awaited(const local_server& server, const primary_server& source,
-                     const std::string& slot)
-{
-    return !slot.empty() && !server.is_standby() &&
-           fs::exists(server.directory() / "pg_replslot" / slot) && !source.has_slot(slot);
-}
-
-/// Throws failure if the server would not stream, or would not stay a standby.
-void check_standby(const action_context& context)
-{
-    context.source.check_replication(context.standby.conninfo);
-    if (is_slot_taken(context.server, context.source, context.standby))
-        throw failure{fmt::format("replication slot \"{}\" is in use", context.standby.slot),
-                      "Name another one with --slot."};
     const auto& settings = context.server.settings();
     const auto trigger = settings.find("promote_trigger_file");
     std::error_code unreadable;
@@ -212,23 +174,24 @@ private:
         auto& [report, source, primary] = *found;
         const auto& address = report.primary()->address;
         const auto* const own = report.local_backend(server.setting("port"));
-        auto standby =
-            make_standby_settings(server.settings(), asked_, with_environment(asked_.source),
-                                  address, own ? own->application_name : "");
-        // primary_slot_name may be a copy of another standby's. A switchover uses the same name.
-        if (own && asked_.slot.empty() &&
-            (is_slot_taken(server, source, standby) ||
-             is_slot_awaited(server, source, standby.slot)))
-            standby.slot = "pgtorii_node" + own->id;
+        standby_choice choice{asked_, server, source, report};
+        const auto& standby = choice.settings();
         auto local = inspect(server, source, primary);
         local.rewind_has_failed = failed_source_ == primary.identity();
         local.sender = find_upstream(server.settings(), standby, report.backends);
         if (local.sender == upstream::primary && !standby.slot.empty() &&
             !source.has_slot(standby.slot))
             local.sender = upstream::none;
+        // A failover in progress relies on the seal to keep this standby from the old primary.
+        const auto seal = ha::seal_of(server.settings().at("primary_conninfo"));
+        if (report.is_changing && !seal.empty() && seal != own_seal) local.sender = upstream::other;
+        if (decide(local, primary, asked_.allowed).what == action::rewind)
+            primary.read_error = source.find_unreadable_file();
 
         const auto chosen = decide(local, primary, asked_.allowed);
         forbids_start_ = chosen.forbids_start;
+        if (!asked_.is_dry_run && needs_seal(local, chosen, server.settings(), report.backends))
+            seal_standby(server);
         out_ << fmt::format("The primary is {}, on timeline {}.\n", address.text(),
                             primary.history.back().id);
         if (chosen.what == action::refuse)
@@ -236,45 +199,66 @@ private:
         out_ << fmt::format("Action: {}, because {}.\n",
                             action_names.at(static_cast<std::size_t>(chosen.what)), chosen.reason)
              << std::flush;
-        if (chosen.what == action::nothing) return true;
+        const action_context context{asked_,  server, local,   source,
+                                     primary, chosen, standby, terminal_};
+        // The configuration can't be corrected while a run is unfinished.
+        if (!local.unfinished) check_standby_limits(server.settings(), primary.limits);
+        if (chosen.what == action::nothing) {
+            preserve_files(context);
+            return true;
+        }
+        choice.complete(terminal_);
         for (const auto& [name, value] : standby.changes(server.settings())) {
             if (name != "primary_conninfo")
                 out_ << fmt::format("New setting: {} = '{}'\n", name, value);
         }
-        if (!own && !standby.conninfo.contains("application_name"))
-            terminal_ << "WARNING:  the standby has no name of its own; use --application-name\n";
-        const bool creates_slot =
-            !asked_.is_dry_run && !standby.slot.empty() && !source.has_slot(standby.slot);
-        if (!perform(chosen.what, {asked_, server, local, source, primary, standby, terminal_}))
-            return false;
-        if (creates_slot && !(own && report.hand_over_slot(*own)))
+        const bool creates_slot = !standby.slot.empty() && !source.has_slot(standby.slot);
+        if (!perform(context)) return false;
+        if (asked_.is_dry_run) return true;
+        // An existing slot may be pgtorii's copy, which retains only a limited amount of WAL.
+        const bool hands_over = creates_slot || (!standby.slot.empty() && asked_.slot.empty());
+        const bool is_recorded = hands_over && own && report.hand_over_slot(*own);
+        if (creates_slot && !is_recorded)
             terminal_ << fmt::format("WARNING:  pgtorii has not recorded replication slot \"{}\", "
                                      "and will not drop it\n",
                                      standby.slot);
+        if (local.unfinished) check_standby_limits(server.settings(), primary.limits);
+        out_ << "The server can now be started as a standby.\n";
         return true;
     }
 
-    bool perform(action what, const action_context& context)
+    /// Lists what the action would delete, and archives what must not wait for it.
+    void preserve_files(const action_context& context)
     {
-        check_standby(context);
-        const bool copies = what == action::rewind || what == action::base_backup;
-        if (copies) check_tablespaces(context);
+        archive_backlog backlog{context};
+        review_inventory(context, out_);
+        backlog.print(out_);
+        out_.flush();
+        if (!asked_.is_dry_run) backlog.clear();
+    }
+
+    bool perform(const action_context& context)
+    {
+        const auto what = context.chosen.what;
+        check_trigger_file(context);
+        if (context.chosen.copies()) check_tablespaces(context);
+        if (!asked_.is_dry_run && what != action::finish) context.source.hold_wal();
+        if (what != action::finish) preserve_files(context);
         if (asked_.is_dry_run) {
             out_ << "This was a dry run: nothing was changed.\n";
             return true;
         }
+        if (context.local.unfinished) restore_links(context, context.local.unfinished->saved);
         remove_partial_backup(context);
         if (what == action::finish) {
-            directory_change{context}.finish();
+            directory_change{context}.abandon();
             return false;
         }
-        if (copies) context.source.hold_wal();
         if (what == action::follow) follow_primary(context);
         if (what == action::base_backup) take_base_backup(context);
         if (what == action::rewind && !try_rewind(context)) return false;
         forbids_start_ = false;
         context.source.provide_slot(context.standby.slot);
-        out_ << "The server can now be started as a standby.\n";
         return true;
     }
 

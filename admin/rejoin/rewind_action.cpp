@@ -1,3 +1,4 @@
+#include "admin/rejoin/link_isolation.hpp"
 #include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/wal_directory.hpp"
@@ -30,11 +31,10 @@ public:
             prepare_repetition();
         else
             prepare();
-        auto rewind = pg_rewind("--progress");
-        rewind.progress = &context_.terminal;
-        run_checked(rewind);
+        pg_rewind("--progress", &context_.terminal);
         if (!fs::exists(directory_ / "backup_label")) give_up("pg_rewind found nothing to rewind");
         complete_wal();
+        reset_archive_status();
         change_.finish();
     }
 
@@ -45,7 +45,7 @@ private:
             if (context_.local.control.state != server_state::shut_down) recover_from_crash();
             change_.save_wal(find_replay_start());
         } catch (const std::exception&) {
-            if (change_.condition() == data_condition::intact) change_.finish();
+            if (change_.condition() == data_condition::intact) change_.abandon();
             throw;
         }
         change_.set_condition(data_condition::rewinding);
@@ -70,7 +70,9 @@ private:
         words.insert(words.end(), server_.arguments().begin(), server_.arguments().end());
         words.insert(words.end(), {"--data_directory=" + links.string(), "--wal_keep_size=1000TB",
                                    "--log_destination=stderr", "template1"});
-        run_checked(recover);
+        const auto recovered = child_process{recover}.finish();
+        change_.save_new_files();
+        if (!recovered.succeeded) throw failure{"postgres failed: " + recovered.errors};
         if (server_.read_control(directory_).position <= fork_.end)
             give_up("crash recovery ended before the point of divergence");
     }
@@ -78,7 +80,7 @@ private:
     /// Returns the redo position of the last common checkpoint, or zero if it is not known.
     std::uint64_t find_replay_start() const
     {
-        const auto said = run_checked(pg_rewind("--dry-run")).errors;
+        const auto said = pg_rewind("--dry-run", nullptr).errors;
         const std::string checkpoint{word_after(said, checkpoint_label)};
         const auto lsn = ha::lsn_from(checkpoint);
         if (!lsn) throw failure{"pg_rewind found nothing to rewind: " + said};
@@ -97,9 +99,8 @@ private:
         fs::remove(directory_ / "backup_label");
         // pg_rewind creates a file before it fills it, and never overwrites a PG_VERSION.
         std::vector parents{directory_ / "base"};
-        for (const auto& link : entries_of(directory_ / "pg_tblspc")) {
-            for (const auto& each : entries_of(link)) parents.push_back(each);
-        }
+        for (const auto& link : entries_of(directory_ / "pg_tblspc"))
+            parents.push_back(link / context_.primary.version_directory);
         for (const auto& parent : parents) {
             for (const auto& database : entries_of(parent)) {
                 const auto file = database / "PG_VERSION";
@@ -109,9 +110,10 @@ private:
     }
 
     /// Also removes the server's own files: pg_rewind fails on links and on read-only files.
-    command pg_rewind(const char* mode) const
+    command_result pg_rewind(const char* mode, std::ostream* progress) const
     {
         change_.remove_own_files();
+        isolate_links(context_, change_.saved());
         auto made = with_connection({server_.program("pg_rewind"), mode, "--no-ensure-shutdown",
                                      "-D", directory_, "--source-server"},
                                     context_.source.conninfo());
@@ -123,7 +125,10 @@ private:
                 with_settings({}, {{"restore_command", server_.setting("restore_command")}}));
             made.words.emplace_back("--restore-target-wal");
         }
-        return made;
+        made.progress = progress;
+        auto result = run_checked(made);
+        restore_links(context_, change_.saved());
+        return result;
     }
 
     /// Older releases of pg_rewind remove common WAL that the primary no longer has.
@@ -145,6 +150,19 @@ private:
         if (missing && !context_.local.has_archive)
             give_up(fmt::format("WAL segment {} is missing after pg_rewind",
                                 segment_name(*missing, segment_bytes_)));
+    }
+
+    /// pg_rewind has replaced the status files with the primary's. After a promotion, this server
+    /// would archive files a second time, and a command that refuses to overwrite would be stuck.
+    void reset_archive_status() const
+    {
+        if (server_.setting("archive_mode") != "on") return;
+        const wal_directory wal{directory_, context_.local.control};
+        for (const auto& name : wal.unarchived_files(false)) wal.mark_archived(name);
+        for (const auto& each : wal.segments()) {
+            if (each.start + segment_bytes_ <= fork_.end)
+                wal.mark_archived(segment_name(each, segment_bytes_));
+        }
     }
 
     [[noreturn]] void give_up(const std::string& why)

@@ -1,6 +1,7 @@
 #include "admin/rejoin/standby_settings.hpp"
 
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "ha/view/number_text.hpp"
 
 #include <fmt/format.h>
 
@@ -9,9 +10,14 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
+bool is_sealed(std::string_view conninfo)
+{
+    return !ha::seal_of(conninfo).empty();
+}
+
 ha::conninfo_options conninfo_in(const ha::conninfo_options& current)
 {
-    const auto conninfo = ha::read_conninfo(current.at("primary_conninfo"));
+    const auto conninfo = read_unsealed(current.at("primary_conninfo"));
     if (!conninfo) throw failure{"primary_conninfo is not a valid connection string"};
     return *conninfo;
 }
@@ -20,6 +26,18 @@ ha::conninfo_options without_address(ha::conninfo_options conninfo)
 {
     for (const auto* const name : {"host", "hostaddr", "port"}) conninfo.erase(name);
     return conninfo;
+}
+
+upstream upstream_at(ha::conninfo_options conninfo, const std::vector<backend>& backends)
+{
+    conninfo.try_emplace("port", "5432");
+    const auto sender = std::ranges::find_if(backends, [&](const backend& each) {
+        return each.address.host == conninfo[conninfo.contains("hostaddr") ? "hostaddr" : "host"] &&
+               std::to_string(each.address.port) == conninfo["port"];
+    });
+    if (sender == backends.end()) return upstream::other;
+    if (sender->is_primary) return upstream::primary;
+    return sender->is_up ? upstream::other : upstream::none;
 }
 
 }  // namespace
@@ -60,20 +78,86 @@ standby_settings make_standby_settings(const ha::conninfo_options& current, cons
 upstream find_upstream(const ha::conninfo_options& current, const standby_settings& wanted,
                        const std::vector<backend>& backends)
 {
-    auto conninfo = conninfo_in(current);
+    if (is_sealed(current.at("primary_conninfo"))) return upstream::none;
+    const auto conninfo = conninfo_in(current);
     if (conninfo.empty())
         return current.at("restore_command").empty() ? upstream::none : upstream::other;
     if (wanted.changes(current).size() > 1 ||
         without_address(conninfo) != without_address(wanted.conninfo))
         return upstream::none;
-    conninfo.try_emplace("port", "5432");
-    const auto sender = std::ranges::find_if(backends, [&](const backend& each) {
-        return each.address.host == conninfo[conninfo.contains("hostaddr") ? "hostaddr" : "host"] &&
-               std::to_string(each.address.port) == conninfo["port"];
-    });
-    if (sender == backends.end()) return upstream::other;
-    if (sender->is_primary) return upstream::primary;
-    return sender->is_up ? upstream::other : upstream::none;
+    return upstream_at(conninfo, backends);
+}
+
+std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& current,
+                                                const options& asked,
+                                                const ha::conninfo_options& wanted,
+                                                const std::vector<standby_settings>& others)
+{
+    std::vector logins{wanted};
+    for (const auto& other : others) {
+        auto login = without_address(other.conninfo);
+        // A login with sslpassword can't be tested.
+        if (other.conninfo.empty() || login.contains("sslpassword")) continue;
+        if (!asked.replication_user.empty() && login["user"] != asked.replication_user) continue;
+        login.erase("application_name");
+        for (const auto* const name : {"host", "port", "application_name", "sslmode", "sslrootcert",
+                                       "sslcrl", "channel_binding", "gssencmode", "require_auth"}) {
+            if (wanted.contains(name)) login[name] = wanted.at(name);
+        }
+        if (wanted.contains("passfile")) login.try_emplace("passfile", wanted.at("passfile"));
+        if (std::ranges::count(logins, login) == 0) logins.push_back(login);
+        // The password file may have another path on this host.
+        login.erase("passfile");
+        if (wanted.contains("passfile")) login["passfile"] = wanted.at("passfile");
+        if (std::ranges::count(logins, login) == 0) logins.push_back(login);
+    }
+    if (conninfo_in(current).empty() && asked.replication_user.empty())
+        std::ranges::rotate(logins, logins.begin() + 1);
+    return logins;
+}
+
+bool needs_default_slot(const std::string& slot, const std::vector<standby_settings>& others)
+{
+    const auto is_same = [&](const standby_settings& each) { return each.slot == slot; };
+    return slot.empty() ? !std::ranges::all_of(others, is_same)
+                        : std::any_of(others.begin() + 1, others.end(), is_same);
+}
+
+void check_standby_limits(const ha::conninfo_options& current,
+                          const std::map<std::string, std::uint64_t>& limits)
+{
+    if (!current.contains("hot_standby") || current.at("hot_standby") != "on") return;
+    std::string lower;
+    for (const auto& [name, needed] : limits) {
+        const auto& own = current.at(name);
+        if (ha::number_from<std::uint64_t>(own, 10) < needed)
+            lower += fmt::format("{}{} is {}, but {} on the primary", lower.empty() ? "" : "; ",
+                                 name, own, needed);
+    }
+    if (!lower.empty())
+        throw failure{"the server could not replay the primary's WAL: " + lower,
+                      "Set at least the primary's values in this server's configuration, or in "
+                      "postmaster.opts if they are on its command line."};
+}
+
+std::string format_sealed(const ha::conninfo_options& conninfo)
+{
+    return fmt::format("{}{} {}", ha::seal_option, own_seal, format_conninfo(conninfo));
+}
+
+std::optional<ha::conninfo_options> read_unsealed(std::string_view conninfo)
+{
+    return ha::read_conninfo(ha::without_seal(conninfo));
+}
+
+bool needs_seal(const local_facts& local, const plan& chosen, const ha::conninfo_options& current,
+                const std::vector<backend>& backends)
+{
+    const auto& text = current.at("primary_conninfo");
+    if (!chosen.is_past_fork || !local.is_standby || local.unfinished || text.empty() ||
+        is_sealed(text))
+        return false;
+    return chosen.forbids_start || upstream_at(conninfo_in(current), backends) != upstream::none;
 }
 
 std::string format_conninfo(const ha::conninfo_options& conninfo)

@@ -14,6 +14,11 @@ inline constexpr const char* recovery_targets[] = {"recovery_target", "recovery_
                                                    "recovery_target_name", "recovery_target_time",
                                                    "recovery_target_xid"};
 
+/// A hot standby needs at least the primary's values.
+inline constexpr const char* standby_limits[] = {"max_connections", "max_locks_per_transaction",
+                                                 "max_prepared_transactions", "max_wal_senders",
+                                                 "max_worker_processes"};
+
 /// A backend, as pgtorii reports it.
 struct backend {
     init::address address;
@@ -21,6 +26,9 @@ struct backend {
     bool is_up = false;
     bool is_primary = false;
     std::string id{};
+
+    /// A switchover uses the same name.
+    std::string default_slot() const { return "pgtorii_node" + id; }
 };
 
 struct standby_settings {
@@ -40,6 +48,30 @@ standby_settings make_standby_settings(const ha::conninfo_options& current, cons
 /// Returns upstream::none also if the `current` settings differ from `wanted` in another way.
 upstream find_upstream(const ha::conninfo_options& current, const standby_settings& wanted,
                        const std::vector<backend>& backends);
+
+/// Returns the values of primary_conninfo to try: `wanted`, and those of the `others` with its
+/// address and application_name. A server that has none prefers theirs to the superuser's login.
+std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& current,
+                                                const options& asked,
+                                                const ha::conninfo_options& wanted,
+                                                const std::vector<standby_settings>& others);
+
+/// Whether a former primary has no `slot` although others use one, or has that of a standby.
+/// `others` begins with the primary.
+bool needs_default_slot(const std::string& slot, const std::vector<standby_settings>& others);
+
+/// Throws failure if the server's recovery would stop because of the primary's `limits`.
+void check_standby_limits(const ha::conninfo_options& current,
+                          const std::map<std::string, std::uint64_t>& limits);
+
+/// The value of ha::seal_option that format_sealed() writes.
+inline constexpr std::string_view own_seal = "rejoin";
+std::string format_sealed(const ha::conninfo_options& conninfo);
+/// Parses a primary_conninfo without its seal. Returns nullopt if it is malformed.
+std::optional<ha::conninfo_options> read_unsealed(std::string_view conninfo);
+/// Whether the server must be sealed before anything can fail.
+bool needs_seal(const local_facts& local, const plan& chosen, const ha::conninfo_options& current,
+                const std::vector<backend>& backends);
 
 std::string format_conninfo(const ha::conninfo_options& conninfo);
 

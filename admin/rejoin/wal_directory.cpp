@@ -60,17 +60,56 @@ std::string wal_directory::read(std::uint32_t timeline_id, std::uint64_t lsn,
     return read_bytes(file_of({timeline_id, lsn - offset}), offset, size);
 }
 
+fs::path wal_directory::status_of(const std::string& name, const char* extension) const
+{
+    return path_ / "archive_status" / (name + extension);
+}
+
+std::set<std::string> wal_directory::unarchived_files(bool archives) const
+{
+    std::set<std::string> names;
+    for (const auto& each : entries_of(path_)) {
+        if (fs::exists(status_of(each.filename(), ".ready"))) names.insert(each.filename());
+    }
+    if (!archives || control_.state == server_state::in_recovery) return names;
+    for (const auto& each : segments()) {
+        const auto name = file_of(each).filename();
+        if (each.timeline_id == control_.timeline_id && !fs::exists(status_of(name, ".done")))
+            names.insert(name);
+    }
+    return names;
+}
+
+void wal_directory::mark_archived(const std::string& name) const
+{
+    const auto ready = status_of(name, ".ready");
+    const auto done = status_of(name, ".done");
+    if (fs::exists(ready)) {
+        fs::rename(ready, done);
+        flush_path(done.parent_path());
+    } else if (!fs::exists(done)) {
+        create_flushed(done.parent_path());
+        replace_file(done, {});
+    }
+}
+
+std::set<std::string> wal_directory::files_from(std::uint64_t from) const
+{
+    auto names = from == no_end ? std::set<std::string>{} : unarchived_files(false);
+    for (const auto& each : entries_of(path_)) {
+        if (each.extension() == ".history") names.insert(each.filename());
+    }
+    for (const auto& each : segments()) {
+        if (each.start + control_.segment_bytes > from) names.insert(file_of(each).filename());
+    }
+    return names;
+}
+
 void wal_directory::save(std::uint64_t from, const fs::path& root) const
 {
     const auto to = root / "pg_wal";
     fs::create_directories(to);
-    for (const auto& each : entries_of(path_)) {
-        if (each.extension() == ".history") copy_flushed(each, to / each.filename());
-    }
-    for (const auto& each : segments()) {
-        if (each.start + control_.segment_bytes > from)
-            copy_flushed(file_of(each), to / file_of(each).filename());
-    }
+    for (const auto& name : files_from(from)) copy_flushed(path_ / name, to / name);
     flush_path(to);
     flush_path(root);
 }
@@ -91,6 +130,7 @@ void wal_directory::truncate(timeline fork) const
     }
     flush_path(path_);
     if (!fs::exists(file_of(last))) return;
+    fs::remove(status_of(file_of(last).filename(), ".ready"));
     auto contents = read_bytes(file_of(last), 0, offset);
     contents.resize(control_.segment_bytes);
     replace_file(file_of(last), contents);

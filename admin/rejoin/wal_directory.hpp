@@ -5,6 +5,7 @@
 #include "admin/rejoin/timelines.hpp"
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 namespace pgtorii::admin::rejoin {
@@ -30,12 +31,22 @@ public:
     /// Returns bytes from a single segment; none if the file does not exist.
     std::string read(std::uint32_t timeline_id, std::uint64_t lsn, std::size_t size) const;
 
-    /// Copies the history files, and the segments with the WAL from `from` on, to `root`/pg_wal.
+    /// Returns the files that are marked as ready for archiving. If the server `archives`, this
+    /// includes the unmarked segments that it wrote as a primary: a crash can lose the mark.
+    std::set<std::string> unarchived_files(bool archives) const;
+    void mark_archived(const std::string& name) const;
+
+    /// Returns the history files. Unless `from` is no_end, it adds the segments with the WAL from
+    /// there on, and all files that are ready for archiving.
+    std::set<std::string> files_from(std::uint64_t from) const;
+    /// Copies those files to `root`/pg_wal.
     void save(std::uint64_t from, const fs::path& root) const;
     /// Removes the WAL after `fork`, so that recovery can't replay it.
     void truncate(timeline fork) const;
 
 private:
+    fs::path status_of(const std::string& name, const char* extension) const;
+
     fs::path path_;
     control_data control_;
 };

@@ -303,6 +303,10 @@ result_table pool_status_table(const admin_source& source)
             if (node.port != 0) add_backend(table, node, settings);
         }
     }
+    // For pgtorii rejoin. Without this feature, the rows are exactly Pgpool-II's.
+    if (const auto mode = settings.synchronous_mode; mode != config::sync_mode::off)
+        add(table, "synchronous_mode", mode == config::sync_mode::on ? "on" : "strict",
+            "Whether pgtorii manages synchronous_standby_names.");
     return table;
 }
 

@@ -1,3 +1,4 @@
+#include "admin/rejoin/cluster_files.hpp"
 #include "admin/rejoin/file_formats.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/timelines.hpp"
@@ -22,7 +23,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         case 1: (void)parse_postmaster_opts(text); break;
         case 2: (void)parse_journal(text); break;
         case 3: (void)find_fork(parse_history(text, 9), {{.id = 1}}); break;
-        case 4: (void)parse_segment_name(text, 16U << 20U); break;
+        case 4:
+            (void)parse_segment_name(text, 16U << 20U);
+            (void)is_common_wal(text, {{.id = 1}}, 16U << 20U);
+            break;
         case 5: (void)with_settings(text, {{"port", "1"}}); break;
         case 6: (void)core::commit_mark::read(std::as_bytes(std::span{text})); break;
         default: (void)core::primary_run::read(text);

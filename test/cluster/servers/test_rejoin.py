@@ -36,6 +36,11 @@ class Server(harness.Server):
     def parameters(self, **changes) -> dict:
         return super().parameters(**{"host": str(self.cluster.directory), **changes})
 
+    def configure(self, **settings) -> None:
+        """Takes effect at the next start."""
+        with (self.directory / "postgresql.auto.conf").open("a") as file:
+            file.writelines(f"{name} = '{value}'\n" for name, value in settings.items())
+
     def files(self) -> dict:
         return {path: (path.lstat().st_mtime_ns, path.lstat().st_size) for path in self.directory.rglob("*")}
 
@@ -99,6 +104,14 @@ class Cluster(harness.Cluster):
             connection.log_in().ask("I", str(self.servers.index(server)))
             fields = connection.read()[1]
         return fields[3] in ("1", "2"), fields[7] == "2"
+
+    def restart(self, standby: Server, **settings) -> None:
+        self.gate.stop()
+        standby.stop()
+        standby.configure(**settings)
+        standby.start()
+        self.run("INSERT INTO t VALUES (0, 'after the restart')")
+        self.gate.start()
 
     def diverge(self) -> None:
         """Writes WAL that `new` never gets."""

@@ -1,3 +1,4 @@
+#include "admin/rejoin/cluster_files.hpp"
 #include "admin/rejoin/file_formats.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/standby_settings.hpp"
@@ -103,9 +104,63 @@ TEST_CASE("rejoin changes only the address in an existing primary_conninfo")
     CHECK(sender("host=up") == upstream::other);
     CHECK(sender("host=new port=1") == upstream::other);
     CHECK(sender("host=down") == upstream::none);
+    CHECK(sender("pgtorii_sealed=7 host=new") == upstream::none);
+    CHECK(wanted("pgtorii_sealed=7 postgres://r@old").conninfo == wanted("user=r").conninfo);
     asked.replication_user = "other";
     CHECK_FALSE(wanted("user=r password=x").conninfo.contains("password"));
     CHECK(sender("host=new") == upstream::none);
+}
+
+TEST_CASE("A login taken from another server keeps this server's name and TLS mode")
+{
+    const ha::conninfo_options own{{"host", "new"}, {"sslmode", "verify-full"}, {"user", "admin"}};
+    const standby_settings other{
+        *read_unsealed("hostaddr=::1 user=r application_name=b sslmode=prefer"), "b"};
+    auto taken = own;
+    taken["user"] = "r";
+    options asked;
+    const auto logins = [&](const char* current) {
+        return logins_to_try({{"primary_conninfo", current}}, asked, own, {{}, other, other});
+    };
+    CHECK(logins("") == std::vector{taken, own});
+    CHECK(logins("user=admin") == std::vector{own, taken});
+    asked.replication_user = "admin";
+    CHECK(logins("") == std::vector{own});
+
+    CHECK(needs_default_slot("", {{}, other}));
+    CHECK(needs_default_slot("b", {{}, other}));
+    CHECK_FALSE(needs_default_slot("b", {other, {}}));
+    CHECK_FALSE(needs_default_slot("", {{}, {}}));
+}
+
+TEST_CASE("rejoin tells PostgreSQL's files from others with similar names")
+{
+    for (const auto* const path :
+         {"pg_xact/0A00", "base/5/16384_fsm.1", "base/5/t3_16384", "pg_tblspc/9/PG_15_1/5/7",
+          "pg_wal/00000002.history", "pg_replslot/a/state"})
+        CHECK(is_cluster_path(path, "PG_15_1"));
+    for (const auto* const path :
+         {"pg_backup", "pg_wal.old", "backup_label.txt", "base/5/16384.bak", "pg_tblspc/9/PG_15_10",
+          "pg_tblspc/9/PG_15_1/dump", "pg_wal/000000010000000000000001.gz"})
+        CHECK_FALSE(is_cluster_path(path, "PG_15_1"));
+}
+
+TEST_CASE("rejoin archives only the WAL of the primary's history")
+{
+    constexpr std::uint64_t bytes = 1 << 20;
+    const timeline_history common{{1, bytes + 8}, {3, 3 * bytes + 0x100}};
+    for (const auto* const name :
+         {"00000003.history", "000000010000000000000001.partial", "000000030000000000000002",
+          "000000030000000000000002.00000028.backup"}) {
+        CHECK(is_common_wal(name, common, bytes));
+        CHECK_FALSE(is_common_wal(name, {}, bytes));
+    }
+    for (const auto* const name :
+         {"00000002.history", "00000004.history", "000000030000000000000003",
+          "000000030000000000000003.partial", "000000030000000000000004", ""})
+        CHECK_FALSE(is_common_wal(name, common, bytes));
+    CHECK(is_common_wal("000000010000000000000001", {{1, 2 * bytes}}, bytes));
+    CHECK(expand_archive_command("cp %p /%f %%p %x %", "pg_wal/A") == "cp pg_wal/A /A %p %x %");
 }
 
 TEST_CASE("rejoin refuses bad options without repeating them")

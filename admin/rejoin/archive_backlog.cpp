@@ -1,0 +1,137 @@
+#include "admin/rejoin/archive_backlog.hpp"
+
+#include "admin/pcp_client/pcp_client_record.hpp"
+#include "admin/rejoin/cluster_files.hpp"
+#include "admin/rejoin/inventory.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+#include "config/text/secret.hpp"
+
+#include <fmt/format.h>
+
+#include <ostream>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+/// For the silence of one command, and for all failed commands together.
+constexpr std::chrono::seconds archive_limit{60};
+
+std::string archive_obstacle(const local_server& server)
+{
+    if (server.unfinished()) return "an earlier run was interrupted";
+    if (server.setting("archive_mode") == "off") return "archive_mode is off";
+    if (!server.setting("archive_library").empty())
+        return "only a running server can use archive_library";
+    return server.setting("archive_command").empty() ? "archive_command is not set" : "";
+}
+
+std::vector<fs::path> saved_wal_in(const fs::path& directory)
+{
+    std::error_code unreadable;
+    if (!fs::exists(directory, unreadable)) return {};
+    auto files = entries_of(directory);
+    std::erase_if(files, [](const fs::path& each) {
+        return !is_cluster_path("pg_wal" / each.filename(), {});
+    });
+    return files;
+}
+
+}  // namespace
+
+archive_backlog::archive_backlog(const action_context& context)
+    : context_(context),
+      wal_(context.server.directory(), context.local.control),
+      unarchived_(context.server.save_directory() /
+                  fmt::format("unarchived-{}", context.local.control.system_identifier)),
+      obstacle_(archive_obstacle(context.server))
+{
+    const auto mode = context.server.setting("archive_mode");
+    // After an interruption, the status files may be the primary's.
+    if (context.local.unfinished || (mode != "on" && !context.chosen.copies())) return;
+    for (const auto& name : wal_.unarchived_files(mode != "off")) {
+        if (is_common_wal(name, context.chosen.common, context.local.control.segment_bytes))
+            pending_.push_back(name);
+    }
+}
+
+void archive_backlog::print(std::ostream& out) const
+{
+    const bool archives = obstacle_.empty();
+    for (const auto& each : saved_wal_in(unarchived_))
+        out << (archives ? "Archive: " : "Keep: ") << each.string() << '\n';
+    for (const auto& name : pending_)
+        out << (archives ? "Archive: " : "Save: ") << "pg_wal/" << name << '\n';
+}
+
+void archive_backlog::clear()
+{
+    archive_saved_files();
+    for (const auto& name : pending_) {
+        if (!archive("pg_wal/" + name)) save(name);
+        wal_.mark_archived(name);
+    }
+    const auto left = saved_wal_in(unarchived_);
+    if (left.empty()) return;
+    context_.terminal << fmt::format(
+        "WARNING:  could not archive {} WAL file(s), beginning with {}: {}\n"
+        "DETAIL:  They are saved in \"{}\". Recovery from an earlier base backup needs them.\n"
+        "HINT:  Move them to the archive, or correct archive_command and run this command again.\n",
+        left.size(), left.front().filename().string(),
+        pcp_client::fit_for_terminal(config::without_passwords(obstacle_ + first_error_)),
+        unarchived_.c_str());
+}
+
+/// A failure does not end the attempts: a command may reject a file that it stored just before the
+/// server crashed.
+bool archive_backlog::archive(const fs::path& file)
+{
+    if (!obstacle_.empty() || time_lost_ >= archive_limit) return false;
+    const auto& server = context_.server;
+    const auto line = expand_archive_command(server.setting("archive_command"), file.string());
+    const auto began = clock::now();
+    try {
+        run_checked({.words = {"/bin/sh", "-c", line},
+                     .environment = {{"PGDATA", server.directory()}},
+                     .silence_max = archive_limit,
+                     .directory = server.directory(),
+                     .name = "archive_command"});
+        return true;
+    } catch (const failure& wrong) {
+        if (first_error_.empty()) first_error_ = wrong.what();
+        time_lost_ += clock::now() - began;
+        return false;
+    }
+}
+
+void archive_backlog::archive_saved_files()
+{
+    // The command expects a relative path that needs no quotes.
+    const auto link = context_.server.directory() / fmt::format("{}.wal", temporary_prefix);
+    const auto files = saved_wal_in(unarchived_);
+    if (!files.empty()) replace_link(link, unarchived_);
+    for (const auto& each : files) {
+        if (archive(link.filename() / each.filename())) fs::remove(each);
+    }
+    fs::remove(link);
+    std::error_code not_empty;
+    fs::remove(unarchived_, not_empty);
+}
+
+void archive_backlog::save(const std::string& name) const
+{
+    const auto incomplete = save_location(context_) / unarchived_.filename() / temporary_prefix;
+    try {
+        create_flushed(unarchived_);
+        copy_flushed(context_.server.directory() / "pg_wal" / name, incomplete);
+        fs::rename(incomplete, unarchived_ / name);
+        flush_path(unarchived_);
+    } catch (const std::exception& wrong) {
+        std::error_code ignored;
+        fs::remove(incomplete, ignored);
+        throw failure{fmt::format("could not archive or save WAL file {}: {}{}; {}", name,
+                                  obstacle_, first_error_, wrong.what()),
+                      "Correct archive_command, or specify another place with --save-dir."};
+    }
+}
+
+}  // namespace pgtorii::admin::rejoin

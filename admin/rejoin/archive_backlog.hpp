@@ -1,0 +1,38 @@
+#pragma once
+
+#include "admin/rejoin/action_context.hpp"
+#include "admin/rejoin/wal_directory.hpp"
+#include "core/base/clock.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::rejoin {
+
+/// The WAL that only this server would archive. The primary does not archive what it received as a
+/// standby, and this server would recycle the files as a standby, if the action left them at all.
+class archive_backlog {
+public:
+    /// Changes nothing.
+    explicit archive_backlog(const action_context& context);
+
+    void print(std::ostream& out) const;
+    /// Archives each file, or else saves it for the next run and warns. Throws failure if neither
+    /// is possible. It must precede the action: archive_command may need the server's own files.
+    void clear();
+
+private:
+    bool archive(const fs::path& file);
+    void archive_saved_files();
+    void save(const std::string& name) const;
+
+    const action_context& context_;
+    wal_directory wal_;
+    fs::path unarchived_;  ///< The directory of the saved files.
+    std::vector<std::string> pending_;
+    std::string obstacle_;  ///< Why archive_command can't be used.
+    std::string first_error_;
+    clock::duration time_lost_{};
+};
+
+}  // namespace pgtorii::admin::rejoin

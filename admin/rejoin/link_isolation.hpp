@@ -1,0 +1,16 @@
+#pragma once
+
+#include "admin/rejoin/action_context.hpp"
+
+/// pg_rewind makes the whole location of a tablespace, and of a linked pg_wal, equal to the
+/// primary's. Other files there may be in use, so it is the cluster's files that step aside.
+namespace pgtorii::admin::rejoin {
+
+/// Moves the cluster's files to a subdirectory of each location, and points the link there. The
+/// original links are recorded in `saved`.
+void isolate_links(const action_context& context, const fs::path& saved);
+
+/// Undoes isolate_links(), even if either function was interrupted.
+void restore_links(const action_context& context, const fs::path& saved);
+
+}  // namespace pgtorii::admin::rejoin

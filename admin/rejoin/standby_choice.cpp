@@ -1,0 +1,120 @@
+#include "admin/rejoin/standby_choice.hpp"
+
+#include "admin/rejoin/rejoin_failure.hpp"
+
+#include <fmt/format.h>
+
+#include <cstdlib>
+#include <ostream>
+#include <utility>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+/// Adds libpq's variables to the options, because the server will not have this environment.
+ha::conninfo_options with_environment(ha::conninfo_options login)
+{
+    constexpr std::pair<const char*, const char*> variables[] = {{"user", "PGUSER"},
+                                                                 {"password", "PGPASSWORD"},
+                                                                 {"passfile", "PGPASSFILE"},
+                                                                 {"sslmode", "PGSSLMODE"},
+                                                                 {"sslrootcert", "PGSSLROOTCERT"},
+                                                                 {"sslcert", "PGSSLCERT"},
+                                                                 {"sslkey", "PGSSLKEY"},
+                                                                 {"sslcrl", "PGSSLCRL"}};
+    for (const auto& [name, variable] : variables) {
+        if (const char* const value = std::getenv(variable)) login.try_emplace(name, value);
+    }
+    return login;
+}
+
+/// Whether the slot is that of one of this server's standbys, which has yet to be repointed.
+/// If pgtorii has copied such a slot to the primary, it has also created `substitute` there.
+bool is_slot_awaited(const local_server& server, const primary_server& source,
+                     const std::string& slot, const std::string& substitute)
+{
+    return !slot.empty() && !server.is_standby() &&
+           fs::exists(server.directory() / "pg_replslot" / slot) &&
+           (!source.has_slot(slot) || source.has_slot(substitute));
+}
+
+}  // namespace
+
+standby_choice::standby_choice(const options& asked, const local_server& server,
+                               const primary_server& source, const proxy_report& report)
+    : asked_(asked),
+      server_(server),
+      source_(source),
+      report_(report),
+      own_(report.local_backend(server.setting("port"))),
+      settings_(make_standby_settings(server.settings(), asked, with_environment(asked.source),
+                                      report.primary()->address,
+                                      own_ ? own_->application_name : ""))
+{
+    if (!own_) return;
+    // primary_slot_name may be a copy of another standby's.
+    if (asked.slot.empty() &&
+        (is_slot_taken() || is_slot_awaited(server, source, settings_.slot, own_->default_slot())))
+        settings_.slot = own_->default_slot();
+    if (report.has_synchronous_mode && !own_->application_name.empty())
+        settings_.conninfo["application_name"] = own_->application_name;
+}
+
+void standby_choice::complete(std::ostream& terminal)
+{
+    // The primary still has the settings from its time as a standby.
+    std::vector others{source_.read_standby_settings(report_.primary()->address)};
+    for (const auto& each : report_.backends) {
+        if (each.is_up && !each.is_primary && &each != own_)
+            others.push_back(source_.read_standby_settings(each.address));
+    }
+    choose_login(others);
+    choose_slot(others);
+    if (is_slot_taken())
+        throw failure{fmt::format("replication slot \"{}\" is in use", settings_.slot),
+                      "Name another one with --slot."};
+    const auto name = settings_.conninfo.find("application_name");
+    if (name == settings_.conninfo.end()) {
+        if (!own_)
+            terminal << "WARNING:  the standby has no name of its own; use --application-name\n";
+    } else if (!asked_.application_name.empty() && name->second != asked_.application_name) {
+        terminal << "WARNING:  --application-name is ignored because of synchronous_mode\n";
+    }
+}
+
+/// Whether another client of the primary has the slot.
+bool standby_choice::is_slot_taken() const
+{
+    if (settings_.slot.empty()) return false;
+    if (!server_.is_standby()) return source_.is_slot_in_use(settings_.slot, {});
+    // The primary may not have noticed yet that this standby is gone.
+    const auto name = settings_.conninfo.find("application_name");
+    return name != settings_.conninfo.end() && source_.is_slot_in_use(settings_.slot, name->second);
+}
+
+void standby_choice::choose_slot(const std::vector<standby_settings>& others)
+{
+    const bool has_streamed = server_.is_standby() && !server_.setting("primary_conninfo").empty();
+    if (!own_ || !asked_.slot.empty() || has_streamed) return;
+    const auto slot = own_->default_slot();
+    if ((needs_default_slot(settings_.slot, others) && source_.has_room_for(slot)) ||
+        (settings_.slot.empty() && source_.has_slot(slot)))
+        settings_.slot = slot;
+}
+
+void standby_choice::choose_login(const std::vector<standby_settings>& others)
+{
+    std::string errors;
+    for (auto& each : logins_to_try(server_.settings(), asked_, settings_.conninfo, others)) {
+        const auto error = source_.replication_error(each);
+        if (!error) {
+            settings_.conninfo = std::move(each);
+            return;
+        }
+        errors += (errors.empty() ? "" : "\n") + *error;
+    }
+    throw failure{"could not open a replication connection to the primary: " + errors,
+                  "Check its pg_hba.conf and the password file, or use --replication-user."};
+}
+
+}  // namespace pgtorii::admin::rejoin
