@@ -111,6 +111,7 @@ std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
         .iteration_count = iteration_count_,
         .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
         .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
+        .report_disk_full = [this](int node) { monitor_->kick(node, ha::trouble::disk_full); },
         .report_connected = [this](int node) { monitor_->session_connected(node); },
         .recall_idle = [this] { recall_idle(); },
         .leave_database = [this](const std::string& name) { leave_database(name); }};

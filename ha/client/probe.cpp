@@ -2,9 +2,12 @@
 
 #include "core/base/always_assert.hpp"
 #include "ha/client/conninfo.hpp"
+#include "ha/client/server_fault.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
 #include "protocol/server_messages.hpp"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -30,7 +33,9 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.pg_last_wal_replay_lsn(),"
     " EXTRACT(epoch FROM pg_catalog.pg_last_xact_replay_timestamp()),"
     " CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,"
-    " pg_catalog.current_setting('recovery_min_apply_delay', true)",
+    " pg_catalog.current_setting('recovery_min_apply_delay', true),"
+    " CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_current_wal_insert_lsn() END,"
+    " CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_current_wal_flush_lsn() END",
     "SELECT s.system_identifier, GREATEST(c.timeline_id, m.min_recovery_end_timeline),"
     " CASE WHEN pg_catalog.pg_is_in_recovery() THEN NULL"
     " ELSE pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END,"
@@ -64,7 +69,9 @@ constexpr question_texts questions_since_10 = {
     " AND a.datid IS NULL),"
     " (SELECT pg_catalog.count(*) FROM pg_catalog.pg_get_replication_slots() s WHERE"
     " pg_catalog.to_jsonb(s) OPERATOR(pg_catalog.@>)"
-    " '{\"failover\": true, \"temporary\": false, \"invalidation_reason\": null}')",
+    " '{\"failover\": true, \"temporary\": false, \"invalidation_reason\": null}'),"
+    " EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL) a WHERE a.wait_event"
+    " OPERATOR(pg_catalog.~*) '^wal(init)?(write|writelock|sync)$')",
 };
 constexpr question_texts questions_before_10 = {
     questions_since_10[0],
@@ -79,7 +86,26 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 5> column_counts{1, 6, 9, 4, 17};
+constexpr std::array<std::size_t, 5> column_counts{1, 8, 9, 4, 17};
+
+// Needs no privilege and no table. The series exceeds work_mem, and so goes to a temporary file.
+// A backend that hangs in I/O cannot be terminated. It keeps the application_name until its commit
+// has ended, by which later tests find it, and return false instead of queuing up behind it.
+constexpr std::string_view write_test =
+    "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL search_path = pg_catalog;"
+    " SET LOCAL synchronous_commit = local; SET LOCAL statement_timeout = 0;"
+    " SET LOCAL work_mem = 64; SET LOCAL temp_tablespaces = '';"
+    " SET LOCAL application_name = 'pgtorii write test';"
+    " SELECT set_config('log_temp_files', '-1', true) WHERE current_setting('is_superuser') = 'on';"
+    " SELECT CASE WHEN pg_is_in_recovery() THEN true"
+    " WHEN {0} > 0 AND EXISTS (SELECT FROM pg_stat_activity WHERE usename = session_user"
+    " AND application_name = 'pgtorii write test' AND pid <> pg_backend_pid()"
+    " AND wait_event_type IS DISTINCT FROM 'Client'"
+    " AND backend_start < now() - interval '{0} ms') THEN false"
+    " WHEN (SELECT count(*) FROM generate_series(1, 4000)) > 0 THEN {1} END; COMMIT";
+// The commit of a transaction that has only an XID does not wait for the disk.
+constexpr std::string_view wal_write =
+    "pg_logical_emit_message(true, 'pgtorii', ''::text) IS NOT NULL";
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -111,10 +137,12 @@ std::string standby_name_in(std::string_view conninfo)
 
 }  // namespace
 
-probe::probe(check_login login, look_for what, unsigned skipped)
+probe::probe(check_login login, look_for what, unsigned skipped,
+             std::chrono::milliseconds write_limit)
     : server_talk(std::move(login), idle_input::ignored),
       what_(what),
-      skipped_(skipped)
+      skipped_(skipped),
+      write_limit_(write_limit)
 {
 }
 
@@ -150,7 +178,7 @@ void probe::on_login_end(server_login::outcome reached)
 {
     if (reached == server_login::outcome::ready) return ask();
     if (reached != server_login::outcome::refused) return;
-    result_.verdict = verdict::refused;
+    if (!login_state().is_server_broken()) result_.verdict = verdict::refused;
     result_.sqlstate = login_state().sqlstate();
     result_.message = login_state().message();
 }
@@ -179,11 +207,17 @@ void probe::on_error(std::span<const std::byte> body)
     result_.sqlstate = fields.sqlstate.value_or(std::string_view{});
     result_.message = fields.message.value_or(std::string_view{});
     fail(errc::server_refused);
-    result_.verdict = verdict::refused;
+    const bool is_broken = is_server_fault(fields) || (is_writing_ && fields.sqlstate == "53100");
+    if (!is_broken) result_.verdict = verdict::refused;
+    result_.has_write_failed = is_broken && is_writing_;
 }
 
 void probe::on_ready()
 {
+    if (is_writing_) {
+        result_.verdict = verdict::answered;
+        return end_question();
+    }
     if (question_ == q_recovery && !role_is_known_) return fail(errc::reply_unexpected);
     do ++question_;
     while (is_skipped(question_));
@@ -202,6 +236,7 @@ void probe::ask()
         result_.verdict = verdict::answered;
         return;
     }
+    if (what_ != look_for::role) return ask_to_write();
     const auto& texts = is_older_than_10() ? questions_before_10 : questions_since_10;
     result_.facts = {};
     result_.facts.synchronous_names.reset();
@@ -213,12 +248,24 @@ void probe::ask()
     }
 }
 
+void probe::ask_to_write()
+{
+    is_writing_ = true;
+    begin_question().query(fmt::format(write_test, write_limit_.count(),
+                                       what_ == look_for::write ? wal_write : "true"));
+}
+
 error_code probe::on_row(std::span<const std::byte> body)
 {
     std::array<reply_column, std::ranges::max(column_counts)> row;
     if (const auto failure = read_columns(body, std::span(row).first(column_counts[question_])))
         return failure;
-    take_columns(row);
+    if (!is_writing_) {
+        take_columns(row);
+    } else if (row[0].text == "f") {
+        result_.has_write_failed = true;
+        return errc::check_late;
+    }
     return {};
 }
 
@@ -251,6 +298,8 @@ void probe::take_position(std::span<const reply_column> row)
     // If the server never asked for WAL, its replay position may be the end of a crash recovery.
     if (!facts.in_recovery) facts.recovery_end = lsn_from(row[2].text).value_or(0);
     if (!row[1].is_null) facts.fork_lsn = facts.recovery_end;
+    facts.inserted_lsn = lsn_from(row[6].text).value_or(0);
+    facts.flushed_lsn = lsn_from(row[7].text).value_or(0);
     facts.last_commit = row[3].text;
     facts.has_apply_delay = !row[5].is_null && row[5].text != "0";
     if (row[4].text == "t" || facts.has_apply_delay) facts.replay = replay_activity::paused;
@@ -267,6 +316,7 @@ void probe::take_activity(std::span<const reply_column> row)
         facts.replay = replay_activity::waits_for_wal;
     else if (!row[0].is_null && !is_restoring && facts.replay == replay_activity::unknown)
         facts.replay = replay_activity::busy;
+    facts.waits_for_wal_write = row[2].text == "t";
     facts.failover_slot_count = number_from<int>(row[1].text, 10).value_or(0);
 }
 

@@ -5,6 +5,7 @@
 #include "ha/view/cluster_config.hpp"
 #include "ha/view/observation.hpp"
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -13,8 +14,10 @@ namespace pgtorii::ha {
 
 /// What one look at a server is to find out.
 enum class look_for : std::uint8_t {
-    role,  ///< What it is and how far it is behind: Pgpool-II's streaming replication check.
-    life,  ///< Whether it lets us in: the health check. Nothing is asked after the login.
+    role,   ///< What it is and how far it is behind: Pgpool-II's streaming replication check.
+    life,   ///< Whether it lets us in: the health check. Nothing is asked after the login.
+    write,  ///< A health check that writes a temporary file, and commits a WAL record locally.
+    space,  ///< Whether it can write a temporary file in its data directory.
 };
 
 /// One look at one server, without I/O: logs in, asks what the server is, and leaves the connection
@@ -26,13 +29,17 @@ enum class look_for : std::uint8_t {
 /// server is not trusted: everything is bounded.
 class probe final : public server_talk {
 public:
-    /// `skipped`: observation::unsupported of an earlier probe.
-    explicit probe(check_login login, look_for what = look_for::role, unsigned skipped = 0);
+    /// `skipped`: observation::unsupported of an earlier probe. A test write fails without
+    /// writing if an earlier one has been running for `write_limit` (zero: no limit).
+    explicit probe(check_login login, look_for what = look_for::role, unsigned skipped = 0,
+                   std::chrono::milliseconds write_limit = {});
 
     void on_bytes(std::span<const std::byte> bytes) override;
 
     /// What was learnt; `node` and `addresses` are the driver's to fill in. Once, after is_done.
     observation take_result();
+    /// Whether the login has succeeded, and a test write was sent.
+    bool is_writing() const { return is_writing_; }
     /// Repeats the questions on the same connection. Only after an answer.
     void ask_again();
 
@@ -57,6 +64,7 @@ private:
     void on_error(std::span<const std::byte> body);
     void on_ready();
     void ask();
+    void ask_to_write();
     void take_columns(std::span<const reply_column> row);
     bool is_skipped(std::size_t which) const { return (skipped_ >> which & 1U) != 0; }
     void take_position(std::span<const reply_column> row);
@@ -67,10 +75,12 @@ private:
 
     look_for what_;
     unsigned skipped_;
+    std::chrono::milliseconds write_limit_;
     std::size_t input_bytes_ = 0;  // in all
     std::size_t question_ = q_recovery;
     bool role_is_known_ = false;
     bool role_has_changed_ = false;
+    bool is_writing_ = false;
     bool has_limits_ = false;
     observation result_;
 };

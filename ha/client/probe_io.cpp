@@ -39,6 +39,42 @@ runtime::awaitable<error_code> request_tls(runtime::control_connection& with,
     co_return co_await with.shake_hands(context, host);
 }
 
+bool is_connection_loss(const error_code& failure)
+{
+    namespace error = boost::asio::error;
+    return failure == errc::connection_lost || failure == error::eof ||
+           failure == error::connection_reset || failure == error::broken_pipe;
+}
+
+/// One connection of look_at().
+runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const node_config& node,
+                                                  look_for what,
+                                                  const std::vector<socket_address>& addresses,
+                                                  runtime::tls_context_ptr tls, unsigned skipped,
+                                                  clock::time_point deadline)
+{
+    probe_outcome outcome;
+    const auto connection = std::make_shared<runtime::control_connection>(home);
+    auto failure = co_await connect(*connection, addresses, node.hostname, std::move(tls),
+                                    node.connect_timeout, deadline);
+    outcome.talk = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
+                                           what, skipped, node.check_timeout);
+    auto& talk = *outcome.talk;
+    if (!failure) {
+        failure = co_await converse(*connection, talk);
+        if (connection->is_late()) failure = errc::check_late;
+        outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();
+    }
+    if (!failure) outcome.seen = talk.take_result();
+    connection->limit_to(clock::time_point::max());
+    if (failure)
+        outcome.seen.failure = failure;
+    else if (outcome.seen.verdict == verdict::answered)
+        outcome.connection = connection;
+    if (!outcome.connection) disconnect(*connection);
+    co_return outcome;
+}
+
 }  // namespace
 
 runtime::awaitable<error_code> connect(runtime::control_connection& to,
@@ -100,25 +136,20 @@ runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_con
         outcome.seen.failure = resolved.error();
         co_return outcome;
     }
-    const auto connection = std::make_shared<runtime::control_connection>(home);
-    auto failure = co_await connect(*connection, *resolved, node.hostname, std::move(tls),
-                                    node.connect_timeout, deadline);
-    outcome.talk = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
-                                           what, skipped);
-    auto& talk = *outcome.talk;
-    if (!failure) {
-        failure = co_await converse(*connection, talk);
-        if (connection->is_late()) failure = errc::check_late;
+    // When one backend crashes, the postmaster ends all others, including that of a probe. Only a
+    // new connection shows whether the postmaster is gone, too.
+    using namespace std::chrono_literals;
+    static constexpr std::array reconnect_pauses{0ms, 50ms};
+    outcome = co_await probe_addresses(home, node, what, *resolved, tls, skipped, deadline);
+    for (const auto pause : reconnect_pauses) {
+        if (!is_connection_loss(outcome.seen.failure) || clock::now() + pause >= deadline) break;
+        runtime::timer wait{home, pause};
+        const auto woken = co_await wait.async_wait(runtime::tuple_token);
+        if (std::get<0>(woken)) break;
+        outcome = co_await probe_addresses(home, node, what, *resolved, tls, skipped, deadline);
     }
-    if (!failure) outcome.seen = talk.take_result();
-    connection->limit_to(clock::time_point::max());
     outcome.seen.node = node.id;
     outcome.seen.addresses = std::move(*resolved);
-    if (failure)
-        outcome.seen.failure = failure;
-    else if (outcome.seen.verdict == verdict::answered)
-        outcome.connection = connection;
-    if (!outcome.connection) disconnect(*connection);
     co_return outcome;
 }
 

@@ -74,6 +74,7 @@ struct probe_outcome {
 };
 
 /// Looks at a server once: resolves its name, connects to its addresses in order, logs in and asks.
+/// Connects again if the server closes the connection without an error message.
 /// Never takes longer than check_timeout, and for one address never longer than connect_timeout.
 /// `node` and `addresses` must outlive it.
 runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_config& node,

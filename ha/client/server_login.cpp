@@ -1,5 +1,6 @@
 #include "ha/client/server_login.hpp"
 
+#include "ha/client/server_fault.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
 #include "protocol/authentication.hpp"
@@ -86,6 +87,7 @@ server_login::outcome server_login::on_error(std::span<const std::byte> body)
     const auto fields = protocol::read_error(body);
     sqlstate_ = fields.sqlstate.value_or(std::string_view{});
     message_ = fields.message.value_or(std::string_view{});
+    is_server_broken_ = is_server_fault(fields);
     return refuse(errc::server_refused);
 }
 

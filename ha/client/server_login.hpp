@@ -39,8 +39,9 @@ public:
 
     /// Why it was refused or has failed.
     error_code failure() const { return failure_; }
-    const std::string& sqlstate() const { return sqlstate_; }  ///< Empty: not the server's word.
-    const std::string& message() const { return message_; }    ///< The server's own words.
+    const std::string& sqlstate() const { return sqlstate_; }    ///< Empty: not the server's word.
+    const std::string& message() const { return message_; }      ///< The server's own words.
+    bool is_server_broken() const { return is_server_broken_; }  ///< See is_server_fault().
     /// Its default_transaction_read_only, for this user.
     bool is_read_only() const { return is_read_only_; }
     bool is_older_than_10() const { return major_version_ > 0 && major_version_ < 10; }
@@ -60,6 +61,7 @@ private:
     bool is_authenticated_ = false;
     int major_version_ = 0;  // 0: the server did not report server_version
     bool is_read_only_ = false;
+    bool is_server_broken_ = false;
     error_code failure_;
     std::string sqlstate_;
     std::string message_;

@@ -133,7 +133,7 @@ cluster_evidence cluster_state::evidence() const
                           .primary = primary_,
                           .started = started_,
                           .had_primary = had_primary_,
-                          .manager = manager_};
+                          .manager = manager_responds_ ? manager_ : std::nullopt};
     seen.is_complete =
         had_primary_ || is_seen_by_all() || (first_claim_ && now_ >= *first_claim_ + settle_time);
     for (const auto& node : records_) {
@@ -153,6 +153,7 @@ cluster_evidence cluster_state::evidence() const
         out.is_detached = decided_.node(node.config.id).state == node_state::detached;
         out.is_lost = node.is_down || out.is_detached;
         out.cause = node.cause;
+        if (out.is_writable()) out.write_failure = node.writes.failure();
         seen.servers.push_back(std::move(out));
     }
     return seen;

@@ -28,7 +28,14 @@ bool is_same_server(const node_config& one, const node_config& other)
 
 bool has_check(const node_config& node)
 {
-    return node.health_period > 0ms;
+    return node.health_period > 0ms || node.checks_writes;
+}
+
+/// health_check_write enables the health check even if that has no period of its own.
+clock::duration check_period(const node_config& node)
+{
+    if (node.health_period > 0ms) return node.health_period;
+    return node.look_period > 0ms ? node.look_period : 10s;
 }
 
 /// Null: there is no such server, or a hole between node ids.
@@ -133,16 +140,25 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     return next;
 }
 
-cluster_view_ptr cluster_state::on_check(const observation& seen, clock::time_point begun,
-                                         moment when)
+cluster_view_ptr cluster_state::on_check(observation seen, clock::time_point begun, moment when)
 {
     always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
     auto& node = records_[static_cast<std::size_t>(seen.node)];
+    if (node.config.checks_writes) {
+        node.writes.on_test(seen);
+        if (node.writes.has_test_failed() &&
+            (seen.has_write_failed || seen.verdict == verdict::refused)) {
+            seen.verdict = verdict::absent;
+            seen.message = node.writes.failure();
+            seen.has_write_failed = true;
+            seen.was_reported = seen.saw_shutdown = false;  // all retries apply
+        }
+    }
     const auto before =
         std::exchange(node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun});
     auto how = check_tally::outcome::success;
     now_ = when.now;
-    if (is_unavailable(seen)) expect_successor(node);
+    if (is_unavailable(seen) && !seen.has_write_failed) expect_successor(node);
     const int failure_count = node.failure_count;
     switch (counts_as_failure(seen) ? verdict::absent : seen.verdict) {
     case verdict::absent:
@@ -157,6 +173,17 @@ cluster_view_ptr cluster_state::on_check(const observation& seen, clock::time_po
     bring_back(node);
     settle(when);
     return publish_if_changed(when.wall);
+}
+
+void cluster_state::on_disk_full(int node)
+{
+    if (auto* const at = find(node)) at->writes.on_disk_full();
+}
+
+void cluster_state::on_disk_test(const observation& seen)
+{
+    auto* const at = find(seen.node);
+    if (at && !at->config.checks_writes) at->writes.on_test(seen);
 }
 
 void cluster_state::on_check_skipped(int node, moment when)
@@ -205,6 +232,7 @@ cluster_view_ptr cluster_state::on_configuration(cluster_config config, moment w
             delays_.forget(static_cast<int>(id));
         }
     }
+    if (!config_.failover.asks_patroni) manager_.reset();
     settle(when);
     return publish_if_changed(when.wall);
 }
@@ -224,6 +252,9 @@ cluster_view_ptr cluster_state::on_record(cluster_record decided, moment when)
             node.was_connected = false;
         if (decided_.node(node.config.id).must_follow) node.was_connected = false;
     }
+    if (decided.primary != decided_.primary) {
+        for (auto& node : records_) node.writes = {};
+    }
     decided_ = std::move(decided);
     settle(when);
     return publish_if_changed(when.wall);
@@ -231,7 +262,8 @@ cluster_view_ptr cluster_state::on_record(cluster_record decided, moment when)
 
 cluster_view_ptr cluster_state::on_manager(std::optional<manager_report> report, moment when)
 {
-    manager_ = std::move(report);
+    manager_responds_ = report.has_value();
+    if (report || !config_.failover.asks_patroni) manager_ = std::move(report);
     settle(when);
     return publish_if_changed(when.wall);
 }
@@ -262,6 +294,7 @@ std::optional<clock::duration> cluster_state::pause_until_next_look(int node) co
     const bool refuses_writes =
         at.facts.fenced_timeline != 0 || (at.facts.in_recovery && !may_be_in_recovery(at));
     if (node == primary_ && refuses_writes) at_most(pause_while_starting);
+    if (at.look.found == verdict::answered && at.writes.is_wal_pending()) at_most(pause_while_down);
     if (wants_second_look(at)) at_most(clock::duration::zero());
     return pause;
 }
@@ -270,7 +303,7 @@ std::optional<clock::duration> cluster_state::pause_until_next_check(int node) c
 {
     const auto* const at = find(node);
     if (!at || !has_check(at->config)) return std::nullopt;
-    if (skips_check(node)) return at->config.health_period;
+    if (skips_check(node)) return check_period(at->config);
     // What a look at its role has found since the last check is to be confirmed: that a lost server
     // is back, or that nobody is there.
     const bool is_behind = at->look.number > at->check.number;
@@ -281,7 +314,23 @@ std::optional<clock::duration> cluster_state::pause_until_next_check(int node) c
     if (is_behind && (at->is_down || is_missed || is_back)) return clock::duration::zero();
     if (at->failure_count > 0 && is_tolerated(*at))
         return std::max<clock::duration>(at->config.retry_delay, pause_min);
-    return at->config.health_period;
+    return check_period(at->config);
+}
+
+std::optional<clock::duration> cluster_state::pause_until_disk_test(int node) const
+{
+    const auto* const at = find(node);
+    if (!at || node != primary_ || at->config.checks_writes || !at->writes.needs_test())
+        return std::nullopt;
+    return pause_while_down;
+}
+
+/// A primary that is being replaced must write no more WAL, unless it is to show that it can again.
+bool cluster_state::checks_writes(int node) const
+{
+    const auto* const at = find(node);
+    if (!at || !at->config.checks_writes || node != decided_.primary) return false;
+    return view_->primary == node || (at->writes.has_test_failed() && !decided_.plan.is_switchover);
 }
 
 bool cluster_state::skips_check(int node) const
@@ -387,6 +436,7 @@ void cluster_state::note_answered(record& node, observation& seen)
     if (!has_check(node.config)) node.failure_count = 0;
     note_identity(node, seen.facts);
     note_progress(node, seen.facts);
+    node.writes.on_facts(seen.facts, seen.begun, now_);
     // Without a sender a standby tells the timeline of its last restartpoint, which may be older.
     const bool tells_less = was_standby && seen.facts.in_recovery && !seen.facts.is_receiving &&
                             seen.facts.system_identifier == node.facts.system_identifier &&
@@ -408,7 +458,8 @@ void cluster_state::note_roleless(record& node, const sight& before, const obser
     const bool is_well = node.check.number > before.number && node.failure_count == 0;
     if (!was_missed || !is_well) node.missed_role_told = false;
     if (!was_missed || !is_well || std::exchange(node.missed_role_told, true)) return;
-    tell(cluster_event::kind::role_untold, node, seen.failure.message());
+    tell(cluster_event::kind::role_untold, node,
+         seen.message.empty() ? seen.failure.message() : seen.message);
 }
 
 /// Its last look speaks for a server that was lost. Without histories to compare, one that doesn't

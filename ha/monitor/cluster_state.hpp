@@ -3,6 +3,7 @@
 #include "core/base/clock.hpp"
 #include "ha/monitor/check_statistics.hpp"
 #include "ha/monitor/delay_meter.hpp"
+#include "ha/monitor/write_health.hpp"
 #include "ha/record/cluster_record.hpp"
 #include "ha/view/cluster_config.hpp"
 #include "ha/view/cluster_event.hpp"
@@ -51,7 +52,11 @@ public:
     /// A look at a server's role has ended. The new view, or null when it is as before.
     cluster_view_ptr on(observation seen, moment when);
     /// An attempt of a health check has ended; it began at `begun`.
-    cluster_view_ptr on_check(const observation& seen, clock::time_point begun, moment when);
+    cluster_view_ptr on_check(observation seen, clock::time_point begun, moment when);
+    /// A session reports that the node's disk is full.
+    void on_disk_full(int node);
+    /// A test of the node's disk has ended. It is no health check, and marks no node down.
+    void on_disk_test(const observation& seen);
     /// A health check was due where skips_check().
     void on_check_skipped(int node, moment when);
     /// replication_delay_source_cmd says how far each of these nodes is behind.
@@ -86,6 +91,10 @@ public:
     std::optional<clock::duration> pause_until_next_look(int node) const;
     /// The same of its health check; nullopt: it has none.
     std::optional<clock::duration> pause_until_next_check(int node) const;
+    /// The same of the test of its disk; nullopt: there is no reason for one.
+    std::optional<clock::duration> pause_until_disk_test(int node) const;
+    /// Whether the node's next health check includes a test write.
+    bool checks_writes(int node) const;
     /// The node is down, and nothing has been seen of it since: its health check is only counted.
     bool skips_check(int node) const;
 
@@ -130,6 +139,7 @@ private:
         local_restriction restriction = local_restriction::none;
         down_reason told = down_reason::none;  // what the log knows of its fitness
         check_tally tally{};
+        write_health writes{};
     };
 
     bool is_raw() const { return config_.is_raw(); }
@@ -186,7 +196,8 @@ private:
     std::vector<record> records_;
     delay_meter delays_;
     cluster_record decided_;
-    std::optional<manager_report> manager_;
+    std::optional<manager_report> manager_;  // the last one: its tags outlast an outage
+    bool manager_responds_ = false;
     int primary_ = -1;       // the recorded one, while sessions may use it
     int told_primary_ = -1;  // as the log knows it
     clock::time_point started_;

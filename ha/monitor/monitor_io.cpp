@@ -37,6 +37,7 @@ const char* text_of(trouble why)
     case trouble::link_lost: return "a connection was lost";
     case trouble::read_only: return "the primary refused to write";
     case trouble::shutdown: return "the server reported a shutdown to a session";
+    case trouble::disk_full: return "the server reported a full disk to a session";
     case trouble::unspecified: break;
     }
     return "a session reported an error";
@@ -70,7 +71,8 @@ struct monitor::watcher {
 struct monitor::node_watch {
     node_watch(runtime::executor home, const node_config& node)
         : look(home, node, look_for::role),
-          check(home, node, look_for::life)
+          check(home, node, look_for::life),
+          disk(home, node, look_for::space)
     {
     }
 
@@ -84,6 +86,7 @@ struct monitor::node_watch {
 
     watcher look;
     watcher check;
+    watcher disk;
     std::shared_ptr<address_source> addresses;
 };
 
@@ -184,6 +187,7 @@ void monitor::add_watchers()
         auto& made = *watches_.back();
         tasks_.spawn([this, at = &made.look] { return watch(at); });
         tasks_.spawn([this, at = &made.check] { return watch(at); });
+        tasks_.spawn([this, at = &made.disk] { return watch(at); });
     }
 }
 
@@ -234,7 +238,9 @@ runtime::awaitable<probe_outcome> monitor::run_probe(watcher& at)
     at.reusable_until = state_.decided().plan.is_switchover ? now + reuse_time : now;
     const auto addresses =
         watches_[static_cast<std::size_t>(at.config.id)]->addresses_of(at.config, home_);
-    co_return co_await look_at(home_, at.config, at.what, *addresses, tls_, at.unsupported);
+    const bool writes = at.what == look_for::life && state_.checks_writes(at.config.id);
+    const auto what = writes ? look_for::write : at.what;
+    co_return co_await look_at(home_, at.config, what, *addresses, tls_, at.unsupported);
 }
 
 void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
@@ -251,6 +257,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
     }
     if (outcome.connection) disconnect(*outcome.connection);
     if (!is_known) return;
+    if (at.what == look_for::space) return state_.on_disk_test(seen);
     const bool is_test = !down_requests_.empty() && seen.verdict == verdict::answered;
     if (is_test && calls_down(read_work_file(down_requests_), seen.node)) {
         seen.verdict = verdict::absent;
@@ -262,6 +269,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
 
 std::optional<clock::duration> monitor::pause_of(const watcher& at) const
 {
+    if (at.what == look_for::space) return state_.pause_until_disk_test(at.config.id);
     return at.what == look_for::role ? state_.pause_until_next_look(at.config.id)
                                      : state_.pause_until_next_check(at.config.id);
 }
@@ -275,7 +283,7 @@ runtime::awaitable<void> monitor::until_due(watcher& at)
         if (id < nodes.size() && nodes[id].is_configured) {
             at.config = nodes[id];
             const auto pause = pause_of(at);
-            const bool is_off = at.what == look_for::life && !pause;
+            const bool is_off = at.what != look_for::role && !pause;
             if (!is_off) due = at.schedule.due(pause);
         }
         if (due <= clock::now()) co_return;
@@ -337,6 +345,7 @@ void monitor::wake_all()
     for (auto& at : watches_) {
         at->look.wake.cancel();
         at->check.wake.cancel();
+        at->disk.wake.cancel();
     }
 }
 
@@ -377,6 +386,11 @@ void monitor::on_kick(int node, trouble why)
         runtime::log::write(config::message_level::debug1, {}, {.message = text});
     }
     auto& at = *watches_[id];
+    if (why == trouble::disk_full) {
+        state_.on_disk_full(node);
+        at.disk.wake.cancel();
+        return;
+    }
     for (auto* const each : {&at.look, &at.check}) {
         // When a server that is down answers to the look, its check follows.
         if (each == &at.check && state_.skips_check(node)) return;

@@ -30,6 +30,7 @@ enum class trouble : std::uint8_t {
     link_lost,
     read_only,    ///< SQLSTATE 25006 from the one that was the primary.
     shutdown,     ///< SQLSTATE 57P01 or 57P02.
+    disk_full,    ///< SQLSTATE 53100.
     unspecified,  ///< No session's error: it only brings the probes forward.
 };
 
@@ -41,6 +42,8 @@ enum class trouble : std::uint8_t {
 /// nobody in (a smart shutdown) is found out. The connection of the last good look at a role stays
 /// open until the next one begins, and its loss starts both kinds of looks at once, so that a crash
 /// of a server is noticed when no session is there to tell.
+///
+/// A third task tests the disk of a primary after a session has found it full.
 ///
 /// With replication_delay_source_cmd one more task runs that command every sr_check_period.
 ///

@@ -43,7 +43,7 @@ struct server_evidence {
     clock::time_point looked_at{};  ///< The last probe, answered or not.
     bool has_facts = false;
     bool answers = false;        ///< The last probe was answered.
-    bool is_absent = false;      ///< The last probe found no PostgreSQL.
+    bool is_absent = false;      ///< The last probe found no working PostgreSQL.
     bool is_refusing = false;    ///< The last probe was refused.
     bool is_unverified = false;  ///< It may serve clients, but does not answer probes.
     bool is_closed = false;      ///< It is starting up or shutting down.

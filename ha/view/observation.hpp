@@ -64,15 +64,18 @@ struct server_facts {
     bool may_alter_system = false;
     /// A pgtorii made it read-only while it was the primary of this timeline.
     std::uint32_t fenced_timeline = 0;
-    int failover_slot_count = 0;  ///< Logical slots that survive a promotion (17 and later).
-    std::string seal;             ///< seal_of() its primary_conninfo. Only a superuser sees it.
+    int failover_slot_count = 0;     ///< Logical slots that survive a promotion (17 and later).
+    std::uint64_t inserted_lsn = 0;  ///< The end of a primary's WAL, including its buffers.
+    std::uint64_t flushed_lsn = 0;
+    bool waits_for_wal_write = false;  ///< Some process does. Only pg_monitor sees all of them.
+    std::string seal;  ///< seal_of() its primary_conninfo. Only a superuser sees it.
 };
 
 /// How a look at a server ended.
 enum class verdict : std::uint8_t {
     answered,  ///< It let us in and told whether it is in recovery.
     refused,   ///< It said no: PostgreSQL is there, whether it serves or not.
-    absent,    ///< Nobody there, or nobody who answers in time and in PostgreSQL's language.
+    absent,    ///< No timely answer in PostgreSQL's protocol, or the server is broken.
 };
 
 /// One look at one server.
@@ -89,6 +92,7 @@ struct observation {
     bool saw_shutdown = false;              ///< Made because a session received 57P01 or 57P02.
     bool may_be_early = false;  ///< It counts as a retry only if the retry delay has passed.
     unsigned unsupported = 0;   ///< Queries of the probe that this server can't answer, as bits.
+    bool has_write_failed = false;  ///< When absent: the login succeeded, the test write did not.
 };
 
 }  // namespace pgtorii::ha

@@ -132,6 +132,7 @@ void on_refusal_of_primary(client& client, const session_record& record, unit_at
     // It is in recovery, and so not what the view says; or the statement writes in a way that the
     // text does not show.
     if (said.sqlstate == "25006") client.cluster().report_trouble(link.node());
+    if (said.sqlstate == "53100") client.cluster().report_disk_full(link.node());
     if (said.sqlstate != "34000") return;
     if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
         const auto refusal = failed_transaction_error();

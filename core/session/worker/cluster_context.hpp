@@ -48,6 +48,8 @@ struct cluster_services {
     std::function<void(int node)> report_trouble;
     /// Reports that the server ended a connection with 57P01 or 57P02.
     std::function<void(int node)> report_shutdown = [](int) {};
+    /// The primary has sent SQLSTATE 53100.
+    std::function<void(int node)> report_disk_full = [](int) {};
     /// Reports the first connection to a node whose status is `waiting`.
     std::function<void(int node)> report_connected;
     /// Makes all workers release their idle pool slots, because a session waits for one.
