@@ -89,4 +89,24 @@ manager_report match_members(std::vector<patroni_member>& members,
     return report;
 }
 
+void keep_tags(manager_report& report, const std::vector<patroni_member>& members,
+               const std::vector<int>& tagged)
+{
+    for (const int node : tagged) {
+        if (std::ranges::count(members, node, &patroni_member::node) == 0)
+            report.no_load_balance.push_back(node);
+    }
+}
+
+const server_evidence* other_writable_server(const cluster_evidence& seen, int candidate)
+{
+    for (const auto& each : seen.servers) {
+        const bool was_writable = each.has_facts && !each.facts.in_recovery;
+        const bool may_write =
+            each.is_writable() || each.id() == seen.primary || (was_writable && each.is_unverified);
+        if (may_write && each.id() != candidate) return &each;
+    }
+    return nullptr;
+}
+
 }  // namespace pgtorii::ha

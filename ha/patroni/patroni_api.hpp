@@ -40,4 +40,13 @@ manager_report match_members(std::vector<patroni_member>& members,
                              const std::vector<node_config>& nodes,
                              const address_test& has_address);
 
+/// Adds those of the `tagged` nodes that are no members any more. A member leaves the list when its
+/// Patroni stops, although its server may go on.
+void keep_tags(manager_report& report, const std::vector<patroni_member>& members,
+               const std::vector<int>& tagged);
+
+/// Returns a server other than `candidate` that may be taking writes; null if there is none.
+/// Without a leader, Patroni would promote the candidate without demoting that server.
+const server_evidence* other_writable_server(const cluster_evidence& seen, int candidate);
+
 }  // namespace pgtorii::ha

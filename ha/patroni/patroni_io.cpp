@@ -117,6 +117,7 @@ void patroni::configure(const config::settings& settings)
     urls_.clear();
     if (settings.cluster_manager == config::failover_manager::patroni)
         urls_ = settings.patroni_urls.items;
+    if (urls_.empty()) no_load_balance_.clear();
     const auto login = settings.patroni_user + ":" + plain_password(settings.patroni_password);
     authorization_ =
         settings.patroni_user.empty()
@@ -162,7 +163,9 @@ awaitable<void> patroni::refresh()
                std::ranges::count(servers_.view()->nodes[static_cast<std::size_t>(node)].addresses,
                                   *address) > 0;
     };
-    const auto report = match_members(members_, servers_.state().config().nodes, has_address);
+    auto report = match_members(members_, servers_.state().config().nodes, has_address);
+    keep_tags(report, members_, no_load_balance_);
+    no_load_balance_ = report.no_load_balance;
     if (report.has_leader && report.leader < 0 && servers_.state().evidence().is_complete) {
         const auto& leader = *std::ranges::find_if(members_, &patroni_member::is_leader);
         warn(
@@ -188,6 +191,12 @@ awaitable<std::string> patroni::switch_over(int node)
     if (candidate == members_.end() || urls_.empty())
         co_return fmt::format("node {} is not a member of Patroni's cluster", node);
     const auto leader = std::ranges::find_if(members_, &patroni_member::is_leader);
+    const auto seen = servers_.state().evidence();
+    if (const auto* const other = other_writable_server(seen, node);
+        other && leader == members_.end())
+        co_return fmt::format("Patroni has no leader, and would not demote node {}; start Patroni "
+                              "on that node, or stop its server",
+                              other->id());
     boost::json::object body{{"candidate", candidate->name}};
     if (leader != members_.end()) body["leader"] = leader->name;
     http_request request{http::verb::post, leader == members_.end() ? "/failover" : "/switchover",

@@ -47,7 +47,8 @@ private:
     std::string answering_url_;
     std::string authorization_;
     std::vector<patroni_member> members_;
-    std::string warning_;  // the last one in the log
+    std::vector<int> no_load_balance_;  // of the last report
+    std::string warning_;               // the last one in the log
     runtime::timer wake_;
 };
 

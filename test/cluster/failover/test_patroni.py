@@ -83,3 +83,22 @@ def test_a_former_primary_gets_the_leader_lock_back():
                 else:
                     team.servers[new].start_server(team.servers[old])
                 gate.until_primary(old)
+
+
+def test_patroni_is_stopped_while_its_servers_run():
+    with Team() as team:
+        old = team.leader()
+        leader, replica = team.servers[old], team.servers[1 - old]
+        replica.set_tags(noloadbalance=True)
+        with Operated(team, weights=(1, 1), cluster_manager="patroni", patroni_user="admin", patroni_password="secret",
+                      patroni_urls=f"http://127.0.0.1:{replica.api_port}") as gate:
+            team.pause()
+            leader.process.terminate()
+            gate.until(lambda: all(each["role"] != "leader" for each in replica.ask("/cluster")["members"]),
+                       "the leader lock has expired")
+            gate.until(lambda: "Patroni has no leader" in gate.refusal("J", 1 - old), "the switchover is refused")
+            assert replica.role() == "replica"
+            mark = gate.log.mark()
+            replica.process.terminate()
+            gate.log.wait_for("Patroni does not respond", mark, alive=gate.process)
+            assert gate.read_ports() == {leader.port}

@@ -41,3 +41,10 @@ TEST_CASE("Patroni's members are matched by host, address or name")
     CHECK(members[3].node == -1);
     CHECK(members[4].node == -1);
 }
+
+TEST_CASE("A member keeps its tag until Patroni lists it without")
+{
+    manager_report report;
+    keep_tags(report, {{.name = "one", .host = "db1", .node = 1}}, {1, 2});
+    CHECK(report.no_load_balance == std::vector{2});
+}
