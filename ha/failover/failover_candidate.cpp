@@ -163,7 +163,8 @@ std::string objection_to_first(const cluster_record& record, const cluster_evide
     if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline)
         return fmt::format("Node {} was made read-only for a switchover.", id);
     const auto others = servers_where(seen, [&](const auto& each) { return each.id() != id; });
-    if (record.node(id).state == node_state::former_primary &&
+    const auto state = record.node(id).state;
+    if ((state == node_state::former_primary || state == node_state::down) &&
         !std::ranges::all_of(others, &server_evidence::is_standby))
         return fmt::format("Node {} is marked down in pgpool_status, and may have been replaced.",
                            id);
@@ -355,7 +356,8 @@ candidate choose_first_primary(const cluster_record& record, const cluster_evide
         if (is_rival && each->facts.system_identifier == best->facts.system_identifier &&
             each->facts.timeline != best->facts.timeline &&
             each->facts.lsn > best->facts.fork_lsn && each->facts.fenced_timeline == 0 &&
-            record.node(each->id()).state != node_state::former_primary) {
+            record.node(each->id()).state != node_state::former_primary &&
+            record.node(each->id()).state != node_state::down) {
             return {.reason = fmt::format("Nodes {} and {} are both primaries, and each may have "
                                           "commits that the other lacks.",
                                           each->id(), best->id()),

@@ -17,7 +17,16 @@ node_state state_by_status(node_state recorded, remembered_status status, bool h
         return recorded == down || recorded == detached ? rejoining : recorded;
     if (recorded != serving && recorded != detached) return recorded;
     // Without a history, a server that is down for an unknown reason may have been replaced.
-    return status == remembered_status::down && !has_history ? former_primary : rejoining;
+    return status != remembered_status::unreachable && !has_history ? former_primary : rejoining;
+}
+
+/// Whether a "down" without a reason is Pgpool-II's or an administrator's. pgtorii's own has its
+/// reason in the record, except in the state files that name only the primary.
+bool is_down_by_others(const cluster_record& record, int id)
+{
+    const auto state = record.node(id).state;
+    return (record.has_history || record.primary < 0) && id != record.primary &&
+           (state == node_state::serving || state == node_state::detached);
 }
 
 }  // namespace
@@ -62,10 +71,15 @@ void take_statuses(cluster_record& record, const std::vector<remembered_status>&
     for (const auto& node : config.nodes) {
         const auto id = static_cast<std::size_t>(node.id);
         auto status = id < statuses.size() ? statuses[id] : remembered_status::usable;
-        const bool stays_up =
-            node.disallow_failover || (node.always_primary && status == remembered_status::down);
+        const bool stays_up = node.disallow_failover ||
+                              (node.always_primary && status != remembered_status::unreachable);
         if (stays_up && status != remembered_status::detached) status = remembered_status::usable;
         auto& state = record.nodes[id].state;
+        if (status == remembered_status::down && config.compares_histories() &&
+            is_down_by_others(record, node.id)) {
+            if (state == node_state::serving) state = node_state::down;
+            continue;
+        }
         state = state_by_status(state, status, record.has_history);
         if (record.has_history && node.id == record.primary && state != node_state::detached)
             state = node_state::serving;

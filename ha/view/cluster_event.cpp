@@ -39,6 +39,9 @@ log_text text_of_remembered(const cluster_event& event)
     case down_reason::replaced:
         text.detail = "Another main node has taken over: it may have missed writes.";
         break;
+    case down_reason::failover:
+        text.detail = "A standby stays down until it is attached, unless auto_failback is on.";
+        break;
     default: text.detail = "It is reattached when it streams from the primary."; break;
     }
     return text;

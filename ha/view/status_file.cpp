@@ -24,6 +24,7 @@ std::optional<remembered_status> status_of(std::string_view line)
     if (begins_with(line, "up") || begins_with(line, "unused")) return remembered_status::usable;
     if (begins_with(line, "down a")) return remembered_status::detached;
     if (begins_with(line, "down u")) return remembered_status::unreachable;
+    if (begins_with(line, "down s")) return remembered_status::rejoining;
     if (begins_with(line, "down")) return remembered_status::down;
     return std::nullopt;
 }
@@ -51,6 +52,9 @@ std::string_view line_of(const node_view& node)
     switch (node.why_down) {
     case down_reason::unreachable: return "down u\n";
     case down_reason::administrator: return "down a\n";
+    case down_reason::remembered:
+    case down_reason::foreign_system:
+        return node.pg_role == node_role::standby ? "down s\n" : "down\n";
     default: return "down\n";
     }
 }

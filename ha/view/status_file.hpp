@@ -16,6 +16,7 @@ enum class remembered_status : std::uint8_t {
     down,         ///< Not why: written by Pgpool-II, or another server had taken its place.
     unreachable,  ///< "down u": nobody had answered there.
     detached,     ///< "down a": by an administrator.
+    rejoining,    ///< "down s": a standby that does not stream from the primary yet.
 };
 
 /// The content of the file "pgpool_status".

@@ -6,7 +6,9 @@ import signal
 import struct
 
 import harness
+import pcp
 from gate import Gate
+from scenario import Operated
 
 PORT = "SELECT inet_server_port()"
 STANDBYS = 1
@@ -141,7 +143,7 @@ def test_the_status_file_says_who_is_down():
 
 def test_what_the_status_file_calls_down(cluster):
     with Gate(cluster) as gate:
-        restart(gate, "up\ndown\n")
+        restart(gate, "up\ndown s\n")
         gate.wait_for_status(1, "waiting")  # it streams from the primary
         restart(gate, "up\ndown u\n")
         gate.wait_for_status(1, "up")
@@ -160,8 +162,24 @@ def test_what_the_status_file_calls_down(cluster):
         gate.wait_for_status(1, "waiting")
         old_form = struct.pack("=128i", 2, 3, *[0] * 126)
         restart(gate, old_form)
-        gate.wait_for_status(1, "waiting")
-        harness.wait_until(lambda: (gate.directory / "pgpool_status").read_text() == "up\nup\n", "it has today's form")
+        harness.wait_until(lambda: (gate.directory / "pgpool_status").read_text() == "up\ndown\n", "it is text")
+        gate.wait_for_status(1, "down")
+
+
+def test_a_standby_that_pgpool_has_marked_down_stays_down(cluster):
+    with Operated(cluster, files={"pcp.conf": pcp.CONF, "pgpool_status": "up\ndown\n"}) as gate:
+        def stays_down() -> bool:
+            gate.until_probed(cluster.standbys[0])
+            return gate.is_down(1) and gate.one(PORT) == cluster.primary.port
+        assert stays_down()
+        restart(gate)
+        assert stays_down()
+        gate.ask("C", 1)
+        gate.until_down(1, False)
+        restart(gate, "up\ndown\n")  # as after a return to Pgpool-II, with the state file still there
+        assert stays_down()
+        gate.reload(auto_failback="on")
+        gate.until_down(1, False)
 
 
 def test_a_primary_of_before_is_not_written_to_while_its_successor_is_away():

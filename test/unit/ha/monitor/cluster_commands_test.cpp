@@ -337,9 +337,24 @@ TEST_CASE("One that could not be reached serves again as soon as it answers")
     CHECK(cluster.node(2).is_valid());
 }
 
-TEST_CASE("A standby that was down for an unknown reason serves when it streams from the primary")
+TEST_CASE("A bare down stays down, unless the state file shows that pgtorii wrote it")
 {
-    managed cluster(three_nodes(), {usable, down, usable});
+    const auto state_after = [](cluster_record record) {
+        take_statuses(record, {usable, down, usable}, three_nodes());
+        return record.node(1).state;
+    };
+    CHECK(state_after({}) == node_state::down);
+    CHECK(state_after({.primary = 0}) == node_state::former_primary);
+    CHECK(state_after({.primary = 0, .has_history = true}) == node_state::down);
+    CHECK(state_after({.primary = 1, .has_history = true}) == node_state::serving);
+    const auto own =
+        GENERATE(node_state::rejoining, node_state::former_primary, node_state::detached);
+    CHECK(state_after({.primary = 0, .has_history = true, .nodes = {{}, {.state = own}}}) == own);
+}
+
+TEST_CASE("A standby that was rejoining serves when it streams from the primary")
+{
+    managed cluster(three_nodes(), {usable, rejoining, usable});
     cluster.see(receiving(1));
     CHECK(cluster.node(1).why_down == down_reason::remembered);  // from whom?
     cluster.see_all({standby(2), primary(0)});
@@ -349,7 +364,7 @@ TEST_CASE("A standby that was down for an unknown reason serves when it streams 
 
 TEST_CASE("One that streams from nobody, or elsewhere, has to be attached")
 {
-    managed cluster(three_nodes(), {usable, down, usable});
+    managed cluster(three_nodes(), {usable, rejoining, usable});
     auto seen = GENERATE(as<observation>{}, cut_off(1), receiving(1, 2), primary(1));
     cluster.see_all({primary(0), absent(1), standby(2), seen});
     CHECK(cluster.view().primary == 0);
