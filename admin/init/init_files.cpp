@@ -1,6 +1,7 @@
 #include "admin/init/init_files.hpp"
 
 #include "admin/check/check_findings.hpp"
+#include "admin/init/init_names.hpp"
 #include "config/auth/password_cipher.hpp"
 #include "config/pgbouncer/conf_writer.hpp"
 #include "core/runtime/self_signed.hpp"
@@ -31,6 +32,13 @@ REVOKE ALL ON FUNCTION {0}.secret_of(text) FROM PUBLIC;
 GRANT USAGE ON SCHEMA {0} TO {0};
 GRANT EXECUTE ON FUNCTION {0}.secret_of(text) TO {0};
 COMMIT;
+)";
+
+constexpr std::string_view failover_offer = R"(
+# Automatic failover with synchronous replication. Commits then wait for a standby.
+# Run ALTER ROLE {} SUPERUSER on the primary, enable both lines, and run pgtorii check.
+#auto_promote = on
+#synchronous_mode = on
 )";
 
 template <class Optional>
@@ -68,16 +76,13 @@ public:
 
     void set_servers(const survey& cluster)
     {
+        const auto names = node_names_of(cluster);
         for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
             const auto& server = cluster.servers[i];
             set(fmt::format("backend_hostname{}", i), server.where.host);
             set(fmt::format("backend_port{}", i), std::to_string(server.where.port));
             set(fmt::format("backend_weight{}", i), "1");
-            const auto& name = server.application_name;
-            // A name that several have, as the default, does not find a standby's row.
-            if (!name.empty() &&
-                std::ranges::count(cluster.servers, name, &found_server::application_name) == 1)
-                set(fmt::format("backend_application_name{}", i), name);
+            set(fmt::format("backend_application_name{}", i), names[i]);
         }
         if (cluster.servers.size() > 1)
             set("causal_reads", "global", "reads see all earlier commits");
@@ -148,7 +153,8 @@ std::string conf_text(const target& where, const survey& cluster, const host_pla
     conf.set_pools(cluster);
     conf.set_logins(where, cluster);
     conf.set_tls_to_servers(where.tls, cluster);
-    return conf.text();
+    return conf.text() +
+           (cluster.servers.size() > 1 ? fmt::format(failover_offer, cluster.role) : "");
 }
 
 std::string hba_text(const survey& cluster)

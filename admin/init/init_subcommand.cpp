@@ -3,6 +3,7 @@
 #include "admin/check/check_subcommand.hpp"
 #include "admin/cli/verb_options.hpp"
 #include "admin/init/init_files.hpp"
+#include "admin/init/init_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/ascii.hpp"
 #include "core/listener.hpp"
@@ -224,6 +225,19 @@ void tell_cluster(const survey& cluster, std::ostream& terminal)
     for (const auto& each : cluster.warnings) terminal << "WARNING: " << each << '\n';
 }
 
+void print_failover_advice(const survey& cluster, std::ostream& terminal)
+{
+    if (cluster.servers.size() < 2) return;
+    const auto names = node_names_of(cluster);
+    for (std::size_t i = 1; i < names.size(); ++i) {
+        if (names[i] == cluster.servers[i].application_name) continue;
+        terminal << fmt::format("Node {} has no unique name: set application_name={} in "
+                                "primary_conninfo on {}, and reload that server.\n",
+                                i, names[i], cluster.servers[i].where.text());
+    }
+    terminal << "For automatic failover with synchronous_mode = on, see the end of pgpool.conf.\n";
+}
+
 void tell_next_steps(const request& asked, const target& where, const survey& cluster, int port,
                      std::ostream& terminal)
 {
@@ -282,6 +296,7 @@ int initialize(const request& asked, const secret_prompt& ask, std::ostream& out
     terminal << fmt::format("The files are in {}{}.\n", config::printable(asked.directory.string()),
                             asked.applies ? ", and the SQL has been run" : "");
     const int code = asked.applies ? check_written(asked.directory, terminal) : 0;
+    print_failover_advice(cluster, terminal);
     tell_next_steps(asked, where, cluster, host.port, terminal);
     return code;
 }

@@ -3,11 +3,13 @@
 #include "admin/check/check_findings.hpp"
 #include "admin/cli/blocking.hpp"
 #include "admin/cli/server_challenge.hpp"
+#include "admin/init/init_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/sql_text.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/sql_connection_io.hpp"
+#include "ha/record/standby_names.hpp"
 #include "ha/view/number_text.hpp"
 
 #include <fmt/format.h>
@@ -37,6 +39,10 @@ constexpr const char* settings_sql =
     "SELECT pg_catalog.current_setting('ssl'), pg_catalog.current_setting('is_superuser'),"
     " pg_catalog.current_setting('password_encryption'),"
     " (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'unix_socket_directories')";
+
+constexpr const char* own_name_sql =
+    "SELECT (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo'),"
+    " pg_catalog.current_setting('cluster_name')";
 
 constexpr const char* free_name_sql =
     "SELECT name FROM (SELECT n, 'pgtorii' || CASE WHEN n > 1 THEN '_' || n ELSE '' END AS name"
@@ -142,6 +148,7 @@ public:
         }
         for (const auto& each : named) add_named(each);
         for (std::size_t i = 0; i < found_.servers.size(); ++i) add_receivers_of(i);
+        name_primary();
         found_.role = servers_.ask(primary, free_name_sql)[0];
         return std::move(found_);
     }
@@ -153,6 +160,22 @@ private:
         std::string socket_directories;
         bool is_claimed = false;  ///< As one of the receivers of another server.
     };
+
+    /// The name that the primary would have as a standby, unless a standby has a copy of it.
+    void name_primary()
+    {
+        auto& primary = found_.servers.front();
+        const auto row = servers_.ask(primary.where, own_name_sql);
+        auto options = ha::read_conninfo(ha::without_seal(row[0])).value_or(ha::conninfo_options{});
+        for (const auto& name : {options["application_name"], row[1]}) {
+            const auto has_it = [&](const auto& each) {
+                return ha::normalized_name(each.application_name) == ha::normalized_name(name);
+            };
+            if (primary.application_name.empty() && std::ranges::none_of(found_.servers, has_it) &&
+                std::ranges::none_of(visited_.front().facts.receivers, has_it))
+                primary.application_name = name;
+        }
+    }
 
     address find_primary(const secret_prompt& ask)
     {
@@ -244,6 +267,13 @@ private:
         }
         if (!is_local(there) && std::ranges::count(ports, 5432) == 0) ports.push_back(5432);
         std::vector<address> places;
+        // Certificates and password files usually have names, and a failover points the standbys
+        // at backend_hostname.
+        if (!host.empty() && host != "127.0.0.1" && host != "::1") {
+            for (const auto& name : host_names_of(std::string{host}, from.host)) {
+                for (const int port : ports) places.push_back({name, port});
+            }
+        }
         // A standby at another loopback address may listen there alone.
         if (host.starts_with("127.") && host != there && is_local(there))
             places.push_back({std::string{host}, from.port});

@@ -11,7 +11,7 @@ namespace pgtorii::admin::init {
 
 struct found_server {
     address where;
-    std::string application_name;  ///< Of its WAL receiver; empty: none is known.
+    std::string application_name;  ///< As a standby; empty: none is known.
     int connection_count_max = 0;  ///< For users other than superusers.
     bool has_tls = false;          ///< Its parameter ssl.
 };

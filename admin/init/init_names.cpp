@@ -1,0 +1,62 @@
+#include "admin/init/init_names.hpp"
+
+#include "ha/client/address_source_io.hpp"
+#include "ha/record/standby_names.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <netdb.h>
+
+namespace pgtorii::admin::init {
+
+std::vector<std::string> host_names_of(const std::string& numeric, std::string_view example)
+{
+    constexpr int any_port = 5432;
+    const auto wanted = ha::literal_address(numeric, any_port);
+    if (!wanted) return {};
+    sockaddr_storage raw{};
+    std::memcpy(&raw, wanted->storage.data(), wanted->length);
+    std::array<char, NI_MAXHOST> found{};
+    if (::getnameinfo(reinterpret_cast<const sockaddr*>(&raw), wanted->length, found.data(),
+                      NI_MAXHOST, nullptr, 0, NI_NAMEREQD) != 0)
+        return {};
+    const std::string full = found.data();
+    std::vector<std::string> names{full};
+    if (const auto dot = full.find('.'); dot != full.npos)
+        names.insert(example.find('.') == example.npos ? names.begin() : names.end(),
+                     full.substr(0, dot));
+    // A name with several addresses of one family may stand for several servers.
+    std::erase_if(names, [&](const std::string& name) {
+        const auto addresses = ha::ask_resolver(name, any_port);
+        return !addresses || std::ranges::count(*addresses, *wanted) == 0 ||
+               std::ranges::any_of(*addresses, [&](const ha::socket_address& each) {
+                   return each.length == wanted->length && each != *wanted;
+               });
+    });
+    return names;
+}
+
+std::vector<std::string> node_names_of(const survey& cluster)
+{
+    const auto use_count = [&](const std::string& name) {
+        return std::ranges::count_if(cluster.servers, [&](const found_server& each) {
+            return ha::normalized_name(each.application_name) == ha::normalized_name(name);
+        });
+    };
+    std::vector<std::string> names;
+    for (const auto& each : cluster.servers) {
+        auto name = each.application_name;
+        if (name.empty() || use_count(name) > 1) {
+            name = fmt::format("server{}", names.size());
+            for (int n = 2; use_count(name) > 0; ++n)
+                name = fmt::format("server{}_{}", names.size(), n);
+        }
+        names.push_back(name);
+    }
+    return names;
+}
+
+}  // namespace pgtorii::admin::init
