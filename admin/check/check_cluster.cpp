@@ -199,6 +199,13 @@ private:
                        "permission to call the WAL functions.");
         }
         if (standby.look.seen.unsupported != 0) return;
+        if (!facts.seal.empty()) {
+            return say(severity::error, &standby,
+                       "standby is sealed by a failover, and receives no WAL",
+                       "pgtorii removes the seal from primary_conninfo when the failover ends, "
+                       "unless the standby has diverged. See SHOW POOL_FAILOVERS, and run pgtorii "
+                       "rejoin on its host if it has.");
+        }
         // Else it doesn't tell whether it streams.
         const bool is_open = standby.rights && standby.rights->sees_statistics;
         if (is_open && !facts.is_receiving) {
@@ -212,7 +219,8 @@ private:
                 fmt::format("Its primary_conninfo {}. See the standby's server log for the cause.",
                             lead));
         }
-        if (primary_) check_name(standby);
+        // With synchronous_mode, check_synchronous() reports a wrong name as an error.
+        if (primary_ && !of_.cluster.failover.owns_standby_names()) check_name(standby);
     }
 
     void check_name(const server_facts& standby)

@@ -27,6 +27,32 @@ std::vector<login> logins_at(const configuration& of, const ha::node_config& nod
     return found;
 }
 
+ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts,
+                                 clock::time_point when)
+{
+    ha::cluster_evidence seen;
+    seen.started = when;
+    for (const auto& node : of.cluster.nodes) seen.servers.push_back({.config = node});
+    for (const auto& each : facts.servers) {
+        auto& server = seen.servers.at(static_cast<std::size_t>(each.node));
+        const auto verdict = each.look.seen.verdict;
+        server.facts = each.look.seen.facts;
+        server.answers = server.has_facts = verdict == ha::verdict::answered;
+        server.is_absent = server.is_lost = server.has_failed = verdict == ha::verdict::absent;
+        server.looked_at = when;
+        if (!server.answers) continue;
+        // The probes overlap: none has ended before another began.
+        server.progress.answered_at = when;
+        server.progress.answer_ended = server.progress.writable_since = when + clock::duration{1};
+    }
+    return seen;
+}
+
+bool is_candidate(const ha::server_evidence& server)
+{
+    return server.is_standby() && server.config.failover_priority > 0;
+}
+
 bool recovers(const config::settings& values)
 {
     return values.backend_clustering_mode == config::clustering_mode::streaming_replication &&

@@ -3,6 +3,7 @@
 #include "config/parameters/settings.hpp"
 #include "core/login/credential.hpp"
 #include "ha/view/cluster_config.hpp"
+#include "ha/view/evidence.hpp"
 #include "ha/view/observation.hpp"
 
 #include <cstddef>
@@ -50,6 +51,27 @@ struct rewind_facts {
     std::optional<bool> keeps_wal;  ///< By wal_keep_size, or in an archive.
 };
 
+struct slot_facts {
+    std::string name;
+    bool is_physical = false;
+    bool is_active = false;
+    bool is_invalid = false;
+    bool is_synced = false;  ///< By sync_replication_slots.
+    bool retains_wal = false;
+};
+
+/// What a failover depends on, besides the result of the replication check.
+struct replication_facts {
+    int version = 0;  ///< server_version_num. Zero: the server did not answer.
+    std::string synchronous_commit{};
+    bool has_unlimited_delay = false;          ///< max_standby_streaming_delay is -1.
+    std::optional<std::string> slot_name{};    ///< primary_slot_name
+    std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots
+    std::vector<slot_facts> slots{};
+    /// The failover candidates to which this standby could not open a replication connection.
+    std::vector<int> unreachable_candidates{};
+};
+
 /// One configured server.
 struct server_facts {
     int node = 0;
@@ -57,6 +79,7 @@ struct server_facts {
     std::optional<user_rights> rights;  ///< Nothing: the server does not tell.
     std::vector<attempt> others;        ///< With other users or databases than that of the look.
     rewind_facts rewind{};
+    replication_facts replication{};
 };
 
 /// What an online recovery needs of the primary. Nothing: the server does not tell.
@@ -89,6 +112,8 @@ struct cluster_facts {
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;
     std::string memcached_failure;  ///< Empty: it answers, or the query cache does not use one.
+    std::size_t watchdog_node_count = 0;
+    std::vector<int> unreachable_watchdog_nodes;
 };
 
 /// The configuration as it is judged.
@@ -104,6 +129,13 @@ struct configuration {
         return cluster.nodes.at(static_cast<std::size_t>(id));
     }
 };
+
+/// Returns the results of the probes in the form that the failover logic reads, as of `when`.
+ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts,
+                                 clock::time_point when = {});
+
+/// Whether the server is a standby that may be promoted automatically.
+bool is_candidate(const ha::server_evidence& server);
 
 /// Whether online recovery is set up.
 bool recovers(const config::settings& values);

@@ -157,6 +157,8 @@ bool is_of_tls(const error_code& failure)
 
 std::string advice_on_absence(const ha::observation& seen, int node)
 {
+    if (!seen.sqlstate.empty())
+        return "The server is running, but is broken. Check its disks and its server log.";
     if (is_of_tls(seen.failure))
         return "Check backend_ssl_mode and backend_ssl_ca_cert in pgpool.conf, and ssl in the "
                "node's postgresql.conf.";

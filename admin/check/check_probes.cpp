@@ -1,5 +1,6 @@
 #include "admin/check/check_probes.hpp"
 
+#include "admin/check/replication_probes.hpp"
 #include "admin/cli/server_challenge.hpp"
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
@@ -13,6 +14,7 @@
 #include "ha/client/sql_connection_io.hpp"
 #include "ha/patroni/patroni_io.hpp"
 #include "ha/recovery/recovery_plan.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
 #include "protocol/authentication.hpp"
 
 #include <boost/asio/io_context.hpp>
@@ -36,6 +38,7 @@ using runtime::awaitable;
 constexpr std::chrono::seconds usual_limit{10};    // where the configuration has none
 constexpr std::chrono::seconds secrets_limit{20};  // for all of them
 constexpr std::chrono::seconds memcached_limit{2};
+constexpr std::chrono::seconds watchdog_limit{3};
 constexpr std::size_t secret_count_max = 200;
 constexpr const char* rewind_question =
     "SELECT pg_catalog.bool_or(name IN ('data_checksums', 'wal_log_hints')),"
@@ -89,6 +92,7 @@ public:
           patroni_tls_(tls.patroni),
           home_(loop_.get_executor()),
           visits_(home_),
+          rehearsals_(home_),
           whole_(home_)
     {
     }
@@ -109,7 +113,12 @@ private:
             server.node = node.id;
         }
         for (auto& server : facts_.servers) visits_.spawn([this, &server] { return ask(server); });
+        for (const auto& each : other_watchdog_nodes())
+            visits_.spawn([this, each] { return reach_watchdog_node(each); });
         co_await visits_.join();
+        for (auto& server : facts_.servers)
+            rehearsals_.spawn([this, &server] { return rehearse_failovers(server); });
+        co_await rehearsals_.join();
         for (const auto& url : of_.values.patroni_urls) {
             const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
             if (!answer.failure.empty()) facts_.patroni_failures.push_back(answer.failure);
@@ -125,6 +134,52 @@ private:
         if (const auto& as = asked_server().look.by.as; !as.password.empty())
             facts_.wants_passwords = (co_await challenge_of(as)).wants_password;
         co_await try_secrets();
+    }
+
+    awaitable<void> rehearse_failovers(server_facts& standby)
+    {
+        const auto& own = standby.look.seen.facts;
+        if (!of_.cluster.failover.moves_standbys() || !own.in_recovery || !own.may_alter_system)
+            co_return;
+        const auto seen = evidence_of(of_, facts_);
+        for (const auto& each : seen.servers) {
+            if (!is_candidate(each) || each.id() == standby.node ||
+                each.facts.system_identifier != own.system_identifier)
+                continue;
+            const ha::order_target target{
+                home_, tls_, node_of(standby.node, standby.look.by.as), each.config, {}, nullptr};
+            const bool fails = co_await fails_to_follow(target);
+            if (fails) standby.replication.unreachable_candidates.push_back(each.id());
+        }
+    }
+
+    std::vector<ha::watchdog_place> other_watchdog_nodes()
+    {
+        if (!of_.values.use_watchdog) return {};
+        try {
+            auto watchdog = ha::read_watchdog_config(of_.values, of_.file);
+            facts_.watchdog_node_count = watchdog.places.size();
+            std::erase_if(watchdog.places,
+                          [&](const auto& each) { return each.id == watchdog.consensus.self; });
+            return std::move(watchdog.places);
+        } catch (const ha::watchdog_refusal&) {
+            return {};  // check_start() reports it
+        }
+    }
+
+    awaitable<void> reach_watchdog_node(ha::watchdog_place node)
+    {
+        for (const auto& host : node.addresses) {
+            const auto until = clock::now() + watchdog_limit;
+            ha::address_source names(home_, host, node.wd_port);
+            const auto found = co_await names.resolve(until);
+            if (!found) continue;
+            const auto with = std::make_shared<runtime::control_connection>(home_);
+            const auto failure = co_await ha::connect(*with, *found, host, nullptr, {}, until);
+            if (!failure) co_return;
+        }
+        facts_.unreachable_watchdog_nodes.push_back(node.id);
+        std::ranges::sort(facts_.unreachable_watchdog_nodes);
     }
 
     /// Returns why memcached does not answer a `get`; empty if it does.
@@ -210,6 +265,8 @@ private:
                                         *is_superuser && !server.look.seen.facts.may_alter_system};
         co_await visit.ask(rewind_question);
         server.rewind = {truth_in(visit, 0), truth_in(visit, 1), truth_in(visit, 2)};
+        if (of_.cluster.compares_histories())
+            server.replication = co_await ask_about_replication(visit);
     }
 
     void choose_server()
@@ -371,6 +428,7 @@ private:
     boost::asio::io_context loop_{1};
     runtime::executor home_;
     runtime::task_group visits_;
+    runtime::task_group rehearsals_;
     runtime::task_group whole_;
     cluster_facts facts_;
 };

@@ -6,7 +6,10 @@
 #include "admin/check/check_logins.hpp"
 #include "admin/check/check_probes.hpp"
 #include "admin/check/check_rejoin.hpp"
+#include "admin/check/check_slots.hpp"
 #include "admin/check/check_start.hpp"
+#include "admin/check/check_state.hpp"
+#include "admin/check/check_synchronous.hpp"
 #include "admin/check/check_watchdog.hpp"
 #include "admin/cli/check_config.hpp"
 #include "core/login_files.hpp"
@@ -67,7 +70,12 @@ int run_check(const core::command_line& call, std::ostream& out)
         add(check::check_cache(of, facts));
         add(check::check_pooling(of, facts));
         add(check::check_unknown_passwords(of, facts, *read.login));
+        const auto stored = check::read_stored_state(of);
+        if (!call.is_witness) add(check::check_state(of, facts, stored, who.is_running));
+        add(check::check_quorum(of, facts));
         add(check::check_failover(of, facts));
+        add(check::check_synchronous(of, facts, stored.record));
+        add(check::check_slots(of, facts, stored.record));
         add(check::check_rejoin(of, facts));
         add(check::check_logins(of, facts));
         add(check::check_recovery(of, facts));

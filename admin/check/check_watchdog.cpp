@@ -4,6 +4,7 @@
 #include "ha/vip/address_config.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <net/if.h>
 
@@ -75,6 +76,21 @@ std::vector<config::diagnostic> check_watchdog(const configuration& of, const ru
                              who.rights.has_net_raw));
     }
     return found;
+}
+
+std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts)
+{
+    const auto count = facts.watchdog_node_count;
+    const auto& missing = facts.unreachable_watchdog_nodes;
+    const auto needed =
+        of.values.enable_consensus_with_half_votes ? (count + 1) / 2 : count / 2 + 1;
+    if (missing.empty() || count - missing.size() >= needed) return {};
+    return {finding(
+        severity::warning, of.file,
+        fmt::format(
+            "writes are held without a quorum of {} watchdog nodes: could not connect to node {}",
+            needed, fmt::join(missing, " and node ")),
+        "Start the other watchdog nodes, or correct hostnameN and wd_portN.")};
 }
 
 }  // namespace pgtorii::admin::check

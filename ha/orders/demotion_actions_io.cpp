@@ -29,6 +29,24 @@ constexpr const char* unfit_settings_query =
     " WHEN name = 'promote_trigger_file' AND setting <> '' THEN (pg_stat_file(setting, true)).size "
     "IS NOT NULL END";
 
+/// Returns the slot for the old primary; empty if it is to have none. Its primary_slot_name may be
+/// a copy of another standby's.
+awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int node)
+{
+    const std::string query = "SELECT current_setting('primary_slot_name')";
+    const auto own = co_await old.ask(query);
+    const auto candidates = co_await candidate.ask(query);
+    if (own.empty() && candidates.empty()) co_return own;
+    const auto is_taken = co_await candidate.ask(
+        "SELECT active OR slot_type <> 'physical' FROM pg_replication_slots WHERE slot_name = " +
+        quote_literal(own));
+    co_return own.empty() || own == candidates || is_taken == "t"
+        ? fmt::format("pgtorii_node{}", node)
+        : own;
+}
+
+}  // namespace
+
 /// Password files, certificates and pg_hba.conf depend on the host, so the server's own psql tries
 /// the connection. It reads the options from a pipe, where no other user sees a password. Only its
 /// exit status 2 is a failure: a host without psql cannot tell.
@@ -50,24 +68,6 @@ awaitable<order_result> try_replication(const order_target& target, std::string 
                     quote_literal(lines), quote_literal(program)));
     co_return server.result();
 }
-
-/// Returns the slot for the old primary; empty if it is to have none. Its primary_slot_name may be
-/// a copy of another standby's.
-awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int node)
-{
-    const std::string query = "SELECT current_setting('primary_slot_name')";
-    const auto own = co_await old.ask(query);
-    const auto candidates = co_await candidate.ask(query);
-    if (own.empty() && candidates.empty()) co_return own;
-    const auto is_taken = co_await candidate.ask(
-        "SELECT active OR slot_type <> 'physical' FROM pg_replication_slots WHERE slot_name = " +
-        quote_literal(own));
-    co_return own.empty() || own == candidates || is_taken == "t"
-        ? fmt::format("pgtorii_node{}", node)
-        : own;
-}
-
-}  // namespace
 
 awaitable<order_result> prepare_demotion(order_target target, std::string name)
 {

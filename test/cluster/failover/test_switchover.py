@@ -48,15 +48,6 @@ def test_a_candidate_that_could_not_commit_is_refused():
             assert "commits will wait" in check(gate)
 
 
-def test_check_warns_of_a_synchronous_name_that_is_assumed_to_be_the_primary():
-    with prepared(harness.Cluster(1), "standby1, other") as cluster:
-        for name, is_assumed, is_external in ((None, True, False), ("other", False, False), ("first", False, True)):
-            with Operated(cluster, backend_application_name0=name) as gate:
-                report = check(gate)
-            assert ('"other" in synchronous_standby_names is assumed' in report) == is_assumed, report
-            assert ('"other" is not a backend' in report) == is_external, report
-
-
 def test_a_primary_that_hangs_is_no_crash():
     with scenario(auto_promote="off", failover_command=PROMOTES, health_check_timeout=100) as (servers, gate):
         with harness.stalled(servers[0].process.pid):

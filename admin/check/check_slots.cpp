@@ -1,0 +1,118 @@
+#include "admin/check/check_slots.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::admin::check {
+namespace {
+
+class slot_checker {
+public:
+    slot_checker(const configuration& of, const cluster_facts& facts,
+                 const ha::cluster_record& record)
+        : of_(of),
+          facts_(facts),
+          record_(record)
+    {
+    }
+
+    std::vector<config::diagnostic> take()
+    {
+        const auto seen = evidence_of(of_, facts_);
+        const auto primary = std::ranges::find_if(seen.servers, &ha::server_evidence::is_writable);
+        const bool may_fail_over = of_.cluster.failover.promotes() && primary != seen.servers.end();
+        for (const auto& each : facts_.servers) {
+            const auto& server = *seen.find(each.node);
+            for (const auto& slot : each.replication.slots) check_slot(server, slot);
+            if (server.is_writable()) check_primary(each);
+            if (may_fail_over && is_candidate(server)) check_candidate(each, *primary);
+        }
+        return std::move(found_);
+    }
+
+private:
+    void warn(int node, std::string_view message, std::string_view hint)
+    {
+        found_.push_back(
+            finding(config::severity::warning, place_of(of_.node(node)), message, hint));
+    }
+
+    /// Whether PostgreSQL, a cluster manager or pgtorii advances or drops an inactive slot.
+    bool is_maintained(int node, const slot_facts& slot) const
+    {
+        return slot.is_synced || of_.cluster.failover.has_manager ||
+               std::ranges::any_of(record_.slots, [&](const ha::created_slot& each) {
+                   return each.node == node && each.name == slot.name;
+               });
+    }
+
+    void check_slot(const ha::server_evidence& server, const slot_facts& slot)
+    {
+        const auto drop =
+            fmt::format("Run SELECT pg_drop_replication_slot('{}') on this node", slot.name);
+        if (slot.is_invalid)
+            warn(server.id(), fmt::format("replication slot \"{}\" is invalid", slot.name),
+                 slot.is_synced && server.is_standby()
+                     ? "Check the slot on the primary, and sync_replication_slots on this node."
+                     : drop + ", and create it again if it is needed.");
+        else if (server.is_standby() && !slot.is_active && slot.retains_wal &&
+                 !is_maintained(server.id(), slot))
+            warn(server.id(),
+                 fmt::format("inactive replication slot \"{}\" retains WAL on this standby",
+                             slot.name),
+                 drop + ", unless its consumer will return.");
+    }
+
+    void check_primary(const server_facts& primary)
+    {
+        const auto& slots = primary.replication.slots;
+        for (const auto& name : primary.replication.awaited_slots) {
+            const auto slot = std::ranges::find(slots, name, &slot_facts::name);
+            if (slot != slots.end() && slot->is_physical && slot->is_active) continue;
+            warn(primary.node,
+                 fmt::format("logical failover slots stall: no standby uses the slot \"{}\" in "
+                             "synchronized_standby_slots",
+                             name),
+                 "Start that standby, or remove the slot from synchronized_standby_slots.");
+        }
+    }
+
+    void check_candidate(const server_facts& candidate, const ha::server_evidence& primary)
+    {
+        if (candidate.look.seen.facts.failover_slot_count < primary.facts.failover_slot_count)
+            warn(candidate.node,
+                 "a failover to this node will lose logical failover slots of the primary",
+                 "Enable sync_replication_slots on this node.");
+        for (const auto& name : candidate.replication.awaited_slots) {
+            const bool may_be_used = std::ranges::any_of(facts_.servers, [&](const auto& each) {
+                return each.node != candidate.node && each.node != primary.id() &&
+                       each.replication.slot_name.value_or(name) == name;
+            });
+            if (may_be_used) continue;
+            warn(candidate.node,
+                 fmt::format(
+                     "after a failover to this node, logical failover slots will stall: no "
+                     "remaining standby uses the slot \"{}\" in its synchronized_standby_slots",
+                     name),
+                 "List only the slots of the other standbys in synchronized_standby_slots on this "
+                 "node.");
+        }
+    }
+
+    const configuration& of_;
+    const cluster_facts& facts_;
+    const ha::cluster_record& record_;
+    std::vector<config::diagnostic> found_;
+};
+
+}  // namespace
+
+std::vector<config::diagnostic> check_slots(const configuration& of, const cluster_facts& facts,
+                                            const ha::cluster_record& record)
+{
+    return slot_checker{of, facts, record}.take();
+}
+
+}  // namespace pgtorii::admin::check

@@ -1,0 +1,217 @@
+#include "admin/check/check_state.hpp"
+
+#include "ha/consensus/agreed_record.hpp"
+#include "ha/consensus/consensus_file.hpp"
+#include "ha/failover/failover_candidate.hpp"
+#include "ha/failover/failover_machine.hpp"
+#include "ha/record/node_identity.hpp"
+#include "ha/record/primary_condition.hpp"
+#include "ha/record/replication.hpp"
+#include "ha/view/status_file_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::admin::check {
+namespace {
+
+using config::severity;
+
+class state_checker {
+public:
+    state_checker(const configuration& of, const cluster_facts& facts, const stored_state& stored,
+                  bool is_running)
+        : of_(of),
+          stored_(stored),
+          path_(ha::work_file(of.values, ha::failover_file::name)),
+          seen_(evidence_of(of, facts, probed_at)),
+          is_running_(is_running)
+    {
+        seen_.had_primary = false;
+        for (auto& each : seen_.servers) {
+            each.is_detached = stored.record.node(each.id()).state == ha::node_state::detached;
+            each.is_lost = each.is_lost || each.is_detached;
+        }
+        // The first decision after a start. Its orders are not carried out.
+        auto config = of.cluster;
+        config.failover.asks_patroni = false;
+        ha::failover_machine machine{stored.record, probed_at};
+        static_cast<void>(machine.step(seen_, config, {probed_at, {}}));
+        record_ = machine.record();
+    }
+
+    std::vector<config::diagnostic> take()
+    {
+        const auto& rules = of_.cluster.failover;
+        if (stored_.is_corrupt)
+            report(severity::warning,
+                   "state file is ignored: it is corrupt, or was written by a later version",
+                   "After the start, check the primary with SHOW POOL_NODES.");
+        if (rules.is_managed && stored_.record.is_paused)
+            report(severity::warning, "automatic failover is paused",
+                   "Run pcp_resume_failover when the maintenance is over.");
+        // Patroni's leader overrides the state file.
+        if (of_.cluster.compares_histories() && !rules.asks_patroni) check_primary();
+        for (const auto& each : seen_.servers) {
+            if (each.answers) check_node(each);
+        }
+        for (const auto& each : stored_.record.events) {
+            if (is_running_ && each.outcome == ha::failover_record::blocked)
+                report(severity::warning,
+                       fmt::format("event \"{}\" is open ({}): {}", each.kind,
+                                   without_period(each.cause), without_period(each.detail)),
+                       each.hint);
+        }
+        return std::move(found_);
+    }
+
+private:
+    static constexpr clock::time_point probed_at{std::chrono::hours{1}};
+
+    static std::string_view without_period(std::string_view sentence)
+    {
+        if (sentence.ends_with('.')) sentence.remove_suffix(1);
+        return sentence;
+    }
+
+    void report(severity level, std::string_view message, std::string_view hint)
+    {
+        found_.push_back(finding(level, path_, message, hint));
+    }
+
+    void refuse(int node, std::string_view cause, std::string_view remedy = {})
+    {
+        report(
+            severity::error,
+            fmt::format("node {} will not be used as the primary: {}", node, without_period(cause)),
+            fmt::format("{}To use it, and lose any commits that it lacks, run pcp_promote_node -n "
+                        "{} while pgtorii is running.",
+                        remedy, node));
+    }
+
+    void check_primary()
+    {
+        const auto writable =
+            std::ranges::find_if(seen_.servers, &ha::server_evidence::is_writable);
+        if (writable == seen_.servers.end()) return;
+        if (!record_.has_history) {
+            // check_cluster() reports several primaries.
+            const auto first = ha::choose_first_primary(record_, seen_);
+            if (first.node < 0 &&
+                std::ranges::count_if(seen_.servers, &ha::server_evidence::is_writable) == 1)
+                refuse(writable->id(), first.reason);
+            return;
+        }
+        const auto* const primary = seen_.find(record_.primary);
+        if (!primary) return;
+        const auto condition = ha::condition_of_primary(record_, seen_);
+        if (condition == ha::primary_condition::fit) {
+            if (ha::is_foreign(stored_.record, primary->facts))
+                report(severity::notice,
+                       "the servers have a new system identifier: the recorded primary will be "
+                       "discarded",
+                       {});
+            return;
+        }
+        if (condition == ha::primary_condition::unknown ||
+            (record_.plan.step == ha::plan_step::promoting &&
+             record_.plan.candidate == writable->id()))
+            return;
+        const auto promoted = ha::choose_promoted(record_, seen_, of_.cluster.failover, probed_at);
+        if (promoted.node >= 0 && condition != ha::primary_condition::contested) return;
+        if (ha::is_foreign(record_, writable->facts))
+            refuse(writable->id(),
+                   fmt::format("its system identifier is {}, but the state file has {}",
+                               writable->facts.system_identifier, record_.system_identifier),
+                   "If the cluster was reinitialized or upgraded, start all of its servers, or "
+                   "start pgtorii with -D. ");
+        else if (primary->is_writable())
+            check_recorded_primary(*primary, condition);
+        else if (promoted.next_best >= 0)
+            refuse(promoted.next_best, promoted.reason,
+                   fmt::format("The recorded primary is node {}. ", record_.primary));
+    }
+
+    void check_recorded_primary(const ha::server_evidence& primary, ha::primary_condition condition)
+    {
+        const int id = primary.id();
+        const bool is_followed_by_all = std::ranges::all_of(seen_.servers, [&](const auto& each) {
+            return !each.config.is_configured || each.id() == id ||
+                   (ha::streams_from(record_, seen_, each, primary) &&
+                    each.facts.lsn <= primary.facts.lsn);
+        });
+        const bool was_moved =
+            of_.cluster.failover.has_manager && primary.facts.timeline > record_.timeline;
+        if (condition == ha::primary_condition::fenced)
+            refuse(id, "another pgtorii has made it read-only for a switchover");
+        else if (condition == ha::primary_condition::contested)
+            refuse(id, fmt::format("it has no standbys, and node {} may have replaced it",
+                                   ha::rival_at_start(record_, seen_)->id()));
+        else if (primary.facts.timeline != 0 && primary.facts.timeline < record_.timeline)
+            refuse(id, fmt::format("it is on timeline {}, but the state file has timeline {}",
+                                   primary.facts.timeline, record_.timeline));
+        else if (record_.is_restored && !is_followed_by_all && !was_moved)
+            refuse(id, "it has less WAL than its standbys had, as after a restore from a backup");
+    }
+
+    void check_node(const ha::server_evidence& server)
+    {
+        const auto& node = record_.node(server.id());
+        const auto warn = [&](std::string_view message, std::string_view hint) {
+            found_.push_back(finding(severity::warning, place_of(server.config), message, hint));
+        };
+        const auto attach =
+            fmt::format("Run pcp_attach_node {}, or start pgtorii with -D.", server.id());
+        const bool stays_down =
+            of_.cluster.compares_histories()
+                ? !of_.cluster.has_auto_failback &&
+                      (node.state == ha::node_state::down ||
+                       (node.state == ha::node_state::false_primary && server.is_standby() &&
+                        of_.cluster.failover.detaches_false_primary))
+                : node.state == ha::node_state::former_primary;
+        if (node.state == ha::node_state::detached)
+            warn("node gets no sessions: an administrator has detached it", attach);
+        else if (stays_down)
+            warn("node gets no sessions: it is marked down in pgpool_status", attach);
+        if (!server.is_standby()) return;
+        if (node.history == ha::node_history::diverged)
+            warn("standby gets no sessions: its WAL has diverged from the primary's",
+                 "Run pgtorii rejoin on its host, or pcp_recovery_node.");
+        if (server.facts.replay == ha::replay_activity::paused && !server.facts.has_apply_delay)
+            warn("replay is paused on this standby, so its data is becoming stale",
+                 "Run SELECT pg_wal_replay_resume() on this node.");
+    }
+
+    const configuration& of_;
+    const stored_state& stored_;
+    std::string path_;
+    ha::cluster_evidence seen_;
+    bool is_running_;
+    ha::cluster_record record_;
+    std::vector<config::diagnostic> found_;
+};
+
+}  // namespace
+
+stored_state read_stored_state(const configuration& of)
+{
+    const auto memory = ha::read_consensus_memory(ha::read_work_file(
+        ha::work_file(of.values, ha::failover_file::name), ha::agreed_state::total_bytes_max * 2));
+    auto statuses =
+        ha::read_status_file(ha::read_work_file(ha::work_file(of.values, ha::status_file::name)));
+    if (statuses.is_useless) statuses.nodes.clear();
+    stored_state stored{ha::record_of(memory.state), memory.memory == ha::recall::lost};
+    ha::take_statuses(stored.record, statuses.nodes, of.cluster);
+    if (of.cluster.compares_histories()) ha::renumber_nodes(stored.record, of.cluster);
+    return stored;
+}
+
+std::vector<config::diagnostic> check_state(const configuration& of, const cluster_facts& facts,
+                                            const stored_state& stored, bool is_running)
+{
+    return state_checker{of, facts, stored, is_running}.take();
+}
+
+}  // namespace pgtorii::admin::check

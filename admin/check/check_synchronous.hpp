@@ -1,0 +1,17 @@
+#pragma once
+
+#include "admin/check/check_facts.hpp"
+#include "admin/check/check_findings.hpp"
+#include "ha/record/cluster_record.hpp"
+
+#include <vector>
+
+namespace pgtorii::admin::check {
+
+/// Finds unmet requirements of synchronous_mode; without that mode, the values of
+/// synchronous_standby_names with which one failure stops commits or blocks the failover.
+std::vector<config::diagnostic> check_synchronous(const configuration& of,
+                                                  const cluster_facts& facts,
+                                                  const ha::cluster_record& record);
+
+}  // namespace pgtorii::admin::check

@@ -1,0 +1,226 @@
+"""pgtorii check and init: what one failure would do to the cluster, and what the stored state forbids."""
+
+import contextlib
+import copy
+import re
+import shutil
+import subprocess
+
+import harness
+from certificates import Authority
+from gate import Gate
+from hosts import HostedCluster, Lan
+from mounts import mounted
+from scenario import cut, kill, point, scenario, wait_for_sender
+from test_doctor import Doctor
+
+STANDBYS = 2
+TEST_LIMIT = 180  # seconds
+ANY = "ANY 1 (primary, standby1, standby2)"
+
+
+def prepare(cluster):
+    cluster.run("CREATE ROLE monitor LOGIN IN ROLE pg_monitor")
+
+
+def expect(servers: list, *patterns: str, **settings) -> None:
+    """Each pattern matches one error or warning, and there is no other."""
+    lines = [each for each in Doctor(*servers, **{"auto_promote": "on", **settings}).lines if ": notice: " not in each]
+    assert len(lines) == len(patterns), lines
+    for pattern in patterns:
+        assert any(re.search(pattern, each) for each in lines), (pattern, lines)
+
+
+@contextlib.contextmanager
+def setting(servers: list, name: str, value: str):
+    before = [each.one(f"SHOW {name}") for each in servers]
+    for server in servers:
+        server.set(name, value)
+    try:
+        yield
+    finally:
+        for server, old in zip(servers, before, strict=True):
+            server.set(name, old)
+
+
+def wait_for_receivers(server: harness.Server, names: str, condition: str = "sync_state <> 'async'") -> None:
+    query = ("SELECT string_agg(application_name, ' ' ORDER BY application_name) FROM pg_stat_replication"
+             f" WHERE {condition}")
+    harness.wait_until(lambda: server.one(query) == names, f"{names} stream from {server.name}")
+
+
+def test_layouts_in_which_one_failure_stops_commits(cluster):
+    primary, first, second = servers = cluster.servers
+    with setting(servers, "synchronous_standby_names", "standby1"):
+        wait_for_receivers(primary, "standby1")
+        expect(servers, '^node 0 .*commits will wait if standby "standby1" fails.*synchronous_mode',
+               "^node 1 .*after a failover to this node, commits will wait.*synchronous_mode")
+        expect(servers, synchronous_mode="on")
+    with setting(servers, "synchronous_standby_names", ANY):
+        wait_for_receivers(primary, "standby1 standby2")
+        expect(servers)
+        for name, value in (("max_standby_streaming_delay", "-1"), ("recovery_min_apply_delay", "1h")):
+            with setting([second], name, value):
+                expect(servers, f"^node 1 .*commits will wait while {name}.* node 2.*synchronous_mode")
+        point(second, first.port)
+        wait_for_receivers(primary, "standby1")
+        expect(servers, '^node 0 .*commits will wait if standby "standby1" fails')
+        point(second, primary.port)
+
+
+def test_a_setting_that_only_the_primary_has(cluster):
+    with setting([cluster.primary], "synchronous_standby_names", ANY):
+        wait_for_receivers(cluster.primary, "standby1 standby2")
+        expect(cluster.servers, *(f"^node {node} .*will be asynchronous.*synchronous_mode" for node in (1, 2)))
+
+
+def test_synchronous_standbys_that_are_no_backends(cluster):
+    servers = cluster.servers
+    with setting(servers, "synchronous_standby_names", ANY):
+        wait_for_receivers(cluster.primary, "standby1 standby2")
+        for name in ("other",):
+            expect(servers, 'no standby will be promoted.*"primary" is not a backend.*failover_synchronous_guard = off',
+                   backend_application_name0=name)
+        expect(servers, "can lose synchronous commits.*failover_synchronous_guard = on",
+               backend_application_name0="other", auto_promote="off", failover_command="/bin/true")
+    directory = harness.make_directory()
+    with setting(servers, "synchronous_standby_names", "*"):
+        archiver = harness.start_process(
+            [cluster.programs / "pg_receivewal", "--synchronous", "-D", directory, "-d",
+             f"host=127.0.0.1 port={cluster.primary.port} user=postgres"], directory / "log", as_owner=True)
+        wait_for_receivers(cluster.primary, "pg_receivewal standby1 standby2")
+        expect(servers, '"pg_receivewal" is not a backend.*synchronous_mode')
+        harness.kill_tree(archiver)
+
+
+def test_requirements_of_synchronous_mode(cluster):
+    servers = cluster.servers
+    mode = {"synchronous_mode": "on"}
+    expect(servers, "error: .*cluster_manager = builtin", cluster_manager="none", auto_promote="off", **mode)
+    expect(servers, "error: .*requires automatic failover", auto_promote="off", **mode)
+    expect(servers, "error: .*requires a name for node 0", backend_application_name0="", **mode)
+    expect(servers, "error: .*nodes 0 and 1 are both named", "^node 0 .*error: .*another WAL receiver",
+           backend_application_name0="Standby1", **mode)
+    expect(servers, '^node 2 .*error: .*streams as "standby2"', backend_application_name2="other", **mode)
+    expect(servers, "is not a superuser", *(f"^node {node} .*error: .*ALTER SYSTEM" for node in range(3)),
+           sr_check_user="monitor", **mode)
+    with setting(servers[1:2], "synchronous_commit", "remote_write"):
+        expect(servers, "^node 1 .*warning: .*synchronous_commit = remote_write", **mode)
+    expect(servers[:2], "warning: .*strict, commits will wait", synchronous_mode="strict")
+
+
+def test_a_sealed_standby(cluster):
+    standby = cluster.servers[2]
+    with setting([standby], "primary_conninfo", "pgtorii_sealed=1 " + standby.one("SHOW primary_conninfo")):
+        expect(cluster.servers, "^node 2 .*standby is sealed")
+    wait_for_sender(standby, cluster.primary.port)
+
+
+def test_slots_that_are_left_behind_invalid_or_awaited():
+    with harness.Cluster(1) as cluster:
+        primary, standby = servers = cluster.servers
+        for server in servers:
+            server.run("SELECT pg_create_physical_replication_slot('old', true)")
+        expect(servers, '^node 1 .*inactive replication slot "old" retains WAL')
+        standby.run("SELECT pg_drop_replication_slot('old')")
+        if cluster.major >= 17:
+            with setting(servers, "synchronized_standby_slots", "old"):
+                expect(servers, '^node 0 .*slots stall.*"old"', '^node 1 .*slots will stall.*"old"')
+        primary.set("wal_keep_size", "0")
+        primary.set("max_slot_wal_keep_size", "0")
+
+        def is_lost() -> bool:
+            primary.run("SELECT pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
+            cluster.run("SELECT pg_logical_emit_message(true, 'test', '')")
+            primary.run("CHECKPOINT")
+            return primary.one("SELECT wal_status = 'lost' FROM pg_replication_slots")
+        harness.wait_until(is_lost, "the slot is invalid")
+        expect(servers, '^node 0 .*slot "old" is invalid.*pg_drop_replication_slot')
+
+
+def test_a_standby_that_pgpool_has_marked_down(cluster):
+    directory = harness.make_directory()
+    (directory / "pgpool_status").write_text("up\ndown\nup\n")
+    expect(cluster.servers, "^node 1 .*marked down in pgpool_status.*pcp_attach_node 1", work_dir=directory)
+    expect(cluster.servers, work_dir=directory, auto_failback="on")
+
+
+def test_the_state_file_is_compared_with_the_servers():
+    with scenario(1) as (servers, gate):
+        old, new = servers
+        stored = {"work_dir": gate.directory}
+        gate.write()
+        expect(servers, **stored)
+        kill(old)
+        gate.until_primary(1)
+        gate.stop()
+        kill(new)
+        old.start()
+        expect(servers, "^node 1 .*could not connect",
+               "error: node 0 will not be used as the primary.*former primary.*pcp_promote_node -n 0", **stored)
+        kill(old)
+        settings = (old.directory / "postgresql.conf").read_text()
+        shutil.rmtree(old.directory)
+        harness.call(old.cluster.programs / "initdb", "-D", old.directory, "-U", "postgres", "-A", "trust", "--no-sync",
+                     log=old.log.path)
+        (old.directory / "postgresql.conf").write_text(settings)
+        old.start()
+        expect(servers, "^node 1 .*could not connect", "error: node 0 will not be .*system identifier.* -D", **stored)
+
+
+def test_a_watchdog_node_without_a_quorum(cluster):
+    settings = {"use_watchdog": "on", "wd_authkey": "secret", "waits": False}
+    for node in range(3):
+        settings |= {f"hostname{node}": "127.0.0.1", f"wd_port{node}": harness.hold_port(),
+                     f"pgpool_port{node}": harness.hold_port()}
+    with Gate(cluster, files={"pgpool_node_id": "0"}, **settings) as gate:
+        command = [Gate.program, "check", "-f", gate.conf, *gate.arguments]
+        assert "writes are held without a quorum" in subprocess.check_output(command, text=True)
+        with Gate(cluster, files={"pgpool_node_id": "1"}, **settings):
+            assert "writes are held" not in subprocess.check_output(command, text=True)
+
+
+def test_init_writes_names_and_check_rehearses_the_failovers():
+    directory, authority, names = harness.make_directory(), Authority(), ["db0", "db1", "db2"]
+    lan = Lan("proxy", *names)
+    (directory / "hosts").write_text(
+        "127.0.0.1 localhost\n" + "".join(f"{lan[name].address} {name}.test {name}\n" for name in names))
+
+    class OnePort(HostedCluster):
+        def make_server(self, name: str):
+            server = super().make_server(name)
+            server.port = 5432
+            server.parameters = lambda: {"host": server.address, "user": "postgres", "sslmode": "disable"}
+            server.cluster = copy.copy(self)
+            server.cluster.directory = harness.make_directory()  # for its socket
+            return server
+
+    with mounted("/etc/hosts", "--bind", directory / "hosts"), lan["proxy"].entered(), OnePort(lan, names) as cluster:
+        for name, server in zip(names, cluster.servers, strict=True):
+            issued = authority.issue(name, f"DNS:{name}")
+            server.set("ssl_cert_file", str(issued.certificate))
+            server.set("ssl_key_file", str(issued.key))
+            server.set("ssl", "on")
+        conninfo = f"host=db0 user=postgres sslmode=verify-full sslrootcert={authority.root} sslcert={directory}/none"
+        for server in cluster.standbys:
+            cut(server)
+            server.set("primary_conninfo", conninfo)
+        wait_for_receivers(cluster.primary, "walreceiver walreceiver", "state = 'streaming'")
+        advice = subprocess.check_output([Gate.program, "init", "--apply", "-D", directory, "host=db0 user=postgres"],
+                                         stderr=subprocess.STDOUT, text=True)
+        conf = directory / "pgpool.conf"
+        text = conf.read_text()
+        assert re.findall(r"backend_hostname\d = '?([\w.]+)", text) == names, text
+        for name, host in re.findall(r"application_name=(\w+) in primary_conninfo on (\w+)", advice):
+            cluster.servers[names.index(host)].set("primary_conninfo", f"{conninfo} application_name={name}")
+        wait_for_receivers(cluster.primary, "server1 server2", "state = 'streaming'")
+        cluster.run(re.search(r"ALTER ROLE \w+ SUPERUSER", text)[0])
+        text = re.sub(r"(?m)^#(?=\w)", "", text)
+        assert "\nsynchronous_mode = on" in text
+
+        def check(written: str) -> str:
+            conf.write_text(written)
+            return subprocess.check_output([Gate.program, "check", "-f", conf], text=True)
+        assert "0 errors, 0 warnings" in (report := check(text)), report
+        report = check(re.sub(r"backend_hostname1 = .*", f"backend_hostname1 = '{lan['db1'].address}'", text))
+        assert re.findall(r"(?m)^node (\d).*failover to node (\d).*will not follow", report) == [("2", "1")], report
