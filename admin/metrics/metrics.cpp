@@ -106,7 +106,7 @@ void add_databases(metrics_page& page, const core::operations& gate)
 {
     const auto all = gate.cluster()->figures().databases();
     const auto add = [&](std::string_view name, std::string_view help,
-                         std::uint64_t core::database_counts::* which) {
+                         std::uint64_t core::database_counts::*which) {
         page.begin(name, "counter", help);
         for (const auto& each : all) page.add({{"database", each.name}}, each.*which);
     };
@@ -264,6 +264,9 @@ void add_checks(metrics_page& page, const core::operations& gate,
     page.begin("pgtorii_failover_lost_bytes_total", "counter",
                "WAL known to be lost in promotions.");
     page.add({}, totals.lost_bytes);
+    page.begin("pgtorii_synchronous_standbys_required", "gauge",
+               "Standbys that must confirm a commit. 0: replication is asynchronous.");
+    page.add({}, static_cast<std::uint64_t>(totals.synchronous_count));
     page.begin("pgtorii_failovers_total", "counter",
                "Failovers, switchovers and standby failures.");
     for (const auto& [key, count] : totals.counts)

@@ -2,7 +2,6 @@
 
 #include "ha/record/primary_condition.hpp"
 #include "ha/record/replication.hpp"
-#include "ha/record/synchronous.hpp"
 
 #include <fmt/format.h>
 
@@ -45,6 +44,12 @@ bool would_shut_down(const server_evidence& standby, const server_evidence& prim
                                std::greater_equal<>{});
 }
 
+bool is_held_up(const server_evidence& standby)
+{
+    return !has_replayed_all(standby) && standby.facts.replay != replay_activity::paused &&
+           standby.progress.replayed_at < standby.progress.answered_at;
+}
+
 /// Returns why the standby must not be promoted automatically; empty if it may.
 std::string objection_to_standby(const cluster_record& record, const cluster_evidence& seen,
                                  const failover_config& config, const server_evidence& standby)
@@ -62,12 +67,17 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
                            "similar setting is lower than on the primary. Raise it, and restart "
                            "the server.",
                            id);
-    auto loss = loss_with(record, seen, standby);
-    loss.bytes = known_end_of_wal(record, seen) - standby.facts.received_lsn;  // at most
-    if (!loss.synchronous_risk.empty()) return loss.synchronous_risk;
-    if (loss.bytes <= lag_limit(config, state)) return {};
-    return fmt::format("Node {} lacks {} bytes of WAL, and failover_max_lag allows {}.", id,
-                       loss.bytes, lag_limit(config, state));
+    const auto proof = loss_with(record, seen, standby).proof;
+    if (!proof.risk.empty() && config.requires_proof()) return proof.risk;
+    if (!proof.evident_risk.empty() && config.guard != config::sync_guard::off)
+        return proof.evident_risk;
+    // WAL that no synchronous standby has received holds no acknowledged commit.
+    const bool is_covered = proof.risk.empty() && record.sync.count > 0 && !record.sync.is_optional;
+    const auto needed = is_covered ? record.sync.since_lsn : known_end_of_wal(record, seen);
+    const auto lag = needed - std::min(needed, standby.facts.received_lsn);
+    if (lag <= lag_limit(config, state)) return {};
+    return fmt::format("Node {} lacks {} bytes of WAL, and failover_max_lag allows {}.", id, lag,
+                       lag_limit(config, state));
 }
 
 /// The standby on the newest timeline with the most WAL, whatever its history; -1 if none answers.
@@ -110,7 +120,7 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
         return fmt::format("Node {} is a former primary on timeline {}.", id, facts.timeline);
 
     const auto loss = loss_with(record, seen, promoted);
-    const bool is_lossless = loss.is_known && loss.bytes == 0 && loss.synchronous_risk.empty();
+    const bool is_lossless = loss.is_known && loss.bytes == 0 && loss.proof.risk.empty();
     if (!is_lossless && config.promotes() && record.plan.step != plan_step::promoting &&
         record.plan.commands_run.empty() && choose_candidate(record, seen, config, true).node >= 0)
         return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
@@ -141,8 +151,7 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
                                id, each->id());
     }
     if (config.has_manager) return {};
-    if (!loss.synchronous_risk.empty() && (loss.is_known || !is_followed))
-        return loss.synchronous_risk;
+    if (!loss.proof.risk.empty() && (loss.is_known || !is_followed)) return loss.proof.risk;
     if (!loss.is_known && !is_followed && record.lsn != 0)
         return fmt::format(
             "Node {} was promoted and restarted, and it is not known which commits it lacks.", id);
@@ -213,12 +222,13 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
     if (is_vouched_for) position = end;
     // A standby's promotion replays all its WAL, and a promoted server confirmed nothing later.
     const int checked = is_on_timeline ? successor.id() : -1;
-    auto risk = synchronous_risk(record, seen, checked, position);
+    auto proof = prove_commits(record, seen, checked, position);
     if (!is_on_timeline && record.sync.count > 0)
-        risk = fmt::format("Node {} is not on the primary's timeline.", successor.id());
+        proof.risk = proof.evident_risk =
+            fmt::format("Node {} is not on the primary's timeline.", successor.id());
     const bool is_exact = position != 0 && (!facts.in_recovery || is_position_known(successor));
     return {.bytes = !is_exact ? 0 : end - std::min(end, position),
-            .synchronous_risk = std::move(risk),
+            .proof = std::move(proof),
             .is_known = position != 0};
 }
 
@@ -242,15 +252,14 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
     const auto& newest = *standbys.front();
     if (config.is_by_id)
         std::ranges::sort(standbys, {}, [&](auto* each) {
-            return std::tuple(!serves(each), -each->config.failover_priority, each->id());
+            const bool loses_commits = !loss_with(record, seen, *each).proof.evident_risk.empty();
+            return std::tuple(loses_commits, !serves(each), -each->config.failover_priority,
+                              each->id());
         });
     std::string reasons;
     for (const auto* each : standbys) {
         auto reason = objection_to_standby(record, seen, config, *each);
-        const bool is_held_up = !has_replayed_all(*each) &&
-                                each->facts.replay != replay_activity::paused &&
-                                each->progress.replayed_at < each->progress.answered_at;
-        if (reason.empty() && needs_replay && is_held_up)
+        if (reason.empty() && needs_replay && is_held_up(*each))
             reason =
                 fmt::format("WAL replay on node {} is blocked, probably by a query.", each->id());
         if (reason.empty()) {
@@ -279,7 +288,7 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
 }
 
 wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
-                                 const failover_config& config)
+                                 const failover_config& config, bool needs_replay)
 {
     const auto standbys =
         servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
@@ -287,16 +296,21 @@ wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evi
     const auto& newest = **std::ranges::max_element(standbys, {}, [](const server_evidence* each) {
         return std::tuple(each->facts.received_lsn, each->config.failover_priority);
     });
-    if (newest.config.failover_priority != 0) return {};
+    auto by_position = config;
+    by_position.is_by_id = false;
+    const auto* const best =
+        seen.find(choose_candidate(record, seen, by_position, needs_replay).node);
+    if (best && best->facts.received_lsn == newest.facts.received_lsn) return {};
     auto afterwards = seen;
     for (auto& each : afterwards.servers) {
         if (is_current_standby(record, each) && each.facts.may_alter_system &&
-            each.facts.replay != replay_activity::paused)
-            each.facts.received_lsn = newest.facts.received_lsn;
+            each.facts.replay != replay_activity::paused && !(needs_replay && is_held_up(each)))
+            each.facts.lsn = each.facts.received_lsn = newest.facts.received_lsn;
     }
     const auto* const next =
-        afterwards.find(choose_candidate(record, afterwards, config, false).node);
-    if (!next || next->facts.received_lsn < newest.facts.received_lsn) return {};
+        afterwards.find(choose_candidate(record, afterwards, config, needs_replay).node);
+    if (!next || next->id() == newest.id() || next->facts.received_lsn < newest.facts.received_lsn)
+        return {};
     return {.from = newest.id(), .to = next->id()};
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "ha/record/cluster_record.hpp"
+#include "ha/record/commit_proof.hpp"
 #include "ha/view/evidence.hpp"
 
 #include <cstdint>
@@ -18,16 +19,16 @@ struct candidate {
 /// What is lost if a server replaces the recorded primary.
 struct wal_loss {
     std::uint64_t bytes = 0;
-    std::string synchronous_risk{};  ///< See synchronous_risk().
-    bool is_known = true;            ///< The positions can be compared.
+    commit_proof proof{};
+    bool is_known = true;  ///< The positions can be compared.
 };
 
 /// `successor` is a standby, or has been promoted already.
 wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
                    const server_evidence& successor);
 
-/// Chooses the standby that replaces a lost primary: of those that lose no synchronous commit and
-/// keep within failover_max_lag, the one with the most WAL, then the highest priority. With
+/// Chooses the standby that replaces a lost primary: of those that pass failover_synchronous_guard
+/// and failover_max_lag, the one with the most WAL, then the highest priority. With
 /// `needs_replay`, a standby whose replay is held up is passed over.
 candidate choose_candidate(const cluster_record& record, const cluster_evidence& seen,
                            const failover_config& config, bool needs_replay);
@@ -37,9 +38,9 @@ struct wal_transfer {
     int to = -1;  ///< -1: no transfer is needed, or none would help.
 };
 
-/// If only standbys with priority 0 have the most WAL, chooses one that is to fetch it from them.
+/// If no eligible standby has the most WAL, chooses one that is to fetch it.
 wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
-                                 const failover_config& config);
+                                 const failover_config& config, bool needs_replay);
 
 /// Chooses among the servers that were promoted by others. The recorded primary has been lost since
 /// `lost_at`. Returns no reason if there is no such server.

@@ -54,14 +54,20 @@ void machine_part::block(failover_record& event, std::string message, std::strin
     say(message_level::warning, std::move(message), std::move(detail), std::move(hint));
 }
 
-/// An alert is a blocked event outside of a plan.
-void machine_part::raise_alert(const std::string& kind, std::string message, std::string detail,
-                               std::string hint)
+/// An alert is an open event outside of a plan.
+failover_record& machine_part::open_alert(const std::string& kind, std::string cause)
 {
     const auto open = std::ranges::find_if(record_.events, [&](const failover_record& each) {
         return each.kind == kind && each.is_open();
     });
-    auto& event = open == record_.events.end() ? add_event(kind, record_.primary, message) : *open;
+    return open == record_.events.end() ? add_event(kind, record_.primary, std::move(cause))
+                                        : *open;
+}
+
+void machine_part::raise_alert(const std::string& kind, std::string message, std::string detail,
+                               std::string hint)
+{
+    auto& event = open_alert(kind, message);
     block(event, std::move(message), std::move(detail), std::move(hint));
 }
 

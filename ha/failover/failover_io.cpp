@@ -22,6 +22,7 @@ using runtime::tuple_token;
 constexpr clock::duration votes_period = 100ms;
 /// In a switchover, transactions at the other nodes of a watchdog get this long to end.
 constexpr clock::duration leaving_pause = 500ms;
+constexpr clock::duration script_poll_period = 50ms;
 
 bool needs_leader(const failover_config& config)
 {
@@ -238,6 +239,7 @@ void failover::show_events()
     auto events = record.events;
     if (no_quorum_) events.push_back(*no_quorum_);
     board_.update(events);
+    board_.set_synchronous_count(record.sync.is_optional ? 0 : record.sync.count);
 }
 
 void failover::give(failover_order order)
@@ -278,6 +280,12 @@ awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
 awaitable<order_result> failover::result_of(failover_order order)
 {
     using enum failover_order::kind;
+    if (order.is_exclusive) co_return co_await run_exclusively(std::move(order));
+    // After a restart, the stored record would promise more than the primary does.
+    if (order.what == set_standby_names && order.node == order.other && !members_ &&
+        file_.is_behind())
+        co_return order_result{
+            .cause = fmt::format("node {}: the state file cannot be written", order.node)};
     if (order.what == command)
         co_return co_await run_script(home_, order.text,
                                       order.is_restart ? &kill_restart_ : nullptr);
@@ -310,6 +318,25 @@ awaitable<order_result> failover::result_of(failover_order order)
         co_return co_await run_sql_order(target, order);
     }
     co_return order_result{.is_done = failure.empty(), .cause = failure};
+}
+
+/// Pgpool-II runs one failover_command at a time, so scripts have no locks of their own.
+awaitable<order_result> failover::run_exclusively(failover_order order)
+{
+    const auto decided = [this] {
+        return std::pair{machine_number_, machine_.record().plan.candidate};
+    };
+    const auto before = decided();
+    while (is_script_running_) {
+        runtime::timer pause{home_, script_poll_period};
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
+    if (!order.is_queued && decided() != before)
+        co_return order_result{.cause = "it was canceled while the previous run was unfinished"};
+    is_script_running_ = true;
+    auto result = co_await run_script(home_, order.text, nullptr);
+    is_script_running_ = false;
+    co_return result;
 }
 
 void failover::answer(std::uint64_t request, outcome how)

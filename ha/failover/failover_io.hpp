@@ -89,6 +89,7 @@ private:
     runtime::awaitable<void> run_queue();
     runtime::awaitable<void> carry_out(failover_order order, std::uint64_t machine);
     runtime::awaitable<order_result> result_of(failover_order order);
+    runtime::awaitable<order_result> run_exclusively(failover_order order);
     void on_news();
 
     runtime::executor home_;
@@ -114,6 +115,7 @@ private:
 
     bool has_news_ = false;
     bool is_storing_ = false;
+    bool is_script_running_ = false;  // an exclusive one
     runtime::timer wake_;
     std::deque<failover_order> queue_;
     runtime::timer queue_wake_;

@@ -1,6 +1,8 @@
 #include "ha/failover/failover_machine.hpp"
 
+#include "core/base/always_assert.hpp"
 #include "ha/record/node_identity.hpp"
+#include "ha/record/record_transition.hpp"
 
 #include <utility>
 
@@ -35,17 +37,21 @@ void failover_machine::run_parts(const machine_part& step, bool compares_histori
     node_states nodes{step, nodes_};
     plan_runner plan{step, plan_, tracking, nodes};
     standby_upkeep standbys{step, standbys_};
+    synchronous_upkeep synchronous{step, synchronous_};
     slot_upkeep slots{step, slots_};
     const bool decides = !shared_.is_observer;
+    auto before = record();
 
     if (std::exchange(is_new_, false) && decides) plan.resume();
     for (const auto& ended : take_ended_orders()) {
+        synchronous.on_result(ended);
         slots.on_result(ended);
         standbys.on_result(ended, plan.on_result(ended));
     }
     if (compares_histories) {
         tracking.check_restart();
         tracking.forget_other_cluster([&] { plan.call_off("the cluster was reinitialized"); });
+        before.has_history = record().has_history;  // a new history may have any primary
         if (decides) plan.follow_manager();
         tracking.find_first_primary();
         tracking.track_primary();
@@ -58,11 +64,13 @@ void failover_machine::run_parts(const machine_part& step, bool compares_histori
         nodes.choose_fixed_primary();
     } else if (decides) {
         plan.update();
+        synchronous.update();
         standbys.update();
         slots.update();
         commit_alerts{step, alerts_}.update();
     }
     if (!standbys.is_undoing()) plan.send_answers();
+    always_assert(is_legal_transition(before, record()));
 }
 
 void failover_machine::on_result(std::uint64_t order, order_result how)

@@ -3,6 +3,7 @@
 #include "ha/failover/admin_requests.hpp"
 #include "ha/failover/commit_alerts.hpp"
 #include "ha/failover/standby_upkeep.hpp"
+#include "ha/failover/synchronous_upkeep.hpp"
 
 namespace pgtorii::ha {
 
@@ -12,9 +13,8 @@ namespace pgtorii::ha {
 /// All that safety depends on is in the record. The other members are timers and orders under way,
 /// so that a new machine can continue from any stored record, in this process or in another.
 ///
-/// Invariants: only set_primary() changes the primary of a recorded history. An epoch names one
-/// server, and the record holds it before that server is told to promote. A candidate is chosen on
-/// probes that began after the last session stopped writing.
+/// Each step is checked by is_legal_transition(). A candidate is chosen on probes that began after
+/// the last session stopped writing and the standbys were sealed.
 class failover_machine {
 public:
     /// Ignores answers to probes that began before `since`: the record may be newer than those.
@@ -45,6 +45,7 @@ private:
     admin_requests::memory requests_;
     plan_runner::memory plan_;
     standby_upkeep::memory standbys_;
+    synchronous_upkeep::memory synchronous_;
     slot_upkeep::memory slots_;
     commit_alerts::memory alerts_;
 };

@@ -112,7 +112,9 @@ bool failover_steps::is_server_returning()
 
 bool failover_steps::choose()
 {
-    if (!are_all_fresh(step_.begun) || are_standbys_moving() || is_server_returning()) return false;
+    if (!step_.awaited.empty() || !are_all_fresh(step_.settled()) || are_standbys_moving() ||
+        is_server_returning())
+        return false;
     if (own_.named) return choose_named();
     if (tracking_.accepts_restore()) return adopt(*primary());
     auto promoted = choose_promoted(record_, seen_, rules(), lost_at());
@@ -136,10 +138,15 @@ bool failover_steps::choose()
         return take_candidate(*old);
 
     if (is_fetching_wal()) return false;
-    auto standby =
-        choose_candidate(record_, seen_, rules(), has_passed(step_.begun + replay_patience));
-    if (const auto reason = standby.node < 0 ? "" : reason_to_wait(standby.node); !reason.empty())
-        standby = {.reason = reason, .next_best = standby.node};
+    const bool needs_replay = has_passed(step_.begun + replay_patience);
+    const auto transfer = choose_wal_transfer(record_, seen_, rules(), needs_replay);
+    // Replication goes on while no promotion is in sight.
+    const int likely =
+        transfer.to >= 0 ? transfer.to : choose_candidate(record_, seen_, rules(), false).node;
+    if (likely >= 0 && reason_to_wait(likely).empty() &&
+        (begin_sealing() || begin_fetching(transfer)))
+        return false;
+    const auto standby = choose_standby(needs_replay);
     if (standby.node < 0) return wait_for_candidate(standby, promoted);
     const auto& next = *seen_.find(standby.node);
     if (!has_replayed_all(next) && next.facts.replay != replay_activity::paused) {
@@ -157,31 +164,18 @@ bool failover_steps::choose()
     return take_candidate(next);
 }
 
-/// Lets a candidate stream from a standby with priority 0 that has more WAL. Each one gets one
-/// attempt. The usual rules apply afterwards, whether it has worked or not.
-bool failover_steps::is_fetching_wal()
+candidate failover_steps::choose_standby(bool needs_replay)
 {
-    if (!step_.awaited.empty()) return true;
-    if (!rules().auto_promote) return false;
-    const auto transfer = choose_wal_transfer(record_, seen_, rules());
-    if (transfer.to < 0 || !reason_to_wait(transfer.to).empty()) return false;
-    const auto& next = *seen_.find(transfer.to);
-    if (std::ranges::count(record_.moved, transfer.to, &moved_standby::node) > 0) {
-        const auto since = std::max(step_.begun, step_.ended);
-        poll(next, since);
-        if (step_.result && !step_.result->is_done) return false;
-        return !has_passed(std::max(since, next.progress.replayed_at) + probe_timeout);
+    auto standby = choose_candidate(record_, seen_, rules(), needs_replay);
+    if (standby.node < 0) return standby;
+    auto reason = reason_to_wait(standby.node);
+    if (reason.empty() && rules().requires_proof() && rules().fence_command.empty()) {
+        reason = loss_with(record_, seen_, *seen_.find(standby.node)).proof.unsealed;
+        if (!reason.empty())
+            reason += " Let sr_check_user run ALTER SYSTEM there, or set fence_command.";
     }
-    say(message_level::log,
-        fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
-        fmt::format("Node {} has the most WAL, but its backend_failover_priority is 0.",
-                    transfer.from));
-    record_.moved.push_back({.node = transfer.to,
-                             .candidate = transfer.from,
-                             .host = primary()->config.hostname,
-                             .port = primary()->config.port});
-    await({.what = order_kind::follow, .node = transfer.to, .other = transfer.from});
-    return true;
+    if (reason.empty()) return standby;
+    return {.reason = reason, .next_best = standby.node};
 }
 
 /// Returns why a safe candidate is not promoted yet; empty if it is.
@@ -230,11 +224,11 @@ bool failover_steps::choose_named()
     if (next->is_writable()) return adopt(*next);
     // This administrator has not been shown what it would cost.
     if (const auto loss = loss_with(record_, seen_, *next);
-        !own_.named->is_forced && !loss.synchronous_risk.empty()) {
-        answer(not_promotable(loss.synchronous_risk));
+        !own_.named->is_forced && !loss.proof.risk.empty()) {
+        answer(not_promotable(loss.proof.risk));
         return true;
     }
-    return take_candidate(*next);
+    return !begin_sealing() && take_candidate(*next);
 }
 
 bool failover_steps::wait_for_candidate(const candidate& standby, const candidate& promoted)
@@ -260,9 +254,10 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
     if (condition() == primary_condition::contested) named = promoted.next_best;
     auto detail = promoted.reason.empty() ? standby.reason : promoted.reason + " " + standby.reason;
     if (old && old->answers && is_foreign(record_, old->facts))
-        detail += fmt::format(" Node {} belongs to another cluster; if all servers were "
-                              "reinitialized or upgraded, start pgtorii with -D.",
-                              old->id());
+        detail +=
+            fmt::format(" Node {} belongs to another cluster; if all servers were "
+                        "reinitialized or upgraded, start all of them, or start pgtorii with -D.",
+                        old->id());
     auto hint = hint_to_promote(named);
     if (record_.is_restored && old && old->is_writable()) {
         detail = fmt::format("Node {} has come back with less WAL than its standbys had. {}",
@@ -279,6 +274,9 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
             fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(), refusing->cause);
         hint = "Correct the login of sr_check_user, and reload. " + hint;
     }
+    if (!record_.sync.externals.empty() && rules().promotes() && rules().requires_proof())
+        hint += " If a listed name is that of a backend, set its backend_application_nameN. To "
+                "fail over without a proof, set failover_synchronous_guard = off.";
     if (record_.is_paused) hint += " To allow automatic failover again, run pcp_resume_failover.";
     block(plan_event(), "no standby can be promoted", detail, hint);
     return false;

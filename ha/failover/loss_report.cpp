@@ -3,7 +3,7 @@
 #include "ha/failover/plan_runner.hpp"
 
 #include "ha/record/replication.hpp"
-#include "ha/record/synchronous.hpp"
+#include "ha/record/standby_names.hpp"
 
 #include <fmt/format.h>
 
@@ -11,49 +11,78 @@ namespace pgtorii::ha {
 
 using config::message_level;
 
-void plan_runner::report_loss(const server_evidence& successor)
+wal_loss plan_runner::assess_loss(const server_evidence& successor)
 {
     auto loss = loss_with(record_, seen_, successor);
-    const auto& plan = record_.plan;
     // A restart hides where a candidate forked, but no client has written since it was checked.
-    auto& safe_in_plan = own_.candidates[successor.id()].safe_in_plan;
-    const auto last_commit = own_.candidates[successor.id()].last_commit_lsn;
+    auto& known = own_.candidates[successor.id()];
+    const auto last_commit = known.last_commit_lsn;
     const bool was_checked = loss.is_known
                                  ? last_commit != 0 && successor.facts.fork_lsn >= last_commit
-                                 : last_commit != 0 || safe_in_plan == plan.event;
+                                 : last_commit != 0 || known.safe_in_plan == record_.plan.event;
     if (was_checked && !is_foreign(record_, successor.facts) &&
         successor.facts.timeline > record_.timeline)
-        loss.synchronous_risk.clear();
-    safe_in_plan = loss.synchronous_risk.empty() ? plan.event : 0;
+        loss.proof = {.open_set = last_commit != 0 ? "" : known.unproven};
+    if (own_.fencing == fence_state::succeeded || (primary() && primary()->is_standby()))
+        loss.proof.unsealed.clear();
+    known.safe_in_plan = loss.proof.risk.empty() ? record_.plan.event : 0;
+    known.unproven = loss.proof.gap();
+    return loss;
+}
+
+/// Returns sentences, each after a space, on what the old primary had and the new one lacks.
+std::string plan_runner::handicaps_of(const server_evidence& successor) const
+{
+    std::string text;
+    if (const int slots = record_.failover_slot_count - successor.facts.failover_slot_count;
+        slots > 0)
+        text += fmt::format(" The new primary lacks {} of the logical failover slots.", slots);
+    const auto setting = successor.facts.synchronous_names.value_or(record_.sync.setting);
+    if (record_.lsn == 0 || record_.sync.count == 0 || rules().has_manager) return text;
+    if (!rules().owns_standby_names() && parse_standby_names(setting).count < record_.sync.count)
+        text += fmt::format(
+            " The new primary's synchronous_standby_names is weaker: '{}' instead of '{}'.",
+            setting, record_.sync.setting);
+    if (successor.facts.commits_locally && !record_.sync.is_optional)
+        text += " The new primary's synchronous_commit does not wait for standbys.";
+    return text;
+}
+
+void plan_runner::report_loss(const server_evidence& successor)
+{
+    const auto loss = assess_loss(successor);
+    const auto& plan = record_.plan;
     const bool is_clean = (is_demoted(successor) && has_all_wal(successor)) ||
                           (plan.is_switchover && plan.candidate == successor.id() &&
                            (successor.facts.in_recovery || (loss.is_known && loss.bytes == 0)));
     const bool is_synchronous =
         record_.sync.count > 0 && record_.lsn != 0 && !record_.sync.is_optional;
-    const bool is_safe = is_clean || (is_synchronous && loss.synchronous_risk.empty());
+    const bool seems_safe = is_clean || (is_synchronous && loss.proof.risk.empty());
+    const bool is_proven = is_clean || (seems_safe && loss.proof.gap().empty());
+    std::string verdict = "Replication was asynchronous: later commits may be lost, too.";
+    if (is_proven)
+        verdict = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";
+    else if (seems_safe)
+        verdict =
+            "It is unproven that the new primary has all synchronous commits. " + loss.proof.gap();
+    else if (!loss.proof.risk.empty())
+        verdict = "Synchronous commits may be lost. " + loss.proof.risk;
+    else if (record_.lsn == 0)
+        verdict = "The old primary was never reached: later commits may be lost, too.";
+    if (!is_proven) record_.lossy_epoch = record_.epoch;
+
+    const auto handicaps = handicaps_of(successor);
     auto& event = plan_event();
     event.outcome = failover_record::in_progress;
     event.epoch = record_.epoch;
     event.new_primary = successor.id();
     event.lost_bytes = is_clean ? 0 : loss.bytes;
-    event.was_forced = own_.named && !is_safe;
+    event.was_forced = own_.named && !seems_safe;
     event.hint.clear();
-    if (!is_safe) record_.lossy_epoch = record_.epoch;
-    const auto* verdict = "Replication was asynchronous: later commits may be lost, too.";
-    if (record_.lsn == 0)
-        verdict = "The old primary was never reached: later commits may be lost, too.";
-    if (!loss.synchronous_risk.empty()) verdict = "Synchronous commits may be lost.";
-    if (is_safe)
-        verdict = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";
-    event.detail =
-        fmt::format("{}{} bytes of WAL are known to be lost. {}",
-                    is_safe || event.lost_bytes == 0 ? "" : "At least ", event.lost_bytes, verdict);
-    if (is_safe && !is_clean) event.detail += synchronous_assumptions(record_, seen_);
-    const int slots = record_.failover_slot_count - successor.facts.failover_slot_count;
-    if (slots > 0)
-        event.detail +=
-            fmt::format(" The new primary lacks {} of the logical failover slots.", slots);
-    say(is_safe && slots <= 0 ? message_level::log : message_level::warning,
+    event.detail = fmt::format("{}{} bytes of WAL are known to be lost. {}{}",
+                               seems_safe || event.lost_bytes == 0 ? "" : "At least ",
+                               event.lost_bytes, verdict, handicaps);
+    say(is_proven && handicaps.empty() ? message_level::log : message_level::warning,
         is_demoted(successor) ? fmt::format("node {} is promoted again", successor.id())
         : record_.primary < 0
             ? fmt::format("node {} replaces an unknown server as the primary", successor.id())

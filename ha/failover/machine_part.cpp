@@ -29,6 +29,7 @@ machine_part::machine_part(const machine_part& step, const cluster_evidence& see
 
 std::uint64_t machine_part::give(failover_order order)
 {
+    if (const auto* const server = seen_.find(order.node)) order.seal = server->facts.seal;
     order.id = ++shared_.order_count;
     shared_.running[order.id] = {.order = order};
     out_.orders.push_back(std::move(order));
@@ -40,7 +41,7 @@ bool machine_part::is_busy(int node, std::string_view parameter) const
 {
     return std::ranges::any_of(shared_.running, [&](const auto& each) {
         return (node < 0 || each.second.order.node == node) && each.second.parameter == parameter &&
-               each.second.order.what != failover_order::kind::maintain_slots;
+               !each.second.order.is_background();
     });
 }
 
@@ -72,7 +73,8 @@ std::uint64_t machine_part::run_command(std::string parameter, const std::string
                           .other = successor,
                           .text = fill_in(command, servers),
                           .is_queued = is_queued,
-                          .is_restart = parameter == "restart_command"});
+                          .is_restart = parameter == "restart_command",
+                          .is_exclusive = parameter == "failover_command"});
     shared_.running[id].parameter = std::move(parameter);
     return id;
 }

@@ -85,6 +85,7 @@ protected:
     failover_record& add_event(std::string kind, int node, std::string cause);
     failover_record* find_event(std::uint64_t number);
     void block(failover_record& event, std::string message, std::string detail, std::string hint);
+    failover_record& open_alert(const std::string& kind, std::string cause);
     void raise_alert(const std::string& kind, std::string message, std::string detail,
                      std::string hint);
     void clear_alert(const std::string& kind);

@@ -87,8 +87,7 @@ void node_states::track_standby(const server_evidence& server)
     auto& node = record_.edit(id);
     // While the primary tells nothing, synchronous_standby_names may come to match any standby.
     const bool may_confirm = record_.sync.count > 0 && primary() && primary()->is_unverified;
-    if (node.sync == sync_role::left || may_confirm) node.sync = sync_role::member;
-    node.gone_lsn = 0;
+    if (may_confirm && !record_.sync.is_owned) node.sync = sync_role::member;
     const auto name = standby_name_of(record_, server);
     node.name = name == normalized_name(server.config.application_name) ? "" : name;
 

@@ -1,6 +1,7 @@
 #include "ha/failover/plan_runner.hpp"
 
 #include "ha/failover/plan_steps.hpp"
+#include "ha/record/owned_setting.hpp"
 #include "ha/record/replication.hpp"
 
 #include <algorithm>
@@ -53,6 +54,9 @@ bool plan_runner::on_result(const running_order& ended)
     if (std::erase(step_.awaited, ended.order.id) == 0) return false;
     if (ended.order.what == failover_order::kind::check_demotion)
         own_.demotion_conninfo = ended.result->conninfo;
+    if (ended.order.what == failover_order::kind::seal && !ended.result->is_done)
+        say(message_level::warning, fmt::format("could not seal node {}", ended.order.node),
+            ended.result->cause);
     if (!step_.result || step_.result->is_done) step_.result = ended.result;
     step_.ended = when_.now;
     return true;
@@ -67,15 +71,15 @@ void plan_runner::update()
 }
 
 /// A candidate is judged only by probes of the present step, and not while a script rebuilds it.
+/// An older seal does not count, because an order to remove it may still be under way.
 cluster_evidence plan_runner::evidence_for_step() const
 {
-    const auto step = record_.plan.step;
-    if (step != plan_step::checking && step != plan_step::choosing) return seen_;
-    auto recent = evidence_since(step_.begun);
+    if (record_.plan.step == plan_step::checking) return evidence_since(step_.begun);
+    if (record_.plan.step != plan_step::choosing) return seen_;
+    auto recent = evidence_since(step_.settled());
     for (auto& each : recent.servers) {
-        if (step == plan_step::choosing && each.is_standby() &&
-            is_busy(each.id(), "follow_primary_command"))
-            each.answers = false;
+        if (each.is_standby() && is_busy(each.id(), "follow_primary_command")) each.answers = false;
+        if (step_.seal.empty() || !each.facts.seal.starts_with(step_.seal)) each.facts.seal.clear();
     }
     return recent;
 }
@@ -125,7 +129,7 @@ void plan_runner::begin(plan_step first, bool is_switchover, std::string cause)
     if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, seen_);
     own_.plan_begun = when_.now;
     step_ = {.begun = when_.now};
-    own_.has_run_fence_command = false;
+    own_.fencing = fence_state::due;
 }
 
 void plan_runner::enter(plan_step next)
@@ -244,8 +248,10 @@ bool plan_runner::take_candidate(const server_evidence& next)
 {
     auto& plan = record_.plan;
     plan.candidate = next.id();
+    plan.is_prepared = false;
+    plan.standby_names.clear();
     enter(plan_step::fencing);
-    if (!rules().fence_command.empty() && primary() && !own_.has_run_fence_command &&
+    if (!rules().fence_command.empty() && primary() && own_.fencing == fence_state::due &&
         !is_demoted(*primary()))
         return true;
     enter(plan_step::promoting);
@@ -282,6 +288,9 @@ bool plan_runner::finish(const server_evidence& server)
 {
     const int old = record_.primary;
     const bool follows = record_.plan.restarts && record_.plan.candidate == server.id();
+    const bool is_planned =
+        record_.plan.step == plan_step::promoting && record_.plan.candidate == server.id();
+    const auto standby_names = is_planned ? record_.plan.standby_names : "";
     enter(plan_step::none);
     auto& event = plan_event();
     event.outcome = "done";
@@ -290,6 +299,9 @@ bool plan_runner::finish(const server_evidence& server)
     own_.promotion_failure.clear();
     own_.candidates.clear();
     tracking_.set_primary(server);
+    if (record_.sync.is_owned && !standby_names.empty())
+        strengthen_record(record_, seen_, standby_names,
+                          server.facts.fork_lsn != 0 ? server.facts.fork_lsn : server.facts.lsn);
     if (follows && old >= 0) record_.edit(old).must_follow = false;
     if (own_.named && own_.named->asked.node != server.id())
         answer(not_promotable(fmt::format("node {} has become the primary", server.id())));

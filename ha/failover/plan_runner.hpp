@@ -21,6 +21,12 @@ public:
         std::uint64_t target_lsn = 0;
         int attempt_count = 0;
         std::optional<clock::time_point> demoted_at{};  ///< The old primary was seen as a standby.
+        std::string seal{};                             ///< The token of this step's seals.
+        std::vector<int> sealed{};   ///< The standbys that were given that order.
+        std::vector<int> fetched{};  ///< Those that were told to fetch WAL up to `target_lsn`.
+
+        /// Earlier probes do not show what the orders have done.
+        clock::time_point settled() const { return std::max(begun, ended); }
     };
     /// pcp_promote_node
     struct named_candidate {
@@ -30,18 +36,21 @@ public:
     struct candidate_memory {
         clock::time_point retry_at{};    ///< Of its promotion.
         std::uint64_t safe_in_plan = 0;  ///< change_plan::event: it had all synchronous commits.
+        std::string unproven{};          ///< commit_proof::gap() at that time.
         /// change_plan::end_lsn of its canceled switchover, while the old primary cannot commit.
         std::uint64_t last_commit_lsn = 0;
     };
+    /// Of fence_command, which an administrator can waive.
+    enum class fence_state : std::uint8_t { due, succeeded, waived };
     struct memory {
         step_progress step;
         clock::time_point plan_begun;
         std::optional<named_candidate> named{};
         std::vector<std::pair<std::uint64_t, outcome>> answers{};
         std::map<int, candidate_memory> candidates{};
-        std::string demotion_conninfo{};     ///< Not stored, for its password.
-        bool has_run_fence_command = false;  ///< In this plan.
-        std::string promotion_failure{};     ///< The last one in this plan.
+        std::string demotion_conninfo{};         ///< Not stored, for its password.
+        fence_state fencing = fence_state::due;  ///< In this plan.
+        std::string promotion_failure{};         ///< The last one in this plan.
     };
 
     plan_runner(const machine_part& step, memory& own, primary_tracking& tracking,
@@ -100,6 +109,8 @@ private:
     bool advance();
     cluster_evidence evidence_for_step() const;
     void report_loss(const server_evidence& successor);  // loss_report.cpp
+    wal_loss assess_loss(const server_evidence& successor);
+    std::string handicaps_of(const server_evidence& successor) const;
 
     node_states& nodes_;
 };

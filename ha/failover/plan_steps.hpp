@@ -17,9 +17,15 @@ private:
     bool are_standbys_moving();
     bool is_server_returning();
     bool choose_named();
-    bool is_fetching_wal();
+    candidate choose_standby(bool needs_replay);
     std::string reason_to_wait(int node);
     bool wait_for_candidate(const candidate& standby, const candidate& promoted);
+
+    // sealing_steps.cpp
+    bool needs_seal(const server_evidence& server) const;
+    bool begin_sealing();
+    bool begin_fetching(wal_transfer transfer);
+    bool is_fetching_wal();
 };
 
 /// A switchover up to the promotion.
@@ -59,6 +65,7 @@ public:
     bool promote();
 
 private:
+    bool is_unprepared() const;
     bool end_script(const server_evidence& next);
     bool await_promotion(const server_evidence& next);
     bool give_up_candidate(const std::string& why);

@@ -17,6 +17,18 @@ using config::message_level;
 constexpr clock::duration position_period = 1s;
 constexpr std::uint64_t position_step = 256 * 1024;
 
+/// Whether all servers respond, as one primary and its standbys.
+bool is_one_cluster(const cluster_evidence& seen)
+{
+    const auto& all = seen.servers;
+    const auto writable = std::ranges::find_if(all, &server_evidence::is_writable);
+    return writable != all.end() && std::ranges::all_of(all, [&](const server_evidence& each) {
+               return !each.config.is_configured || each.id() == writable->id() ||
+                      (each.is_standby() &&
+                       each.facts.system_identifier == writable->facts.system_identifier);
+           });
+}
+
 }  // namespace
 
 /// A primary sends only WAL that it has flushed. If it has less after a restart than a standby has
@@ -75,9 +87,9 @@ void primary_tracking::forget_other_cluster(const std::function<void()>& end_pla
     }
     if (has_own) own_.may_start_anew = false;
     const bool is_moved = !seen_.had_primary && record_.address != place_of(record_.primary);
-    const bool is_remade =
-        !has_own && foreign_count > 0 &&
-        (is_moved || (own_.may_start_anew && (foreign_count == count || has_standby)));
+    const bool is_remade = !has_own && foreign_count > 0 &&
+                           (is_moved || is_one_cluster(seen_) ||
+                            (own_.may_start_anew && (foreign_count == count || has_standby)));
     // With one server there is nothing to choose from.
     const bool is_alone = count == 1 && condition() == primary_condition::other_history;
     if (primary() && !is_remade && !is_alone) return;
@@ -121,28 +133,31 @@ void primary_tracking::find_first_primary()
         assume_silent_primary();
 }
 
-/// If all servers but one are standbys, the one that is down was their primary.
+/// If all servers but one are standbys, the one that is down was their primary. Of several that
+/// are down, it is the one that a state file without a history names.
 void primary_tracking::assume_silent_primary()
 {
     const server_evidence* silent = nullptr;
     const server_evidence* newest = nullptr;
+    int silent_count = 0;
     for (const auto& each : seen_.servers) {
         if (!each.config.is_configured) continue;
         if (!each.is_standby()) {
-            if (std::exchange(silent, &each) || !each.is_lost || !each.has_failed) return;
+            if (!each.is_lost || !each.has_failed) return;
+            if (silent_count++ == 0 || &each == primary()) silent = &each;
         } else if (each.facts.is_receiving && !sender_of(record_, seen_, each)) {
             return;  // its primary may be alive
         } else if (!newest || each.facts.timeline > newest->facts.timeline) {
             newest = &each;
         }
     }
-    if (!silent || !newest) return;
-    // Its setting is not known, so that any standby may have confirmed a commit.
+    if (!silent || !newest || (silent_count > 1 && silent != primary())) return;
     auto assumed = *silent;
     assumed.facts = {};
     assumed.facts.system_identifier = newest->facts.system_identifier;
     assumed.facts.timeline = newest->facts.timeline;
-    assumed.facts.synchronous_names = "*";
+    // Its setting is not known. If all standbys respond, it costs nothing to assume the worst.
+    assumed.facts.synchronous_names = silent_count == 1 ? "*" : newest->facts.synchronous_names;
     start_history(assumed);
 }
 
@@ -168,7 +183,6 @@ void primary_tracking::start_history(const server_evidence& server)
         const bool is_older = each.has_facts && each.facts.timeline < facts.timeline;
         if (node.history == node_history::current || is_older) node.history = node_history::unknown;
         node.sync = sync_role::none;
-        node.gone_lsn = 0;
         node.was_abandoned = false;
         changed_at(each.id()) = when_.now;
     }
@@ -176,7 +190,11 @@ void primary_tracking::start_history(const server_evidence& server)
     own.history = node_history::current;
     own.must_follow = own.must_move = false;
     if (own.state != node_state::detached) own.state = node_state::serving;
-    track_synchronous_set(record_, seen_, server);
+    // What an earlier pgtorii has done to the setting is not known.
+    if (rules().owns_standby_names() && (facts.may_alter_system || !server.answers))
+        record_.sync = {.is_owned = true, .is_changing = true};
+    else
+        track_synchronous_set(record_, seen_, server);
 }
 
 void primary_tracking::set_primary(const server_evidence& server)
@@ -187,7 +205,8 @@ void primary_tracking::set_primary(const server_evidence& server)
         for (const auto& each : seen_.servers) {
             auto& node = record_.edit(each.id());
             node.must_follow = each.config.is_configured && !rules().follow_primary_command.empty();
-            node.must_move = each.config.is_configured && rules().moves_standbys();
+            node.must_move =
+                each.config.is_configured && (rules().moves_standbys() || rules().seals_standbys());
             if (each.id() == old && node.state != node_state::detached)
                 node.state = node_state::former_primary;
             else if (node.must_follow && node.state == node_state::serving)
@@ -218,6 +237,7 @@ void primary_tracking::set_primary(const server_evidence& server)
             record_.edit(each.id()).history = node_history::diverged;
     }
     clear_alert("commits wait");
+    clear_alert("asynchronous");
 }
 
 /// The primary's name has moved to a promoted standby, or it has gone through an archive recovery.
@@ -250,17 +270,8 @@ void primary_tracking::track_primary()
     if (server.facts.timeline > record_.timeline) take_new_timeline(server);
     record_.address = place_of(server.id());
     record_.failover_slot_count = server.facts.failover_slot_count;
-    track_synchronous_set(record_, seen_, server);
+    if (!record_.sync.is_owned) track_synchronous_set(record_, seen_, server);
     if (server.facts.lsn != 0) note_positions(server);
-    // Until a lost member has left the set, a failover is refused: don't wait for sr_check_period.
-    for (const auto& lost : seen_.servers) {
-        if (record_.node(lost.id()).sync != sync_role::member ||
-            !(lost.is_absent || lost.is_writable()))
-            continue;
-        for (const auto& each : seen_.servers) {
-            if (each.answers) poll(each, changed_at(lost.id()));
-        }
-    }
 }
 
 /// A server that comes back with less WAL is noticed only against these positions.

@@ -66,7 +66,7 @@ void plan_runner::name_candidate(const admin_request& asked)
     }
     if (!is_blocked) return;
     // The administrator answers for the old primary, and for a candidate that was told to promote.
-    if (plan.step == plan_step::fencing) own_.has_run_fence_command = true;
+    if (plan.step == plan_step::fencing) own_.fencing = fence_state::waived;
     if (plan.step == plan_step::promoting && plan.candidate != asked.node && planned()) {
         auto& abandoned = record_.edit(plan.candidate);
         abandoned.history = node_history::diverged;

@@ -23,7 +23,7 @@ bool promotion_steps::fence()
 {
     const auto& plan = record_.plan;
     if (step_.result && step_.result->is_done) {
-        own_.has_run_fence_command = true;
+        own_.fencing = rules().fence_command.empty() ? fence_state::waived : fence_state::succeeded;
         if (plan.is_switchover && planned()) return take_candidate(*planned());
         enter(plan_step::choosing);  // the standbys may have received more WAL meanwhile
         return true;
@@ -53,6 +53,12 @@ bool promotion_steps::fence()
         if (record_.is_paused || !has_passed(step_.ended + promotion_retry_pause)) return false;
     }
     return await_command("fence_command", rules().fence_command);
+}
+
+/// Whether synchronous_upkeep has yet to configure the candidate.
+bool promotion_steps::is_unprepared() const
+{
+    return rules().owns_standby_names() && !record_.plan.is_prepared;
 }
 
 /// The server's own answer shows whether a promotion has worked, not the result of the order.
@@ -88,6 +94,7 @@ bool promotion_steps::promote()
         return end_script(*next);
     if (was_restarted)
         return give_up_candidate(fmt::format("node {} was restarted as a standby", next->id()));
+    if (is_unprepared()) return await_promotion(*next);
     if (is_by_script) return await_command("failover_command", rules().failover_command);
     if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
         step_.begun > since_) {
@@ -137,6 +144,8 @@ bool promotion_steps::await_promotion(const server_evidence& next)
     const int named = has_old ? record_.primary : std::max(other.node, other.next_best);
     block(plan_event(), message,
           is_busy(-1, "failover_command") ? "failover_command is still running."
+          : next.answers && is_unprepared()
+              ? fmt::format("synchronous_standby_names is not yet in effect on node {}.", next.id())
           : next.answers
               ? fmt::format("Node {} is still in recovery; a query may be blocking its WAL replay.",
                             next.id())

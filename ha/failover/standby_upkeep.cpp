@@ -27,7 +27,11 @@ void standby_upkeep::update()
     });
     undo_demotions();
     undo_changes();
-    move_standbys();
+    if (rules().is_managed && !record_.plan.is_active() && condition() == primary_condition::fit) {
+        remove_seals();
+        mend_cascades();
+        move_standbys();
+    }
     run_follow_commands();
 }
 
@@ -106,31 +110,82 @@ void standby_upkeep::undo_changes()
     }
 }
 
-/// Points standbys at a new primary. One that has followed it once is left to its administrator.
-void standby_upkeep::move_standbys()
+/// A sealed standby returns to its sender if the primary has stayed. Otherwise it is moved.
+void standby_upkeep::remove_seals()
 {
-    if (!rules().moves_standbys() || record_.plan.is_active() ||
-        condition() != primary_condition::fit)
-        return;
     for (const auto& each : seen_.servers) {
         const auto& node = record_.node(each.id());
-        if (!node.must_move || node.state == node_state::detached || !each.is_standby() ||
+        const bool stays =
+            &each == primary() || (each.is_standby() && !node.must_move && !node.must_follow);
+        if (!each.facts.seal.empty() && stays && !is_foreign(record_, each.facts) &&
+            may_retry(each))
+            give({.what = failover_order::kind::unseal,
+                  .node = each.id(),
+                  .other = record_.primary,
+                  .prefers_file = !rules().moves_standbys()});
+    }
+}
+
+/// If the primary lacks a synchronous standby, one whose sender has failed is moved there.
+void standby_upkeep::mend_cascades()
+{
+    const bool is_needed =
+        record_.sync.is_owned && record_.sync.count < rules().synchronous_node_count;
+    if (!rules().moves_standbys()) return;
+    for (const auto& each : seen_.servers) {
+        if (!is_current_standby(record_, each)) continue;
+        auto& last_sender = own_.nodes[each.id()].sender;
+        if (const auto* const sender = sender_of(record_, seen_, each)) last_sender = sender->id();
+        const auto* const lost = seen_.find(last_sender);
+        if (lost && lost != primary() && lost->has_failed &&
+            (is_needed || lacks_synchronous_standbys(primary()->facts)))
+            record_.edit(each.id()).must_move = true;
+    }
+}
+
+/// Points standbys at a new primary. One that has followed it once is left to its administrator.
+/// Where that is the job of a script, only those are moved that the script has left sealed.
+void standby_upkeep::move_standbys()
+{
+    const bool commits_wait = lacks_synchronous_standbys(primary()->facts);
+    for (const auto& each : seen_.servers) {
+        const int id = each.id();
+        const auto& node = record_.node(id);
+        const bool is_sealed = !each.facts.seal.empty();
+        if (!node.must_move || node.must_follow ||
+            (node.state == node_state::detached && !is_sealed) || !each.is_standby() ||
             is_foreign(record_, each.facts) || each.facts.timeline > record_.timeline)
             continue;
         const auto* const sender = sender_of(record_, seen_, each);
-        const bool is_cascaded =
-            sender && sender->is_standby() && !lacks_synchronous_standbys(primary()->facts);
+        const bool is_cascaded = sender && sender->is_standby() && !commits_wait;
+        const bool is_ours = rules().moves_standbys() ||
+                             (is_sealed && !is_busy(record_.previous_primary, "failover_command") &&
+                              is_fresh(each, changed_at(id)));
         if (streams_from(record_, seen_, each, *primary()) &&
             (is_cascaded || !sender || sender == primary())) {
-            if (each.progress.is_steady) record_.edit(each.id()).must_move = false;
-            poll(each, changed_at(each.id()));
-        } else if ((!is_cascaded || has_passed(changed_at(each.id()) + cascade_patience)) &&
+            if (each.progress.is_steady) end_move(each);
+            poll(each, changed_at(id));
+        } else if (is_ours && (!is_cascaded || has_passed(changed_at(id) + cascade_patience)) &&
                    may_retry(each)) {
             give({.what = failover_order::kind::follow,
-                  .node = each.id(),
+                  .node = id,
                   .other = record_.primary,
-                  .fork_lsn = record_.fork_lsn});
+                  .prefers_file = !rules().moves_standbys(),
+                  .ends_conflicts = commits_wait && node.sync == sync_role::member});
         }
+    }
+}
+
+void standby_upkeep::end_move(const server_evidence& standby)
+{
+    auto& due = own_.nodes[standby.id()].end_move_at;
+    if (!standby.facts.may_alter_system) {
+        record_.edit(standby.id()).must_move = false;
+    } else if (has_passed(due)) {
+        due = when_.now + cascade_patience;
+        give({.what = failover_order::kind::end_follow,
+              .node = standby.id(),
+              .other = record_.primary});
     }
 }
 
@@ -138,6 +193,7 @@ void standby_upkeep::move_standbys()
 void standby_upkeep::run_follow_commands()
 {
     if (record_.plan.holds_clients() || condition() != primary_condition::fit ||
+        is_busy(record_.primary) ||  // a script would copy its seal
         is_busy(-1, "follow_primary_command") ||
         is_busy(record_.previous_primary, "failover_command"))
         return;
@@ -174,8 +230,10 @@ void standby_upkeep::end_order(const running_order& ended)
     const auto& order = ended.order;
     const auto& result = *ended.result;
     if (order.what == command) return end_command(ended);
-    if (order.what != follow && order.what != restore && order.what != unfence &&
-        order.what != undo_demotion)
+    if (order.what == end_follow && order.other == record_.primary && result.is_done)
+        record_.edit(order.node).must_move = false;
+    if (order.what != follow && order.what != restore && order.what != unseal &&
+        order.what != unfence && order.what != undo_demotion)
         return;
     if (order.what == follow && order.other != record_.primary) {  // its plan was called off
         own_.nodes[order.node].retry_at =
@@ -183,6 +241,10 @@ void standby_upkeep::end_order(const running_order& ended)
         return;
     }
     auto& times = own_.nodes[order.node];
+    if (result.had_no_effect) {  // the next probe shows its seal
+        times.retry_at = when_.now + 1s;
+        return;
+    }
     times.failure_count = result.is_done ? 0 : times.failure_count + 1;
     times.retry_at =
         when_.now + (result.is_done ? 0s : 1s * (1 << std::min(times.failure_count - 1, 5)));
@@ -196,13 +258,29 @@ void standby_upkeep::end_order(const running_order& ended)
         times.retry_at += cascade_patience;
         say(message_level::log, fmt::format("node {} follows node {}", order.node, order.other));
     }
-    if (times.failure_count != 1) return;
+    if (order.what == unseal && result.is_done) {
+        times.retry_at += 1s;
+        if (order.node != order.other)
+            say(message_level::log, fmt::format("node {} is no longer sealed", order.node));
+    }
+    if (times.failure_count == 1) report_failure(order, result);
+}
+
+void standby_upkeep::report_failure(const failover_order& order, const order_result& result)
+{
+    using enum failover_order::kind;
     const auto message = order.what == follow
                              ? fmt::format("node {} does not follow the new primary", order.node)
                              : fmt::format("could not undo a change on node {}", order.node);
     auto& event = add_event(order.what == follow ? "follow" : "undo", order.node, result.cause);
     event.outcome = message;
-    event.hint = order.what == undo_demotion
+    event.hint = result.is_diverged
+                     ? "Stop it, and use pgtorii rejoin or pcp_recovery_node. Do not point it at "
+                       "the primary: it would confirm commits that it lacks."
+                 : order.what == follow || order.what == unseal
+                     ? "See its server log; pgtorii keeps trying. If it lacks WAL that the primary "
+                       "has removed, use pgtorii rejoin or pcp_recovery_node."
+                 : order.what == undo_demotion
                      ? "If it is not in recovery, remove standby.signal from its data directory."
                  : order.what == unfence
                      ? "Run ALTER SYSTEM RESET default_transaction_read_only there, and reload."

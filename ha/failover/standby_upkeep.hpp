@@ -11,6 +11,8 @@ public:
         clock::time_point retry_at{};  ///< Of an order.
         int failure_count = 0;         ///< Of those.
         bool is_unfenced = false;      ///< A probe has yet to confirm it.
+        int sender = -1;               ///< The last server that it was seen to stream from.
+        clock::time_point end_move_at{};
     };
     struct memory {
         std::uint64_t epoch = 0;  ///< To which `nodes` applies.
@@ -29,11 +31,15 @@ public:
 private:
     void undo_demotions();
     void undo_changes();
+    void remove_seals();
+    void mend_cascades();
     void move_standbys();
+    void end_move(const server_evidence& standby);
     void run_follow_commands();
     bool may_retry(const server_evidence& server);
     void end_command(const running_order& ended);
     void end_order(const running_order& ended);
+    void report_failure(const failover_order& order, const order_result& result);
     std::vector<std::string> slots_of(int standby, int node) const;
 
     memory& own_;

@@ -2,6 +2,8 @@
 
 #include "ha/failover/plan_steps.hpp"
 
+#include "ha/failover/synchronous_choice.hpp"
+#include "ha/record/owned_setting.hpp"
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
 
@@ -66,7 +68,16 @@ std::string switchover_steps::synchronous_objection(bool counts_old_primary) con
 {
     const auto& next = *planned();
     const auto moved = standbys_to_move();
-    const auto setting = next.facts.synchronous_names.value_or("");
+    auto setting = next.facts.synchronous_names.value_or("");
+    if (rules().owns_standby_names() && next.facts.may_alter_system) {
+        if (rules().synchronous_mode != config::sync_mode::strict) return {};
+        synchronous_choice::standby_list eligible;
+        for (const auto& each : seen_.servers) {
+            if (&each != &next && objection_to_listing(record_, seen_, each).empty())
+                eligible.push_back(&each);
+        }
+        setting = setting_for(eligible, {.synchronous_mode = config::sync_mode::strict});
+    }
     const auto listed = parse_standby_names(setting);
     const auto count = std::ranges::count_if(seen_.servers, [&](const server_evidence& each) {
         if (&each == primary() && record_.plan.restarts)

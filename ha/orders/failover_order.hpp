@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -12,17 +13,22 @@ namespace pgtorii::ha {
 /// An action that failover_machine asks of its driver, once the record is stored.
 struct failover_order {
     enum class kind : std::uint8_t {
-        command,         ///< Run `text` in a shell.
-        check,           ///< Verify that the standbys of `node` may stream from `other`.
-        leave,           ///< Wait at most `limit` until no transaction is open on `node`.
-        close,           ///< Wait until every session goes by the stored record.
-        fence,           ///< Make `node`, the primary of timeline `other`, read-only.
-        unfence,         ///< Undo that.
-        position,        ///< Flush the WAL of `node` and return its end.
-        promote,         ///< Call pg_promote() on `node`.
-        follow,          ///< Make the standby `node` stream from `other`.
-        restore,         ///< Undo that: stream from `text` and `port`, and drop `names` on `other`.
-        delegate,        ///< Ask Patroni to make `node` the leader.
+        command,     ///< Run `text` in a shell.
+        check,       ///< Verify that the standbys of `node` may stream from `other`.
+        leave,       ///< Wait at most `limit` until no transaction is open on `node`.
+        close,       ///< Wait until every session goes by the stored record.
+        fence,       ///< Make `node`, the primary of timeline `other`, read-only.
+        unfence,     ///< Undo that.
+        position,    ///< Flush the WAL of `node` and return its end.
+        promote,     ///< Call pg_promote() on `node`.
+        follow,      ///< Make the standby `node` stream from `other`.
+        end_follow,  ///< Remove what `follow` has set on `node` for the timeline switch.
+        seal,        ///< Keep the standby `node` from receiving WAL. `text` identifies the seal.
+        unseal,      ///< Undo that, unless its WAL has diverged from the primary `other`.
+        lock_standby_names,  ///< Take the lock on synchronous_standby_names of `node`.
+        set_standby_names,   ///< Set that to `text` under `lock`, and verify that it applies.
+        restore,   ///< Undo `follow`: stream from `text` and `port`, and drop `names` on `other`.
+        delegate,  ///< Ask Patroni to make `node` the leader.
         check_demotion,  ///< Verify that the primary `node` can be a standby of `other`, as `text`.
         demote,          ///< Make `node` a standby of `other` at its next start, with `conninfo`.
         undo_demotion,   ///< Remove standby.signal from `node`, unless it is in recovery.
@@ -41,24 +47,46 @@ struct failover_order {
     /// `follow`: a running primary whose stream to `names` has to be ended.
     /// `drop_slot`: the server that `other` seems to have moved to.
     int sender = -1;
-    std::uint64_t fork_lsn = 0;  ///< `follow`: where the timeline of `other` began, if known.
-    std::string conninfo{};      ///< `restore`: the whole previous value, if it is still known.
-    bool is_queued = false;      ///< Queued commands run one after the other.
-    bool is_restart = false;     ///< The command is restart_command.
+    std::string conninfo{};     ///< `restore`: the whole previous value, if it is still known.
+    bool is_queued = false;     ///< Queued commands run one after the other.
+    bool is_restart = false;    ///< The command is restart_command.
+    bool is_exclusive = false;  ///< Two such commands never overlap.
+    /// The seal that `node` was seen with. If it has another, a later decision has overtaken this
+    /// order.
+    std::string seal{};
+    /// `follow`, `unseal`: a primary_conninfo that a script keeps in another file prevails.
+    bool prefers_file = false;
+    bool ends_conflicts = false;  ///< `follow`: terminate sessions that block WAL replay.
+    int recorded_count =
+        0;  ///< `set_standby_names`: the confirmations that commits are known to need.
+    bool is_strict = false;  ///< `set_standby_names`: no commit may go unconfirmed.
+    std::shared_ptr<void> lock{};
     slot_request slots{};
     std::uint64_t id = 0;
+
+    /// Whether other orders for the node may run at the same time.
+    bool is_background() const
+    {
+        return what == kind::end_follow || what == kind::maintain_slots ||
+               what == kind::lock_standby_names || what == kind::set_standby_names;
+    }
 };
 
 struct order_result {
     bool is_done = false;
-    std::string cause{};         ///< When not.
-    std::uint64_t lsn = 0;       ///< Of `position`.
-    bool had_no_effect = false;  ///< Of `promote`: the server has certainly not begun it.
+    std::string cause{};  ///< When not.
+    std::uint64_t lsn =
+        0;  ///< Of `position`; of `set_standby_names`, the end of all earlier commits.
+    bool had_no_effect = false;  ///< Of `promote`: it has not begun. Otherwise: the seal differs.
     std::string conninfo{};      ///< Of `follow`: the previous primary_conninfo.
     std::string created_slot{};  ///< On `other`; also if the order has failed.
     bool is_slot_gone = false;   ///< Of `check_slot` and `drop_slot`.
     std::string slot_name{};  ///< Of `check_slot` without a name: the standby's primary_slot_name.
     slot_report slots{};
+    bool is_diverged = false;  ///< Of `follow` and `unseal`: the standby stays sealed.
+    bool is_verified = false;  ///< Of `set_standby_names`: every later commit waits accordingly.
+    /// Of `lock_standby_names`: the session that holds the lock. It ends with the last copy.
+    std::shared_ptr<void> lock{};
 };
 
 /// An administrator's command.

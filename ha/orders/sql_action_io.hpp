@@ -14,6 +14,8 @@
 
 namespace pgtorii::ha {
 
+enum class guarded_setting : std::uint8_t { primary_conninfo, synchronous_standby_names };
+
 /// A sequence of statements on one server, which stops at the first failure.
 class sql_action {
 public:
@@ -78,13 +80,29 @@ public:
                    " ('track_activities', 'off'), ('pg_stat_statements.track', 'none')) q "
                    "(name, quiet) USING (name)");
     }
-    /// Gives a standby another sender without a restart (PostgreSQL 13 and later).
-    runtime::awaitable<void> set_conninfo(std::string conninfo)
+    /// Takes the advisory lock that guards a setting. Its holder is terminated, so that a late
+    /// statement of an earlier order or watchdog leader fails.
+    runtime::awaitable<void> lock(guarded_setting setting)
     {
-        co_await hide_statements();
-        co_await run("ALTER SYSTEM SET primary_conninfo = " + quote_literal(conninfo));
-        co_await run("SELECT pg_reload_conf()");
+        const auto is_taken = fmt::format(
+            "CASE count(pg_terminate_backend(pid)) WHEN 0 THEN pg_try_advisory_lock({0}, {1}) END"
+            " FROM pg_locks WHERE (locktype, classid, objid, objsubid) = ('advisory', {0}, {1}, 2)"
+            " AND pid <> pg_backend_pid()",
+            lock_class, static_cast<int>(setting));
+        if (!co_await wait_for(is_taken, lock_limit))
+            fail("an earlier session of pgtorii does not end");
     }
+    /// Commits locally, which flushes all earlier WAL, and returns the position; 0 after a failure.
+    runtime::awaitable<std::uint64_t> flush_wal(std::string purpose)
+    {
+        co_await run("SET default_transaction_read_only = off");
+        const auto lsn = lsn_from(co_await ask("SELECT pg_logical_emit_message(true, 'pgtorii', " +
+                                               quote_literal(purpose) + ")"));
+        if (!lsn) fail("it reports no WAL position");
+        co_return lsn.value_or(0);
+    }
+    /// Gives the following statements a new time limit.
+    void renew(std::chrono::seconds limit = action_limit) { server_->renew(limit); }
 
     void fail(std::string why)
     {
@@ -101,6 +119,8 @@ public:
 
 private:
     static constexpr std::chrono::seconds action_limit{10};
+    static constexpr std::chrono::seconds lock_limit{3};
+    static constexpr int lock_class = 0x746f7269;  // "tori"
     /// A connection that was idle for longer may have been closed by its server.
     static constexpr std::chrono::seconds idle_limit{1};
 

@@ -34,14 +34,12 @@ enum class node_history : std::uint8_t {
 enum class sync_role : std::uint8_t {
     none,    ///< synchronous_standby_names does not match it.
     member,  ///< It may have confirmed a commit.
-    left,    ///< It is gone, and other standbys have all commits that it confirmed.
 };
 
 struct node_record {
     node_state state = node_state::serving;
     node_history history = node_history::unknown;
     sync_role sync = sync_role::none;
-    std::uint64_t gone_lsn = 0;  ///< The primary's position when it reported this member gone.
     std::string name{};        ///< Its name as a standby, if that is not backend_application_name.
     bool must_follow = false;  ///< follow_primary_command has yet to finish for it.
     bool must_move = false;    ///< auto_promote has yet to point it at the primary.
@@ -57,11 +55,12 @@ struct node_record {
 /// A synchronous standby that is no backend, so that pgtorii can't ask it for its position.
 struct external_standby {
     std::string name;
-    std::uint64_t gone_lsn = 0;
+    std::uint64_t gone_lsn = 0;  ///< The primary's position when it reported this one gone.
     friend bool operator==(const external_standby&, const external_standby&) = default;
 };
 
 /// The primary's synchronous replication; node_record::sync names the backends that take part.
+/// Every acknowledged commit lies below `confirmed_lsn`, or is on `count` of these standbys.
 struct synchronous_set {
     std::string setting{};  ///< synchronous_standby_names
     int count = 0;          ///< Confirmations that a commit needs. Zero: asynchronous.
@@ -69,6 +68,10 @@ struct synchronous_set {
     std::uint64_t confirmed_lsn = 0;  ///< No server with less WAL is promoted automatically.
     bool is_optional =
         false;  ///< By default commits don't wait: see server_facts::commits_locally.
+    std::uint64_t since_lsn = 0;     ///< Earlier commits may have been asynchronous.
+    bool is_owned = false;           ///< synchronous_mode manages the setting.
+    bool is_changing = false;        ///< The server may have another value than `setting`.
+    std::uint64_t change_count = 0;  ///< Makes each attempt a write, which a deposed leader fails.
     friend bool operator==(const synchronous_set&, const synchronous_set&) = default;
 };
 
@@ -93,10 +96,12 @@ struct change_plan {
     std::string candidate_start{};  ///< Its start time: a restart cancels a pending promotion.
     /// The values of %m for which failover_command has finished.
     std::vector<int> commands_run{};
-    std::string loss{};         ///< What the promotion of the candidate costs, in words.
-    std::uint64_t event = 0;    ///< failover_record::number
-    bool restarts = false;      ///< The old primary becomes a standby before the promotion.
-    std::uint64_t end_lsn = 0;  ///< Switchover: the end of the old primary's last commit.
+    std::string loss{};           ///< What the promotion of the candidate costs, in words.
+    std::uint64_t event = 0;      ///< failover_record::number
+    bool restarts = false;        ///< The old primary becomes a standby before the promotion.
+    std::uint64_t end_lsn = 0;    ///< Switchover: the end of the old primary's last commit.
+    bool is_prepared = false;     ///< synchronous_mode has dealt with the candidate's setting.
+    std::string standby_names{};  ///< That setting, if it applies from the first commit on.
 
     bool is_active() const { return step != plan_step::none; }
     bool holds_clients() const { return step >= plan_step::leaving; }

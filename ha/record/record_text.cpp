@@ -16,17 +16,23 @@ using std::pair;
 using wall_time = std::chrono::system_clock::time_point;
 
 constexpr std::size_t list_length_max = config::backend_index_max + 2;
+/// Release 0.2.0 stored this for a listed standby that was down. It may have returned unseen.
+constexpr sync_role stored_left{2};
 
 // The stored format: the names must not change.
 
 auto fields_of(const node_record&)
 {
     using T = node_record;
-    return std::tuple{pair{"state", &T::state},       pair{"history", &T::history},
-                      pair{"sync", &T::sync},         pair{"gone", &T::gone_lsn},
-                      pair{"name", &T::name},         pair{"follow", &T::must_follow},
-                      pair{"move", &T::must_move},    pair{"abandoned", &T::was_abandoned},
-                      pair{"identity", &T::identity}, pair{"signal", &T::has_standby_signal},
+    return std::tuple{pair{"state", &T::state},
+                      pair{"history", &T::history},
+                      pair{"sync", &T::sync},
+                      pair{"name", &T::name},
+                      pair{"follow", &T::must_follow},
+                      pair{"move", &T::must_move},
+                      pair{"abandoned", &T::was_abandoned},
+                      pair{"identity", &T::identity},
+                      pair{"signal", &T::has_standby_signal},
                       pair{"slot", &T::slot_name}};
 }
 
@@ -39,9 +45,11 @@ auto fields_of(const external_standby&)
 auto fields_of(const synchronous_set&)
 {
     using T = synchronous_set;
-    return std::tuple{pair{"setting", &T::setting}, pair{"count", &T::count},
-                      pair{"externals", &T::externals}, pair{"confirmed", &T::confirmed_lsn},
-                      pair{"optional", &T::is_optional}};
+    return std::tuple{pair{"setting", &T::setting},      pair{"count", &T::count},
+                      pair{"externals", &T::externals},  pair{"confirmed", &T::confirmed_lsn},
+                      pair{"optional", &T::is_optional}, pair{"since", &T::since_lsn},
+                      pair{"owned", &T::is_owned},       pair{"changing", &T::is_changing},
+                      pair{"changes", &T::change_count}};
 }
 
 auto fields_of(const change_plan&)
@@ -55,7 +63,9 @@ auto fields_of(const change_plan&)
                       pair{"loss", &T::loss},
                       pair{"event", &T::event},
                       pair{"restarts", &T::restarts},
-                      pair{"end", &T::end_lsn}};
+                      pair{"end", &T::end_lsn},
+                      pair{"prepared", &T::is_prepared},
+                      pair{"standby_names", &T::standby_names}};
 }
 
 auto fields_of(const moved_standby&)
@@ -186,7 +196,7 @@ bool is_in_range(const cluster_record& record)
     const auto is_id = [](int id) { return id >= -1 && id <= int{config::backend_index_max}; };
     const auto is_node = [](const node_record& node) {
         return node.state <= node_state::false_primary && node.history <= node_history::unwatched &&
-               node.sync <= sync_role::left;
+               node.sync <= sync_role::member;
     };
     return record.nodes.size() < list_length_max && is_id(record.primary) &&
            is_id(record.plan.candidate) && record.sync.count >= 0 &&
@@ -209,7 +219,6 @@ void shorten(cluster_record& record)
         node.name.clear();
         node.slot_name.clear();
         node.identity.clear();
-        node.gone_lsn = 0;
     }
     for (auto& external : record.sync.externals) external = {};
     record.sync.setting.clear();
@@ -217,6 +226,7 @@ void shorten(cluster_record& record)
     record.start_time.resize(std::min<std::size_t>(record.start_time.size(), 32));
     record.plan.candidate_start.clear();
     record.plan.loss.clear();
+    record.plan.standby_names.clear();
     if (!record.moved.empty()) record.moved.pop_back();
 }
 
@@ -239,6 +249,9 @@ std::optional<cluster_record> read_cluster_record(std::string_view text)
         from_json(json::parse(text, {}, options), record);
     } catch (const std::exception&) {
         return std::nullopt;
+    }
+    for (auto& node : record.nodes) {
+        if (node.sync == stored_left) node.sync = sync_role::member;
     }
     if (!is_in_range(record)) return std::nullopt;
     return record;

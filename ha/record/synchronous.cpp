@@ -3,9 +3,6 @@
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
 #include <algorithm>
 #include <functional>
 
@@ -42,9 +39,8 @@ struct unexplained_receivers {
     std::ptrdiff_t nameless_count = 0;
 };
 
-template <class Predicate>
 unexplained_receivers explain_receivers(const cluster_record& record, const cluster_evidence& seen,
-                                        const server_evidence& primary, Predicate may_be_connected)
+                                        const server_evidence& primary)
 {
     unexplained_receivers found{.names = receiver_names(primary.facts)};
     name_list cascaded;
@@ -53,8 +49,7 @@ unexplained_receivers explain_receivers(const cluster_record& record, const clus
             std::ranges::move(receiver_names(each.facts), std::back_inserter(cascaded));
     }
     for (const auto& each : seen.servers) {
-        if (!each.config.is_configured || each.id() == primary.id() || !may_be_connected(each))
-            continue;
+        if (!each.config.is_configured || each.id() == primary.id() || each.is_writable()) continue;
         const auto name = standby_name_of(record, each);
         const auto* const sender = sender_of(record, seen, each);
         const bool is_direct = sender && sender->id() == primary.id();
@@ -84,10 +79,7 @@ name_list unowned_names(const cluster_record& record, const cluster_evidence& se
 name_list external_names(const cluster_record& record, const cluster_evidence& seen,
                          const server_evidence& primary, const standby_names& listed)
 {
-    auto [names, nameless_count] =
-        explain_receivers(record, seen, primary, [&](const server_evidence& each) {
-            return record.node(each.id()).sync != sync_role::left;
-        });
+    auto [names, nameless_count] = explain_receivers(record, seen, primary);
     const auto surplus = std::max<std::ptrdiff_t>(0, std::ssize(names) - nameless_count);
     std::erase_if(names, [&](const auto& name) { return !listed.matches(name); });
     names.resize(std::min(names.size(), static_cast<std::size_t>(surplus)));
@@ -96,7 +88,9 @@ name_list external_names(const cluster_record& record, const cluster_evidence& s
     const auto unowned = unowned_names(record, seen, listed);
     std::size_t unknown_count = 0;
     for (const auto& each : seen.servers) {
-        if (each.config.is_configured && standby_name_of(record, each).empty()) ++unknown_count;
+        if (each.config.is_configured && each.id() != primary.id() &&
+            standby_name_of(record, each).empty())
+            ++unknown_count;
     }
     for (const auto& name : unowned) {
         if (names.size() + unknown_count < unowned.size() && std::ranges::count(names, name) == 0)
@@ -107,7 +101,7 @@ name_list external_names(const cluster_record& record, const cluster_evidence& s
 
 /// The k-th highest position among the members that answer.
 std::uint64_t quorum_position(const cluster_record& record, const cluster_evidence& seen,
-                              std::uint64_t server_facts::* position)
+                              std::uint64_t server_facts::*position)
 {
     std::vector<std::uint64_t> positions;
     for (const auto& each : seen.servers) {
@@ -123,34 +117,14 @@ std::uint64_t quorum_position(const cluster_record& record, const cluster_eviden
 void track_members(cluster_record& record, const cluster_evidence& seen,
                    const server_evidence& primary, const standby_names& listed)
 {
-    const auto others = explain_receivers(record, seen, primary, [](const server_evidence& each) {
-        return each.is_standby() && (each.facts.is_receiving || each.progress.streamed_to_end);
-    });
-    const auto is_matched = [&](const server_evidence& each) {
-        const auto name = standby_name_of(record, each);
-        return listed.count > 0 && each.config.is_configured && each.id() != primary.id() &&
-               (name.empty() || listed.matches(name));
-    };
-    // A standby that is no member any more must not stand in for one that is gone.
     for (const auto& each : seen.servers) {
-        if (!is_matched(each)) record.edit(each.id()).sync = sync_role::none;
-    }
-    const auto passed = quorum_position(record, seen, &server_facts::received_lsn);
-    for (const auto& each : seen.servers) {
-        auto& node = record.edit(each.id());
         const auto name = standby_name_of(record, each);
-        const bool matches = is_matched(each);
-        const bool is_listed = name.empty() ? std::ssize(others.names) > others.nameless_count
-                                            : std::ranges::count(others.names, name) > 0;
-        const bool is_gone = !is_listed && (each.is_absent || each.is_writable()) &&
-                             primary.progress.answered_at > each.progress.standby_at;
-        if (!matches || !is_gone) {
-            node.sync = matches ? sync_role::member : sync_role::none;
-            node.gone_lsn = 0;
-        } else if (node.sync != sync_role::left) {
-            if (node.gone_lsn == 0) node.gone_lsn = primary.facts.lsn;
-            node.sync = passed > 0 && passed >= node.gone_lsn ? sync_role::left : sync_role::member;
-        }
+        const bool matches =
+            listed.count > 0 && each.config.is_configured && each.id() != primary.id() &&
+            (name.empty() || listed.matches(name) || listed.matches(each.config.application_name));
+        auto& role = record.edit(each.id()).sync;
+        if (role == sync_role::member && !matches) raise_floor(record, primary.facts.lsn);
+        role = matches ? sync_role::member : sync_role::none;
     }
 }
 
@@ -183,26 +157,32 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
     const auto listed = parse_standby_names(setting);
     if (setting != sync.setting || listed.count != sync.count) {
         // Earlier commits may be only on standbys that the new value does not list.
-        const auto confirmed = sync.count > 0 ? primary.facts.lsn : sync.confirmed_lsn;
-        sync = {.setting = setting, .count = listed.count, .confirmed_lsn = confirmed};
+        if (sync.count > 0) raise_floor(record, primary.facts.lsn);
+        sync = {.setting = setting,
+                .count = listed.count,
+                .confirmed_lsn = sync.confirmed_lsn,
+                .since_lsn = primary.facts.lsn};
     }
     if (record.nodes.size() > seen.servers.size()) {  // backends were removed
         record.nodes.resize(seen.servers.size());
-        if (sync.count > 0) sync.confirmed_lsn = primary.facts.lsn;
+        if (sync.count > 0) raise_floor(record, primary.facts.lsn);
     }
     sync.is_optional = primary.facts.commits_locally;
     track_members(record, seen, primary, listed);
     track_externals(record, seen, primary, listed);
 }
 
+void raise_floor(cluster_record& record, std::uint64_t lsn)
+{
+    record.sync.confirmed_lsn = std::max(record.sync.confirmed_lsn, lsn);
+}
+
 std::string assumed_name_of(const cluster_record& record, const cluster_evidence& seen,
                             const server_evidence& primary)
 {
-    if (!standby_name_of(record, primary).empty()) return {};
     auto names = unowned_names(record, seen, parse_standby_names(record.sync.setting));
     for (const auto& each : receiver_names(primary.facts)) std::erase(names, each);
-    for (const auto& each : record.sync.externals) std::erase(names, each.name);
-    return names.empty() ? std::string{} : names.front();
+    return names.size() == 1 ? names.front() : std::string{};
 }
 
 std::uint64_t confirmed_position(const cluster_record& record, const cluster_evidence& seen,
@@ -210,59 +190,6 @@ std::uint64_t confirmed_position(const cluster_record& record, const cluster_evi
 {
     const auto replayed = quorum_position(record, seen, &server_facts::lsn);
     return std::max(record.sync.confirmed_lsn, std::min(replayed, primary.facts.lsn));
-}
-
-std::string synchronous_risk(const cluster_record& record, const cluster_evidence& seen, int node,
-                             std::uint64_t position)
-{
-    if (position < record.sync.confirmed_lsn)
-        return fmt::format("Node {} lacks WAL that synchronous standbys have confirmed.", node);
-    if (record.sync.count == 0) return {};
-    name_list missing;
-    for (const auto& each : record.sync.externals)
-        missing.push_back(fmt::format("\"{}\" (not a backend)", each.name));
-    for (int id = 0; id < std::ssize(record.nodes); ++id) {
-        const auto role = record.node(id).sync;
-        const auto* const each = seen.find(id);
-        if (role == sync_role::none || id == node || id == record.primary) continue;
-        // While pgtorii was not running, a standby that had left may have been back.
-        const bool is_still_gone =
-            seen.had_primary && (!each || each->is_absent || each->is_writable());
-        if (role == sync_role::left && is_still_gone) continue;
-        const bool has_position = each && !is_foreign(record, each->facts) && each->is_standby() &&
-                                  is_position_known(*each);
-        const bool is_on_old_timeline = has_position && !each->facts.is_timeline_minimum &&
-                                        each->facts.timeline < record.timeline;
-        // A standby that was promoted has confirmed nothing past its fork.
-        const bool forked_earlier = each && each->is_writable() && each->facts.fork_lsn != 0 &&
-                                    each->facts.fork_lsn <= position;
-        if (is_on_old_timeline || forked_earlier) continue;
-        if (has_position && each->facts.received_lsn <= position) continue;
-        if (has_position && is_current_standby(record, *each))
-            return fmt::format("Node {} lacks WAL that the synchronous standby node {} has.", node,
-                               id);
-        const bool was_unwatched = role == sync_role::left && !seen.had_primary;
-        missing.push_back(fmt::format(
-            "node {}{}", id, was_unwatched ? " (it may have run while pgtorii did not)" : ""));
-    }
-    if (std::ssize(missing) < record.sync.count) return {};
-    return fmt::format(
-        "Acknowledged commits may exist only on synchronous standbys that cannot be checked: {}.",
-        fmt::join(missing, ", "));
-}
-
-std::string synchronous_assumptions(const cluster_record& record, const cluster_evidence& seen)
-{
-    std::string text;
-    for (const auto& each : seen.servers) {
-        if (record.node(each.id()).sync == sync_role::left && each.is_absent)
-            text += fmt::format(" This assumes that node {} did not run between two probes.",
-                                each.id());
-    }
-    const auto* const primary = seen.find(record.primary);
-    if (const auto name = primary ? assumed_name_of(record, seen, *primary) : ""; !name.empty())
-        text += fmt::format(" This assumes that \"{}\" is the old primary's name.", name);
-    return text;
 }
 
 bool lacks_synchronous_standbys(const server_facts& primary)

@@ -3,7 +3,6 @@
 #include "core/base/tally.hpp"
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -65,6 +64,7 @@ struct failover_totals {
     std::map<std::pair<std::string, bool>, std::uint64_t> counts;
     std::map<std::string, duration_counts> steps;
     std::uint64_t lost_bytes = 0;
+    int synchronous_count = 0;  ///< At present: the standbys that each commit is known to be on.
 };
 
 /// Where SHOW finds what has happened. Any thread.
@@ -106,12 +106,13 @@ public:
         const std::lock_guard guard{mutex_};
         return totals_;
     }
-    /// On how many standbys each acknowledged commit is known to be.
-    int synchronous_count() const { return synchronous_count_; }
-    void set_synchronous_count(int count) { synchronous_count_ = count; }
+    void set_synchronous_count(int count)
+    {
+        const std::lock_guard guard{mutex_};
+        totals_.synchronous_count = count;
+    }
 
 private:
-    std::atomic<int> synchronous_count_ = 0;
     mutable std::mutex mutex_;
     std::deque<failover_record> records_;
     failover_totals totals_;

@@ -109,7 +109,7 @@ def test_a_potential_standby_counts_and_an_administrator_can_override():
         assert gate.primary() == 1
 
 
-def test_a_standby_that_has_long_been_down_blocks_no_failover():
+def test_a_standby_that_has_long_been_down_counts_but_holds_back_no_script():
     nameless = {f"backend_application_name{node}": None for node in range(3)}
     for settings in ({}, {**nameless, "sr_check_user": "plain", "auto_promote": "off", "failover_command": PROMOTES}):
         with scenario(synchronous="ANY 1 (*)", **settings) as (servers, gate):
@@ -119,18 +119,22 @@ def test_a_standby_that_has_long_been_down_blocks_no_failover():
             gate.until_probed(servers[0])
             gate.until_probed(servers[2])
             kill(servers[0])
+            if not settings:
+                gate.until_blocked("cannot be checked: node 1")
+                continue
             gate.until_primary(2)
-            assert "No synchronous commit is lost" in gate.log.since()
-            assert "This assumes that node 1 did not run between two probes" in gate.log.since()
+            assert "Synchronous commits may be lost" in gate.log.since()
 
 
-def test_a_failover_reports_the_name_that_it_assumes_for_the_primary():
+def test_no_listed_name_is_assumed_to_be_that_of_the_primary():
     with scenario(synchronous="ANY 1 (original, standby1, standby2)",
                   backend_application_name0=None) as (servers, gate):
         gate.write()
         gate.until_probed(servers[0])
         kill(servers[0])
-        gate.log.wait_for('This assumes that "original" is the old primary')
+        assert "backend_application_name" in gate.until_blocked('"original" (not a backend)')["hint"]
+        gate.reload(backend_application_name0="original")
+        gate.log.wait_for("No synchronous commit is lost")
 
 
 def test_a_standby_that_missed_a_failover_is_not_promoted_after_a_restart():
@@ -313,7 +317,7 @@ def test_replay_that_stands_still_hides_no_wal_from_a_user_without_rights():
 
 
 def test_a_restarted_standby_without_primary_conninfo_blocks_no_failover():
-    with scenario(synchronous="ANY 1 (*)", failover_startup_grace=0) as (servers, gate):
+    with scenario(synchronous="ANY 1 (standby1, standby2)", failover_startup_grace=0) as (servers, gate):
         cut(servers[1])
         gate.write()
         gate.crash()

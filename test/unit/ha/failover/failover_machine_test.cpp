@@ -317,7 +317,7 @@ TEST_CASE_METHOD(failover_world, "The synchronous set follows standbys that retu
     SECTION("one returns while the primary refuses probes")
     {
         run_for(10s);
-        REQUIRE(record().node(2).sync == sync_role::left);
+        REQUIRE(record().node(2).sync == sync_role::member);
         db[0].is_full = true;
         run_for(3s);
         db.start(2);

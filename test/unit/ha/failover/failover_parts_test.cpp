@@ -103,12 +103,9 @@ TEST_CASE("With synchronous replication nobody takes over who may lack a confirm
         all.record.sync.externals.push_back({.name = "elsewhere"});
         CHECK(all.choose().node == -1);
     }
-    SECTION("one that has left does not count, unless pgtorii has been restarted since")
+    SECTION("one that is down counts: it may have run between two probes")
     {
-        all.record.nodes[2].sync = sync_role::left;
         all.seen.servers[2].is_absent = true;
-        CHECK(all.choose().node == 3);
-        all.seen.had_primary = false;
         CHECK(all.choose().node == -1);
     }
     SECTION("one that was restarted may have WAL that it does not report yet")

@@ -26,6 +26,7 @@ public:
         if (mode > 0.7) {
             config.failover.failover_command = "failover %d %m %P";
             config.failover.follow_primary_command = "follow %d %m";
+            config.failover.guard = config::sync_guard::on;
             config.keeps_lost_away = true;
         }
         db.is_privileged = config.failover.auto_promote || draw() < 0.5;

@@ -258,6 +258,17 @@ private:
             server.fenced = order.what == fence ? static_cast<std::uint32_t>(order.other) : 0;
             note(order.what == fence ? "fence" : "unfence", order.node);
         }
+        if (order.what == seal) server.seal = order.text;
+        if (order.what == follow || order.what == unseal ||
+            (order.what == restore && !order.text.empty())) {
+            if (order.seal != server.seal) return {.cause = "another seal", .had_no_effect = true};
+            if (order.what != restore && !db[order.other].in_recovery &&
+                !db[order.other].extends(server)) {
+                if (server.seal.empty()) server.seal = "diverged";
+                return {.cause = "it has diverged", .is_diverged = true};
+            }
+            server.seal.clear();
+        }
         if (order.what == restore && !order.text.empty()) {
             server.sender = order.text.back() - '0';
             note("restore", order.node);

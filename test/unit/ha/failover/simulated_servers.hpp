@@ -32,6 +32,7 @@ struct model_server {
     std::size_t fork = 0;
     std::uint32_t control_timeline = 1;
     std::uint32_t fenced = 0;
+    std::string seal{};
 
     bool works() const { return runs && !is_frozen; }
     std::uint32_t timeline() const { return wal.back().timeline; }
@@ -62,8 +63,9 @@ struct model_cluster {
     {
         auto& self = *this;
         const auto& standby = self[id];
-        return standby.in_recovery && standby.works() && !standby.is_cut && standby.sender != id &&
-               self[standby.sender].works() && self[standby.sender].extends(standby);
+        return standby.in_recovery && standby.works() && !standby.is_cut && standby.seal.empty() &&
+               standby.sender != id && self[standby.sender].works() &&
+               self[standby.sender].extends(standby);
     }
 
     void append(int id, bool is_commit)
@@ -138,6 +140,7 @@ struct model_cluster {
         facts.synchronous_names = synchronous_names;
         facts.may_alter_system = is_privileged;
         facts.fenced_timeline = server.fenced;
+        facts.seal = server.seal;
         facts.is_receiving = streams(id);
         facts.is_timeline_minimum = server.in_recovery && !(is_privileged && streams(id));
         facts.timeline = facts.is_timeline_minimum ? server.control_timeline : server.timeline();

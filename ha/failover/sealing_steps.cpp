@@ -1,0 +1,89 @@
+// Before a failover compares the standbys, it stops their WAL receivers. An old primary that still
+// runs can then acknowledge no synchronous commit, and no standby gets ahead of the candidate.
+
+#include "ha/failover/plan_steps.hpp"
+
+#include "ha/record/replication.hpp"
+
+#include <algorithm>
+#include <fmt/format.h>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::chrono::seconds seal_retry_pause{5};
+
+}  // namespace
+
+bool failover_steps::needs_seal(const server_evidence& server) const
+{
+    if (!server.is_standby() || !server.facts.may_alter_system || server.id() == record_.primary ||
+        is_foreign(record_, server.facts))
+        return false;
+    const auto& node = record_.node(server.id());
+    const bool is_member = node.sync == sync_role::member;
+    if (is_member && record_.sync.is_owned) return true;
+    if (std::ranges::count(step_.fetched, server.id()) > 0) return true;
+    // A cascaded standby stops with its sender, and stays with it.
+    const auto* const sender = sender_of(record_, seen_, server);
+    return !(sender && sender->is_standby()) && (is_member || node.state != node_state::detached);
+}
+
+/// Returns whether there is an order to wait for.
+bool failover_steps::begin_sealing()
+{
+    if (!rules().seals_standbys()) return false;
+    if (step_.seal.empty())
+        step_.seal =
+            fmt::format("{}.{}", record_.plan.event, when_.wall.time_since_epoch().count());
+    for (const auto& each : seen_.servers) {
+        if (!needs_seal(each)) continue;
+        const bool is_sealed = !each.facts.seal.empty() && each.facts.receiver_pid == 0;
+        if (std::ranges::count(step_.sealed, each.id()) == 0) {
+            step_.sealed.push_back(each.id());
+            say(config::message_level::log, fmt::format("sealing node {}", each.id()),
+                "It stops receiving WAL from the old primary.");
+        } else if (is_sealed || !has_passed(step_.ended + seal_retry_pause)) {
+            continue;
+        }
+        await({.what = failover_order::kind::seal, .node = each.id(), .text = step_.seal});
+    }
+    return !step_.awaited.empty();
+}
+
+/// Lets a candidate stream from a standby that has more WAL but cannot be promoted. Each one gets
+/// one attempt in a step. The usual rules apply afterwards, whether it has worked or not.
+bool failover_steps::begin_fetching(wal_transfer transfer)
+{
+    if (transfer.to < 0 || !(rules().seals_standbys() || rules().auto_promote) ||
+        std::ranges::count(step_.fetched, transfer.to) > 0)
+        return false;
+    say(config::message_level::log,
+        fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
+        fmt::format("Node {} has the most WAL, but is not eligible.", transfer.from));
+    if (std::ranges::count(record_.moved, transfer.to, &moved_standby::node) == 0)
+        record_.moved.push_back({.node = transfer.to,
+                                 .candidate = transfer.from,
+                                 .host = primary()->config.hostname,
+                                 .port = primary()->config.port});
+    step_.fetched.push_back(transfer.to);
+    step_.target_lsn = seen_.find(transfer.from)->facts.received_lsn;
+    std::erase(step_.sealed, transfer.to);
+    await({.what = failover_order::kind::follow, .node = transfer.to, .other = transfer.from});
+    return true;
+}
+
+bool failover_steps::is_fetching_wal()
+{
+    const auto* const next = step_.target_lsn == 0 ? nullptr : seen_.find(step_.fetched.back());
+    if (next && step_.result && step_.result->is_done &&
+        next->facts.received_lsn < step_.target_lsn &&
+        !has_passed(std::max(step_.ended, next->progress.replayed_at) + probe_timeout)) {
+        poll(*next, step_.ended);
+        return true;
+    }
+    step_.target_lsn = 0;
+    return false;
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,40 @@
+#pragma once
+
+#include "ha/failover/machine_part.hpp"
+
+namespace pgtorii::ha {
+
+/// Which standbys synchronous_mode lists. This affects availability only: synchronous_upkeep is
+/// safe with any choice.
+class synchronous_choice : machine_part {
+public:
+    using standby_list = std::vector<const server_evidence*>;
+    struct standby_progress {
+        clock::time_point answered_at{};
+        std::uint64_t primary_lsn = 0;  ///< As known at that answer.
+        bool keeps_up = false;          ///< It had the WAL known at the answer before, or got some.
+        clock::time_point healthy_at{};
+    };
+    using memory = std::map<int, standby_progress>;
+
+    synchronous_choice(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+
+    /// The primary must have answered.
+    standby_list for_primary();
+    /// Those that will be able to follow the candidate.
+    standby_list for_candidate(const server_evidence& next) const;
+    /// Returns a sentence for each standby on why it is not listed.
+    std::string explain() const;
+
+private:
+    bool is_connected(const server_evidence& standby) const;
+    bool is_healthy(const server_evidence& standby);
+
+    memory& own_;
+};
+
+/// Returns why synchronous_mode does not list the server even if it streams; empty if it may.
+std::string objection_to_listing(const cluster_record& record, const cluster_evidence& seen,
+                                 const server_evidence& standby);
+
+}  // namespace pgtorii::ha

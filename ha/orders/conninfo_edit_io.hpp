@@ -1,0 +1,47 @@
+#pragma once
+
+#include "ha/orders/sql_action_io.hpp"
+
+#include <optional>
+#include <string>
+
+namespace pgtorii::ha {
+
+/// Changes a standby's primary_conninfo without a restart (PostgreSQL 13 and later).
+///
+/// The seal serves as a fencing token: each change is made under a lock, and only if the seal is
+/// still the expected one. A late order therefore cannot undo the seal of a later failover.
+class conninfo_edit {
+public:
+    /// Without `expected_seal`, any seal is replaced.
+    conninfo_edit(sql_action& standby, std::optional<std::string> expected_seal)
+        : standby_(standby),
+          expected_seal_(std::move(expected_seal))
+    {
+    }
+
+    /// Returns the setting without its seal.
+    runtime::awaitable<std::string> read();
+    /// Returns the value that ALTER SYSTEM overrides; empty if there is none.
+    runtime::awaitable<std::string> read_overridden();
+    /// Nullopt resets the setting.
+    runtime::awaitable<void> write(std::optional<std::string> conninfo);
+    /// Returns when the WAL receiver has stopped. An empty setting is left alone.
+    runtime::awaitable<void> seal(std::string token);
+    runtime::awaitable<void> unseal();
+
+    /// Whether the sealed value came from another file than postgresql.auto.conf.
+    bool overrides_file() const;
+    /// That of the standby, with order_result::had_no_effect.
+    order_result result() const;
+
+private:
+    runtime::awaitable<std::string> lock();
+    runtime::awaitable<void> stop_receiver();
+
+    sql_action& standby_;
+    std::optional<std::string> expected_seal_;
+    bool is_overtaken_ = false;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,167 @@
+#include "ha/orders/follow_actions_io.hpp"
+
+#include "ha/orders/fork_check_io.hpp"
+#include "ha/orders/slot_actions_io.hpp"
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::awaitable;
+
+/// A standby retries every wal_retrieve_retry_interval, 5 s by default.
+constexpr clock::duration stream_limit = 7s;
+
+/// An SQL condition: the standby streams from this server, on this timeline or a later one.
+std::string streams_from_server(const node_config& sender, std::uint32_t timeline)
+{
+    return fmt::format("EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND"
+                       " sender_host = {} AND sender_port = {} AND received_tli >= {})",
+                       quote_literal(sender.hostname), sender.port, timeline);
+}
+
+/// Waits until the standby can't get ahead of the candidate of a switchover. One whose replay is
+/// paused or delayed, or that connects only to a primary, streams later.
+awaitable<void> await_candidate(const order_target& target, sql_action& standby,
+                                sql_action& candidate)
+{
+    const auto condition =
+        streams_from_server(target.other, 0) +
+        " OR NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AND"
+        " current_setting('primary_conninfo') ~ 'target_session_attrs[^a-z]+(read-write|primary)'"
+        " OR NOT EXISTS (SELECT FROM pg_stat_wal_receiver) AND EXISTS (SELECT FROM "
+        "pg_stat_activity WHERE backend_type = 'startup' AND"
+        " wait_event ~ '^(RecoveryApplyDelay|RecoveryPause)')";
+    if (!co_await standby.wait_for(condition, stream_limit))
+        standby.fail(fmt::format("it does not stream from node {}; its server log gives the cause",
+                                 target.other.id));
+    const auto end = co_await standby.ask("SELECT pg_last_wal_receive_lsn()");
+    if (standby.has_failed()) co_return;
+    if (!co_await candidate.wait_for("pg_last_wal_receive_lsn() >= " + quote_literal(end),
+                                     stream_limit))
+        candidate.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
+}
+
+/// Returns whether the condition has become true. A reload ends the pause between two attempts.
+awaitable<bool> await_stream(sql_action& standby, std::string condition,
+                             const failover_order& order)
+{
+    for (const auto until = clock::now() + stream_limit;
+         clock::now() < until && !standby.has_failed();) {
+        if (co_await standby.wait_for(condition, 1s)) co_return true;
+        if (order.ends_conflicts) co_await end_recovery_conflict(standby, order.node);
+        if (!order.seal.empty()) co_await standby.run("SELECT pg_reload_conf()");
+    }
+    co_return false;
+}
+
+/// Returns nullopt for a standby.
+awaitable<std::optional<std::uint32_t>> timeline_of_primary(sql_action& server)
+{
+    co_return timeline_from(co_await server.ask(
+        "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()"));
+}
+
+/// Returns nullopt if a script has repointed the standby in a file that the seal overrides.
+awaitable<std::optional<std::string>> conninfo_for(conninfo_edit& edit, std::string before,
+                                                   const node_config& sender, bool prefers_file)
+{
+    if (prefers_file && edit.overrides_file()) {
+        const auto in_file = co_await edit.read_overridden();
+        if (!in_file.empty() && in_file != before) co_return std::nullopt;
+    }
+    co_return conninfo_to(before, sender.hostname, sender.port);
+}
+
+}  // namespace
+
+awaitable<order_result> follow_server(const order_target& target, const failover_order& order)
+{
+    const auto& to = target.other;
+    sql_action standby{target, target.node};
+    sql_action sender{target, to};
+    conninfo_edit edit{standby, order.seal};
+    const auto before = co_await edit.read();
+    if (before.empty()) standby.fail("primary_conninfo is empty");
+    const auto timeline = co_await timeline_of_primary(sender);
+    if (timeline && co_await check_fork(standby, edit, sender, *timeline, order))
+        co_return order_result{.cause = standby.result().cause, .is_diverged = true};
+    const auto slot = co_await standby.ask("SELECT current_setting('primary_slot_name')");
+    if (standby.has_failed()) co_return edit.result();
+    const auto created = co_await create_slot(sender, slot);
+    if (sender.has_failed()) co_return sender.result();
+    standby.renew();
+    const auto conninfo = co_await conninfo_for(edit, before, to, order.prefers_file);
+    co_await edit.write(conninfo);
+    if (order.sender >= 0 && !standby.has_failed()) {
+        // Until it has replayed all it has, a standby keeps its WAL receiver on the old sender.
+        sql_action old{target, target.sender};
+        co_await old.run("SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE "
+                         "lower(application_name) = " +
+                         quote_literal(order.names.at(0)));
+    }
+    if (!timeline) {
+        co_await await_candidate(target, standby, sender);
+    } else if (conninfo &&
+               !co_await await_stream(standby, streams_from_server(to, *timeline), order)) {
+        standby.fail(fmt::format(
+            "it does not stream from node {}{}", to.id,
+            slot.empty() ? "" : fmt::format(", where its slot \"{}\" retains WAL", slot)));
+    }
+    auto result = standby.has_failed() ? edit.result() : sender.result();
+    if (!timeline) result.conninfo = before;
+    result.created_slot = created;
+    co_return result;
+}
+
+awaitable<order_result> restore_sender(const order_target& target, const failover_order& order)
+{
+    sql_action standby{target, target.node};
+    conninfo_edit edit{standby, order.seal};
+    const auto present = co_await edit.read();
+    const auto previous =
+        order.conninfo.empty() ? conninfo_to(present, order.text, order.port) : order.conninfo;
+    if (!order.text.empty() && !present.empty()) co_await edit.write(previous);
+    if (standby.has_failed()) co_return edit.result();
+    sql_action candidate{target, target.other};
+    for (const auto& slot : order.names) {
+        const auto rows =
+            "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
+            quote_literal(slot);
+        static_cast<void>(co_await candidate.wait_for("NOT EXISTS (SELECT " + rows + " AND active)",
+                                                      stream_limit));
+        co_await candidate.run("SELECT pg_drop_replication_slot(slot_name) " + rows +
+                               " AND pg_is_in_recovery()");
+    }
+    co_return candidate.result();
+}
+
+awaitable<order_result> seal_server(const order_target& target, std::string token)
+{
+    sql_action standby{target, target.node};
+    conninfo_edit edit{standby, std::nullopt};
+    co_await edit.seal(std::move(token));
+    co_return edit.result();
+}
+
+awaitable<order_result> unseal_server(const order_target& target, const failover_order& order)
+{
+    sql_action server{target, target.node};
+    conninfo_edit edit{server, order.seal};
+    if (order.node != order.other) {
+        sql_action primary{target, target.other};
+        const auto timeline = co_await timeline_of_primary(primary);
+        if (!timeline) primary.fail("it is in recovery");
+        if (!timeline) co_return primary.result();
+        if (co_await check_fork(server, edit, primary, *timeline, order))
+            co_return order_result{.cause = server.result().cause, .is_diverged = true};
+    } else if (order.prefers_file && !(co_await edit.read_overridden()).empty()) {
+        // Scripts copy the primary's postgresql.auto.conf to the standbys.
+        co_await edit.write(std::nullopt);
+        co_return edit.result();
+    }
+    co_await edit.unseal();
+    co_return edit.result();
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,18 @@
+#pragma once
+
+#include "ha/orders/conninfo_edit_io.hpp"
+
+namespace pgtorii::ha {
+
+/// Fails `standby` unless its WAL is a part of the history of `primary`, which is on `timeline`.
+/// A standby past the fork cannot stream, but its position would count as the confirmation of
+/// commits. One on another timeline is sealed first, so that its position stays.
+///
+/// Returns whether it is known to have diverged.
+runtime::awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action& primary,
+                                    std::uint32_t timeline, const failover_order& order);
+
+/// Terminates one session that blocks the WAL replay of `node`, if there is any.
+runtime::awaitable<void> end_recovery_conflict(sql_action& standby, int node);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,101 @@
+#include "ha/orders/standby_names_io.hpp"
+
+#include "ha/orders/sql_action_io.hpp"
+#include "ha/record/standby_names.hpp"
+
+namespace pgtorii::ha {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::awaitable;
+
+constexpr clock::duration reload_limit = 2s;
+constexpr std::chrono::seconds checkpoint_limit = 300s;
+/// Clients wait for a promotion meanwhile.
+constexpr std::chrono::seconds restartpoint_limit = 1s;
+
+/// A WAL sender releases waiting commits by its own copy of the setting.
+awaitable<void> verify_senders(sql_action& server, standby_names listed, int recorded_count)
+{
+    std::string names = "''";
+    for (const auto& each : listed.names) names += ", " + quote_literal(each);
+    auto stale = "FROM pg_stat_replication WHERE sync_priority > 0 AND (application_name = '' OR "
+                 "lower(application_name COLLATE \"C\") NOT IN (" +
+                 names + "))";
+    // Nothing shows how many confirmations a WAL sender waits for.
+    const bool needs_more = listed.count > std::max(recorded_count, 1);
+    if (needs_more) {
+        const auto pids = co_await server.ask(
+            "SELECT ARRAY(SELECT pid FROM pg_stat_replication WHERE sync_priority > 0)");
+        stale += " OR pid = ANY (" + quote_literal(pids) + ")";
+    }
+    const auto are_gone = "NOT EXISTS (SELECT " + stale + ")";
+    if (!needs_more && co_await server.wait_for(are_gone, 500ms)) co_return;
+    co_await server.run("SELECT pg_terminate_backend(pid) " + stale);
+    if (!co_await server.wait_for(are_gone, reload_limit))
+        server.fail("a WAL sender keeps the previous setting");
+}
+
+/// After an empty setting, commits do not wait until the checkpointer has reloaded the new one.
+awaitable<void> reach_checkpointer(sql_action& server, std::chrono::seconds limit)
+{
+    server.renew(limit);
+    co_await server.run("SET statement_timeout = 0");
+    co_await server.run("CHECKPOINT");
+    server.renew();
+}
+
+}  // namespace
+
+awaitable<order_result> take_standby_names_lock(order_target target)
+{
+    target.idle.reset();
+    const auto session = std::make_shared<sql_action>(target, target.node);
+    co_await session->lock(guarded_setting::synchronous_standby_names);
+    // A primary that cannot write makes its standbys look stalled. They must stay candidates.
+    if (co_await session->ask("SELECT pg_is_in_recovery()") == "f")
+        static_cast<void>(co_await session->flush_wal("synchronous_mode"));
+    auto result = session->result();
+    result.lock = session;
+    co_return result;
+}
+
+awaitable<order_result> change_standby_names(order_target target, const failover_order& order)
+{
+    target.idle.reset();
+    auto& session = *static_cast<sql_action*>(order.lock.get());
+    const auto listed = parse_standby_names(order.text);
+    const auto value = quote_literal(order.text);
+    const auto applies = "current_setting('synchronous_standby_names') = " + value;
+    session.renew();
+    co_await session.run("ALTER SYSTEM SET synchronous_standby_names = " + value);
+    co_await session.run("SELECT pg_reload_conf()");
+    static_cast<void>(co_await session.wait_for(applies, reload_limit));
+    if (session.has_failed()) co_return session.result();
+    {
+        // The postmaster accepts a connection only after it has signaled all processes.
+        sql_action witness{target, target.node};
+        if (co_await witness.ask("SELECT " + applies) != "t")
+            witness.fail("the new value does not take effect; check pg_file_settings and the "
+                         "server's command line");
+        if (witness.has_failed()) co_return witness.result();
+    }
+    if (listed.count == 0) co_return order_result{.is_done = true, .is_verified = true};
+
+    if (order.node != order.other) {  // a candidate
+        co_await reach_checkpointer(session,
+                                    order.is_strict ? checkpoint_limit : restartpoint_limit);
+        const bool is_in_time = co_await session.ask("SELECT pg_is_in_recovery()") == "t";
+        if (order.is_strict && session.has_failed()) co_return session.result();
+        co_return order_result{.is_done = true, .is_verified = is_in_time};
+    }
+    co_await verify_senders(session, listed, order.recorded_count);
+    if (order.recorded_count == 0) co_await reach_checkpointer(session, checkpoint_limit);
+    const auto barrier = co_await session.flush_wal("synchronous_mode");
+    auto result = session.result();
+    result.lsn = barrier;
+    result.is_verified = result.is_done;
+    co_return result;
+}
+
+}  // namespace pgtorii::ha

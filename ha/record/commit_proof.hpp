@@ -1,0 +1,31 @@
+#pragma once
+
+#include "ha/record/cluster_record.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <cstdint>
+#include <string>
+
+namespace pgtorii::ha {
+
+/// Whether a server has every acknowledged synchronous commit. Each member is a reason why it may
+/// not, in whole sentences; the proof is complete if all are empty.
+///
+/// A commit that needs k confirmations is on k of the N standbys that may give one, and a standby
+/// confirms nothing past its own position. If more than N - k of them have stopped receiving at or
+/// before the server's position, the old primary has acknowledged nothing later, and never will.
+struct commit_proof {
+    std::string evident_risk{};  ///< It lacks confirmed WAL, or a running standby may have more.
+    std::string risk{};          ///< That, or too few standbys report their position.
+    std::string unsealed{};      ///< Too few have stopped receiving from the old primary.
+    std::string open_set{};      ///< Standbys that pgtorii has never seen may be among the N.
+
+    /// What is missing for a proof, if there is no risk.
+    const std::string& gap() const { return unsealed.empty() ? open_set : unsealed; }
+};
+
+/// `position` is the end of the WAL of `node` on the recorded timeline.
+commit_proof prove_commits(const cluster_record& record, const cluster_evidence& seen, int node,
+                           std::uint64_t position);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,26 @@
+#pragma once
+
+#include "ha/record/cluster_record.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// Returns the value of synchronous_standby_names that synchronous_mode writes for these nodes.
+std::string setting_for(const std::vector<const server_evidence*>& standbys,
+                        const failover_config& config);
+
+/// Makes the record hold also for commits under `setting`: more standbys, fewer confirmations.
+void weaken_record(cluster_record& record, const cluster_evidence& seen,
+                   const std::string& setting);
+
+/// Makes the record describe `setting` alone. All commits under other values lie below `floor`.
+void strengthen_record(cluster_record& record, const cluster_evidence& seen,
+                       const std::string& setting, std::uint64_t floor);
+
+/// Whether the record is as strong as its setting allows.
+bool is_record_exact(const cluster_record& record, const cluster_evidence& seen);
+
+}  // namespace pgtorii::ha

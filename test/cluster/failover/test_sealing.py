@@ -1,0 +1,206 @@
+"""A primary that is half alive: the standbys are sealed before they are compared, and none follows past the fork."""
+
+import contextlib
+import itertools
+import threading
+import time
+
+import harness
+import psycopg2
+from scenario import PROMOTES, Operated, blocked_replay, is_standby, kill, prepared, scenario, wait_for_sender
+
+ANY = "ANY 1 (primary, standby1, standby2)"
+PROVEN = "No synchronous commit is lost"
+QUICK = {"health_check_period": 1, "health_check_timeout": 4, "health_check_max_retries": 0}
+
+
+def conninfo(server: harness.Server) -> str:
+    return server.one("SHOW primary_conninfo")
+
+
+def numbers(server: harness.Server) -> set[int]:
+    return set(server.one("SELECT ARRAY(SELECT i FROM t)"))
+
+
+@contextlib.contextmanager
+def half_alive(primary: harness.Server):
+    """It accepts no connection, while two direct clients go on. Yields the synchronous commits that it acknowledged."""
+    acknowledged = set()
+
+    def write(own: harness.Session, values, done: set[int]) -> None:
+        with contextlib.suppress(psycopg2.Error):
+            for value in values:
+                own.run(f"INSERT INTO t VALUES ({value})")
+                done.add(value)
+                time.sleep(0.005)
+
+    batch = primary.session(options="-c synchronous_commit=local")
+    threads = [threading.Thread(target=write, args=(primary.session(), itertools.count(10), acknowledged)),
+               threading.Thread(target=write, args=(batch, itertools.repeat(0), set()))]
+    for each in threads:
+        each.start()
+    try:
+        harness.wait_until(lambda: acknowledged, "the direct client commits")
+        with harness.stalled(primary.process.pid):
+            yield acknowledged
+    finally:
+        harness.kill_tree(primary.process)
+        for each in threads:
+            each.join()
+
+
+def check_that_nothing_is_lost(servers: list[harness.Server], gate: Operated) -> None:
+    with half_alive(servers[0]) as acknowledged:
+        new = gate.until(gate.primary, "a standby is the primary")
+        gate.log.wait_for(f"node {3 - new} follows node {new}")
+        gate.write()
+    assert acknowledged <= numbers(servers[new]) and PROVEN in gate.log.since()
+    gate.until(lambda: 1 in numbers(servers[3 - new]), "the other standby has the new commit")
+    gate.until(lambda: "sealed" not in conninfo(servers[new]), "the new primary has no seal")
+
+
+def test_a_primary_that_goes_on_writing_loses_no_commit_and_no_standby():
+    with scenario(synchronous=ANY, **QUICK) as (servers, gate):
+        uri = f"postgresql://postgres@127.0.0.1:{servers[0].port}/postgres?application_name=standby2"
+        servers[2].set("primary_conninfo", uri)
+        wait_for_sender(servers[2], servers[0].port)
+        check_that_nothing_is_lost(servers, gate)
+
+
+def test_blocked_replay_keeps_neither_the_wal_receiver_nor_commits_waiting():
+    with scenario(synchronous=ANY, **QUICK) as (servers, gate), blocked_replay(servers[0], servers[2]):
+        check_that_nothing_is_lost(servers, gate)
+        assert "which blocked WAL replay" in gate.log.since()
+
+
+def test_a_script_without_the_guard_is_not_called_safe():
+    with scenario(synchronous=ANY, auto_promote="off", failover_command=PROMOTES, **QUICK) as (servers, gate):
+        before = conninfo(servers[2])
+        with half_alive(servers[0]):
+            gate.until(gate.primary, "a standby is the primary")
+        assert "unproven" in gate.log.since() and PROVEN not in gate.log.since()
+        assert conninfo(servers[2]) == before
+
+
+def test_the_guard_blocks_if_it_cannot_seal_until_the_primary_is_fenced():
+    with (scenario(synchronous=ANY, auto_promote="off", failover_command=PROMOTES, sr_check_user="monitor",
+                   failover_synchronous_guard="on", **QUICK) as (servers, gate),
+          harness.stalled(servers[0].process.pid)):
+        gate.until_blocked("not sealed")
+        gate.reload(fence_command="true")
+        gate.log.wait_for(PROVEN)
+
+
+def keep_conninfo_in_own_file(standby: harness.Server) -> None:
+    (standby.directory / "recovery.inc").write_text(f"primary_conninfo = '{conninfo(standby)}'\n")
+    with (standby.directory / "postgresql.conf").open("a") as file:
+        file.write("include 'recovery.inc'\n")
+    standby.run("ALTER SYSTEM RESET primary_conninfo")
+
+
+def is_overridden(server: harness.Server) -> bool:
+    return "primary_conninfo" in (server.directory / "postgresql.auto.conf").read_text()
+
+
+def test_seals_are_removed_if_the_primary_stays_even_after_a_crash():
+    with scenario(synchronous=ANY, fence_command="false") as (servers, gate):
+        keep_conninfo_in_own_file(servers[2])
+        before = [conninfo(each) for each in servers]
+        kill(servers[0])
+        gate.until_blocked("fence_command")
+        assert all("pgtorii_sealed" in conninfo(each) for each in servers[1:])
+        gate.crash()
+        servers[0].start()
+        gate.restart()
+        gate.until(lambda: [conninfo(each) for each in servers] == before, "the settings are as before")
+        assert gate.write() == servers[0].port and not is_overridden(servers[2])
+
+
+def test_a_seal_does_not_hide_what_a_follow_script_has_written():
+    with scenario(synchronous=ANY, backend_failover_priority2=0) as (servers, gate):
+        keep_conninfo_in_own_file(servers[2])
+        gate.reload(follow_primary_command=f"sed -i s/%S/%r/ {servers[2].directory}/recovery.inc")
+        kill(servers[0])
+        wait_for_sender(servers[2], servers[1].port)
+        assert not is_overridden(servers[2])
+
+
+def test_a_standby_past_the_fork_confirms_nothing():
+    with scenario(synchronous=ANY) as (servers, gate):
+        kill(servers[1])
+        servers[0].run("INSERT INTO t SELECT generate_series(1, 5000)")
+        kill(servers[2], servers[0])
+        servers[1].start()
+        gate.until_probed(servers[1])
+        gate.until_blocked("synchronous standbys")
+        assert gate.ask("J", 1)[0] == "d"
+        servers[2].start()
+        gate.log.wait_for("node 2 does not follow the new primary")
+        assert servers[1].one("SELECT count(*) FROM pg_stat_replication") == 0
+        assert "pgtorii_sealed" in conninfo(servers[2]) and "has diverged" in gate.log.since()
+
+
+def test_the_archive_of_the_old_primary_leads_no_standby_past_the_fork():
+    with scenario() as (servers, gate):
+        if gate.cluster.major < 14:
+            raise harness.Skip("restore_command is reloaded from PostgreSQL 14 on")
+        archive = gate.cluster.directory / "archive"
+        command = f"cp {archive}/%f %p"
+        servers[2].set("restore_command", command)
+        servers[2].pause_replay()
+        gate.cluster.primary.run("INSERT INTO t VALUES (2)")
+        servers[0].stop()
+        gate.until(lambda: f"port={servers[1].port}" in conninfo(servers[2]), "node 2 is pointed at node 1")
+        servers[0].start()
+        servers[0].run("INSERT INTO t VALUES (3)")
+        servers[0].stop()
+        harness.copy_tree(servers[0].directory / "pg_wal", archive)
+        servers[2].run("SELECT pg_wal_replay_resume()")
+        gate.write()
+        gate.until(lambda: len(numbers(servers[2])) == 2, "node 2 has replayed another row")
+        assert numbers(servers[2]) == {1, 2}
+        gate.until(lambda: servers[2].one("SHOW restore_command") == command, "restore_command is as before")
+
+
+def test_uncommitted_wal_does_not_count_as_lag():
+    with scenario(1, synchronous="primary, standby1") as (servers, gate), servers[0].session() as batch:
+        gate.write()
+        with harness.stalled(servers[0].one("SELECT pid FROM pg_stat_replication")):
+            batch.run("BEGIN; INSERT INTO t SELECT generate_series(1, 100000)")
+            gate.until_probed(servers[0])
+            harness.kill_tree(servers[0].process)
+        gate.until_primary(1)
+        assert PROVEN in gate.log.since() and numbers(servers[1]) == {1}
+
+
+def test_the_candidate_fetches_wal_from_a_detached_standby():
+    with scenario(synchronous=ANY) as (servers, gate):
+        gate.ask("D", 2)
+        with harness.stalled(servers[0].one("SELECT pid FROM pg_stat_replication WHERE application_name = 'standby1'")):
+            servers[0].run("INSERT INTO t VALUES (2)")
+            harness.kill_tree(servers[0].process)
+        gate.until_primary(1)
+        gate.write()
+        assert numbers(servers[1]) == {1, 2} and PROVEN in gate.log.since() and gate.is_down(2)
+
+
+def test_a_retired_name_holds_back_no_script_and_a_parameter_overrides_it():
+    names = "ANY 1 (standby1, retired)"
+    with scenario(1, synchronous=names, auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+        kill(servers[0])
+        gate.until_primary(1)
+        assert "Synchronous commits may be lost" in gate.log.since()
+    with scenario(1, synchronous=names) as (servers, gate):
+        kill(servers[0])
+        assert "failover_synchronous_guard" in gate.until_blocked('"retired"')["hint"] and is_standby(servers[1])
+        gate.reload(failover_synchronous_guard="off")
+        gate.until_primary(1)
+
+
+def test_a_weaker_setting_on_the_new_primary_is_reported():
+    with prepared(harness.Cluster(1)) as cluster:
+        cluster.primary.set("synchronous_standby_names", "standby1")
+        with Operated(cluster) as gate:
+            kill(cluster.primary)
+            gate.until_primary(1)
+            assert "synchronous_standby_names is weaker" in gate.events()[0]["detail"]
