@@ -30,17 +30,17 @@ public:
     /// The same for a SET or set_config().
     void note_setting(std::string_view name);
 
-    /// A request is about to be served. `lossy_epoch` is that of the cluster view.
-    void before_read(std::uint64_t lossy_epoch)
+    /// A request is about to be served. `loss_count` is that of the cluster view.
+    void before_read(std::uint64_t loss_count)
     {
-        if (!has_results_) lossy_epoch_ = lossy_epoch;
+        if (!has_results_) loss_count_ = loss_count;
     }
     /// The client receives the result of a query.
     void note_result() { has_results_ = true; }
     /// Returns false if the client may have seen commits that a failover has lost since.
-    bool may_continue_in(std::uint64_t lossy_epoch) const
+    bool may_continue_in(std::uint64_t loss_count) const
     {
-        return !has_results_ || lossy_epoch == lossy_epoch_;
+        return !has_results_ || loss_count == loss_count_;
     }
 
     bool has_only_read() const { return has_only_read_; }
@@ -54,7 +54,7 @@ private:
     bool has_only_read_ = true;
     bool is_in_block_ = false;
     bool has_results_ = false;
-    std::uint64_t lossy_epoch_ = 0;  // before the first result
+    std::uint64_t loss_count_ = 0;  // before the first result
     std::vector<std::string> savepoints_;
 };
 

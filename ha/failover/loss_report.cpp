@@ -69,7 +69,7 @@ void plan_runner::report_loss(const server_evidence& successor)
         verdict = "Synchronous commits may be lost. " + loss.proof.risk;
     else if (record_.lsn == 0)
         verdict = "The old primary was never reached: later commits may be lost, too.";
-    if (!is_proven) record_.lossy_epoch = record_.epoch;
+    if (!is_proven) ++record_.loss_count;
 
     const auto handicaps = handicaps_of(successor);
     auto& event = plan_event();

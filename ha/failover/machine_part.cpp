@@ -30,6 +30,11 @@ machine_part::machine_part(const machine_part& step, const cluster_evidence& see
 std::uint64_t machine_part::give(failover_order order)
 {
     if (const auto* const server = seen_.find(order.node)) order.seal = server->facts.seal;
+    // A deposed leader may have probed the seal of its successor.
+    using enum failover_order::kind;
+    if (!order.seal.empty() &&
+        (order.what == unseal || order.what == follow || order.what == restore))
+        ++record_.sync.change_count;
     order.id = ++shared_.order_count;
     shared_.running[order.id] = {.order = order};
     out_.orders.push_back(std::move(order));

@@ -54,12 +54,18 @@ bool plan_runner::on_result(const running_order& ended)
     if (std::erase(step_.awaited, ended.order.id) == 0) return false;
     if (ended.order.what == failover_order::kind::check_demotion)
         own_.demotion_conninfo = ended.result->conninfo;
-    if (ended.order.what == failover_order::kind::seal && !ended.result->is_done)
-        say(message_level::warning, fmt::format("could not seal node {}", ended.order.node),
-            ended.result->cause);
+    if (ended.order.what == failover_order::kind::seal) note_seal(ended.order.node, *ended.result);
     if (!step_.result || step_.result->is_done) step_.result = ended.result;
     step_.ended = when_.now;
     return true;
+}
+
+void plan_runner::note_seal(int node, const order_result& result)
+{
+    if (result.is_done)
+        step_.sealed[node] = result.had_no_effect ? seal_state::has_no_sender : seal_state::sealed;
+    else
+        say(message_level::warning, fmt::format("could not seal node {}", node), result.cause);
 }
 
 void plan_runner::update()
@@ -79,7 +85,11 @@ cluster_evidence plan_runner::evidence_for_step() const
     auto recent = evidence_since(step_.settled());
     for (auto& each : recent.servers) {
         if (each.is_standby() && is_busy(each.id(), "follow_primary_command")) each.answers = false;
-        if (step_.seal.empty() || !each.facts.seal.starts_with(step_.seal)) each.facts.seal.clear();
+        const auto found = step_.sealed.find(each.id());
+        const auto state = found == step_.sealed.end() ? seal_state::ordered : found->second;
+        if (state == seal_state::has_no_sender) each.facts.seal = step_.seal;
+        if (state == seal_state::ordered || !each.facts.seal.starts_with(step_.seal))
+            each.facts.seal.clear();
     }
     return recent;
 }

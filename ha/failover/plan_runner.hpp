@@ -13,6 +13,7 @@ bool is_plan_at_work(const cluster_record& record);
 /// of plan_steps.hpp; each returns true if the plan has moved on.
 class plan_runner : protected machine_part {
 public:
+    enum class seal_state : std::uint8_t { ordered, sealed, has_no_sender };
     struct step_progress {
         clock::time_point begun{};
         std::vector<std::uint64_t> awaited{};
@@ -22,7 +23,7 @@ public:
         int attempt_count = 0;
         std::optional<clock::time_point> demoted_at{};  ///< The old primary was seen as a standby.
         std::string seal{};                             ///< The token of this step's seals.
-        std::vector<int> sealed{};   ///< The standbys that were given that order.
+        std::map<int, seal_state> sealed{};             ///< By node.
         std::vector<int> fetched{};  ///< Those that were told to fetch WAL up to `target_lsn`.
 
         /// Earlier probes do not show what the orders have done.
@@ -106,6 +107,7 @@ protected:
     primary_tracking& tracking_;
 
 private:
+    void note_seal(int node, const order_result& result);
     bool advance();
     cluster_evidence evidence_for_step() const;
     void report_loss(const server_evidence& successor);  // loss_report.cpp

@@ -251,6 +251,7 @@ void primary_tracking::take_new_timeline(const server_evidence& server)
         record_.lsn - std::min(record_.lsn, retained_position(record_, server.facts));
     event.detail = fmt::format("At least {} bytes of WAL are known to be lost.", event.lost_bytes);
     say(event.lost_bytes > 0 ? message_level::warning : message_level::log, message, event.detail);
+    ++record_.loss_count;
     start_history(server);
 }
 

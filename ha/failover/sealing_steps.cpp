@@ -39,13 +39,13 @@ bool failover_steps::begin_sealing()
     for (const auto& each : seen_.servers) {
         if (!needs_seal(each)) continue;
         const bool is_sealed = !each.facts.seal.empty() && each.facts.receiver_pid == 0;
-        if (std::ranges::count(step_.sealed, each.id()) == 0) {
-            step_.sealed.push_back(each.id());
+        if (!step_.sealed.contains(each.id())) {
             say(config::message_level::log, fmt::format("sealing node {}", each.id()),
                 "It stops receiving WAL from the old primary.");
         } else if (is_sealed || !has_passed(step_.ended + seal_retry_pause)) {
             continue;
         }
+        step_.sealed[each.id()] = seal_state::ordered;
         await({.what = failover_order::kind::seal, .node = each.id(), .text = step_.seal});
     }
     return !step_.awaited.empty();
@@ -68,7 +68,7 @@ bool failover_steps::begin_fetching(wal_transfer transfer)
                                  .port = primary()->config.port});
     step_.fetched.push_back(transfer.to);
     step_.target_lsn = seen_.find(transfer.from)->facts.received_lsn;
-    std::erase(step_.sealed, transfer.to);
+    step_.sealed.erase(transfer.to);
     await({.what = failover_order::kind::follow, .node = transfer.to, .other = transfer.from});
     return true;
 }

@@ -37,7 +37,9 @@ void synchronous_upkeep::update()
         own_ = {};
         return clear_alert("asynchronous");
     }
-    if (own_.pending && own_.pending->epoch != record_.epoch) own_ = {};
+    if (own_.pending &&
+        (own_.pending->epoch != record_.epoch || own_.pending->timeline != record_.timeline))
+        own_ = {};
     const auto* const next = seen_.find(plan.candidate);
     if (plan.step == plan_step::promoting && next && !plan.is_prepared)
         return prepare_candidate(*next);
@@ -87,8 +89,10 @@ void synchronous_upkeep::maintain_primary()
     // nothing.
     const auto& reported = server.facts.synchronous_names;
     if (reported && (sync.is_changing || is_fresh(server, own_.ended_at))) {
+        const int count = sync.count;
         weaken_record(record_, seen_, *reported);
-        if (*reported != sync.setting || !is_record_exact(record_, seen_)) sync.is_changing = true;
+        if (*reported != sync.setting || sync.count < count || !is_record_exact(record_, seen_))
+            sync.is_changing = true;
     }
 
     synchronous_choice choice{*this, own_.standbys};
@@ -125,6 +129,7 @@ const order_result* synchronous_upkeep::apply(const server_evidence& server,
             return nullptr;
         pending = {.node = server.id(),
                    .epoch = record_.epoch,
+                   .timeline = record_.timeline,
                    .order = give({.what = lock_standby_names, .node = server.id()})};
     }
     if (!pending->result) return nullptr;

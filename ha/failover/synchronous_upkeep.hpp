@@ -18,6 +18,7 @@ public:
     struct change {
         int node = -1;
         std::uint64_t epoch = 0;
+        std::uint32_t timeline = 0;
         std::uint64_t order = 0;               ///< The last one given.
         std::optional<std::string> setting{};  ///< From step 2 on.
         std::optional<order_result> result{};

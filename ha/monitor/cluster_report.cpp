@@ -230,17 +230,17 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
     }
     if (next->primary >= 0) {
         // Without histories to compare, any other server may lack commits.
-        next->lossy_epoch =
-            compares_histories() ? decided_.lossy_epoch : static_cast<std::uint64_t>(primary_);
-        next->is_synchronous =
-            decided_.sync.count > 0 || !primary->facts.synchronous_names.value_or("").empty();
+        next->loss_count =
+            compares_histories() ? decided_.loss_count : static_cast<std::uint64_t>(primary_);
+        next->is_synchronous = decided_.sync.count > 0 || decided_.sync.is_owned ||
+                               !primary->facts.synchronous_names.value_or("").empty();
     } else if (view_) {
-        next->lossy_epoch = view_->lossy_epoch;
+        next->loss_count = view_->loss_count;
         next->is_synchronous = view_->is_synchronous;
     }
     if (view_ && view_->primary == next->primary && view_->leaving == next->leaving &&
         view_->nodes == next->nodes && view_->outage == next->outage &&
-        view_->lossy_epoch == next->lossy_epoch && view_->is_synchronous == next->is_synchronous)
+        view_->loss_count == next->loss_count && view_->is_synchronous == next->is_synchronous)
         return nullptr;
     view_ = std::move(next);
     return view_;

@@ -41,7 +41,7 @@ awaitable<std::string> conninfo_edit::lock()
     if (!standby_.has_failed() && expected_seal_ && *expected_seal_ != seal_of(setting)) {
         co_await standby_.run("SELECT pg_reload_conf()");  // so that probes see it
         standby_.fail("primary_conninfo has been sealed or unsealed in the meantime");
-        is_overtaken_ = true;
+        had_no_effect_ = true;
     }
     expected_seal_ = seal_of(setting);
     co_return setting;
@@ -64,7 +64,8 @@ awaitable<void> conninfo_edit::seal(std::string token)
                               "pg_settings WHERE name = 'primary_conninfo'");
     if (is_reloadable != "t") standby_.fail("primary_conninfo cannot be changed without a restart");
     const auto before = co_await lock();
-    if (before.empty()) co_return;
+    had_no_effect_ = had_no_effect_ || (before.empty() && !standby_.has_failed());
+    if (before.empty()) co_return co_await stop_receiver();
     const auto own =
         co_await standby_.ask(conninfo_in_files("sourcefile LIKE '%/postgresql.auto.conf'"));
     if (own.empty() || overrides_file()) token += override_mark;
@@ -107,7 +108,7 @@ bool conninfo_edit::overrides_file() const
 order_result conninfo_edit::result() const
 {
     auto result = standby_.result();
-    result.had_no_effect = is_overtaken_;
+    result.had_no_effect = had_no_effect_;
     return result;
 }
 

@@ -41,7 +41,7 @@ private:
 
     sql_action& standby_;
     std::optional<std::string> expected_seal_;
-    bool is_overtaken_ = false;
+    bool had_no_effect_ = false;
 };
 
 }  // namespace pgtorii::ha

@@ -77,7 +77,8 @@ struct order_result {
     std::string cause{};  ///< When not.
     std::uint64_t lsn =
         0;  ///< Of `position`; of `set_standby_names`, the end of all earlier commits.
-    bool had_no_effect = false;  ///< Of `promote`: it has not begun. Otherwise: the seal differs.
+    /// `promote` has not begun; `seal` found no primary_conninfo; another order found another seal.
+    bool had_no_effect = false;
     std::string conninfo{};      ///< Of `follow`: the previous primary_conninfo.
     std::string created_slot{};  ///< On `other`; also if the order has failed.
     bool is_slot_gone = false;   ///< Of `check_slot` and `drop_slot`.

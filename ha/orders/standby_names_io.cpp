@@ -37,12 +37,29 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
 }
 
 /// After an empty setting, commits do not wait until the checkpointer has reloaded the new one.
+/// It may take a request before the signal, but handles that before the next request.
 awaitable<void> reach_checkpointer(sql_action& server, std::chrono::seconds limit)
 {
     server.renew(limit);
     co_await server.run("SET statement_timeout = 0");
-    co_await server.run("CHECKPOINT");
+    co_await server.run("CHECKPOINT; CHECKPOINT");
     server.renew();
+}
+
+/// After a standby has reconnected, its old WAL sender may stay until wal_sender_timeout. That
+/// looks like a second standby of the same name.
+awaitable<void> end_abandoned_senders(sql_action& server, std::uint64_t barrier)
+{
+    const auto rows =
+        fmt::format("FROM pg_stat_replication a WHERE sync_priority > 0 AND flush_lsn - '0/0' < {} "
+                    "AND EXISTS (SELECT FROM pg_stat_replication b"
+                    " WHERE b.application_name = a.application_name AND b.backend_start > "
+                    "a.backend_start AND b.flush_lsn >= a.flush_lsn)",
+                    barrier);
+    const auto are_gone = "NOT EXISTS (SELECT " + rows + ")";
+    if (co_await server.wait_for(are_gone, reload_limit)) co_return;
+    co_await server.run("SELECT pg_terminate_backend(pid) " + rows);
+    static_cast<void>(co_await server.wait_for(are_gone, reload_limit));
 }
 
 }  // namespace
@@ -92,6 +109,7 @@ awaitable<order_result> change_standby_names(order_target target, const failover
     co_await verify_senders(session, listed, order.recorded_count);
     if (order.recorded_count == 0) co_await reach_checkpointer(session, checkpoint_limit);
     const auto barrier = co_await session.flush_wal("synchronous_mode");
+    co_await end_abandoned_senders(session, barrier);
     auto result = session.result();
     result.lsn = barrier;
     result.is_verified = result.is_done;

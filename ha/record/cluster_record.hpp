@@ -158,7 +158,7 @@ struct cluster_record {
     bool is_restored = false;  ///< That check found WAL missing, as after a restore from a backup.
     bool is_paused = false;    ///< An administrator has paused automatic failover.
     std::vector<created_slot> slots{};
-    std::uint64_t lossy_epoch = 0;  ///< Of the last change of primary that may have lost commits.
+    std::uint64_t loss_count = 0;  ///< Changes of primary that may have lost commits.
 
     /// A node that the record does not know yet is `rejoining`.
     const node_record& node(int id) const;

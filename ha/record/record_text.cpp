@@ -132,7 +132,7 @@ auto fields_of(const cluster_record&)
                       pair{"restored", &T::is_restored},
                       pair{"paused", &T::is_paused},
                       pair{"created_slots", &T::slots},
-                      pair{"lossy", &T::lossy_epoch}};
+                      pair{"lossy", &T::loss_count}};
 }
 
 template <class T>

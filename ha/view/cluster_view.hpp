@@ -134,7 +134,7 @@ struct cluster_view {
     int leaving = -1;
     ha::outage outage{};
     /// Changes when a primary takes over that may lack commits of the previous one.
-    std::uint64_t lossy_epoch = 0;
+    std::uint64_t loss_count = 0;
     bool is_synchronous = false;  ///< The primary has synchronous_standby_names.
 
     /// Whether there is such a node, and it is in use.

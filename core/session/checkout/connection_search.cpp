@@ -233,7 +233,7 @@ task<server_link*> move_to_next_primary(connection_parts session)
         co_return nullptr;
     }
     auto& reads = session.work().reads;
-    if (!reads.may_continue_in(session.cluster().view->lossy_epoch)) {
+    if (!reads.may_continue_in(session.cluster().view->loss_count)) {
         auto error =
             rolled_back_error(reads.lost_node >= 0 ? reads.lost_node : session.work().now.node());
         error.detail += " It may have read commits that the new primary lacks.";
@@ -241,7 +241,7 @@ task<server_link*> move_to_next_primary(connection_parts session)
         lose_transaction(session);
         co_return nullptr;
     }
-    reads.before_read(session.cluster().view->lossy_epoch);
+    reads.before_read(session.cluster().view->loss_count);
     transaction.is_at(link->node());
     transaction.is_deferred = true;
     co_return link;

@@ -145,7 +145,7 @@ void settle_portals(local_parts session, const cacheable_read& read)
     work.portals.go_back();  // no server gets the Bind
     if (session.transaction().status() == 'I') return work.portals.close_all();
     session.transaction().reader_has_queried = true;  // for its characteristics
-    work.reads.before_read(session.cluster().view->lossy_epoch);
+    work.reads.before_read(session.cluster().view->loss_count);
     work.reads.note_result();
     if (!read.statement) return;
     const auto bind = std::ranges::find(work.items, 'B', &unit_item::type);

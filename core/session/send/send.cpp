@@ -112,7 +112,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
         transaction.reader_has_queried =
             transaction.reader_has_queried && transaction.status() != 'I';
         begin_unit(work);
-        work.reads.before_read(session.cluster().view->lossy_epoch);
+        work.reads.before_read(session.cluster().view->loss_count);
         keep_for_retry(session, link, what, bytes);
     }
     if (lacks_name(session.client(), link) && link.ledger.is_idle())

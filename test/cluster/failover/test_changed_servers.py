@@ -95,7 +95,7 @@ def test_a_watchdog_detaches_no_other_server_in_place_of_one_that_is_removed():
 
 def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
     """Its timeline has the same number as that of the next primary."""
-    with scenario(3, synchronous="ANY 1 (*)") as (servers, gate):
+    with scenario(3, synchronous="ANY 1 (*)", failover_synchronous_guard="off") as (servers, gate):
         drilled = servers[3]
         drilled.stop()
         gate.until_down(3)
@@ -110,6 +110,7 @@ def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
         until_recorded(gate, servers[0].one(POSITION))
         kill(servers[0])
         gate.write(9)
+        gate.reload(failover_synchronous_guard="auto")
         second, third = (servers[1], servers[2]) if gate.primary() == 1 else (servers[2], servers[1])
         drilled.start()
         gate.until_probed(drilled, 12)

@@ -130,9 +130,10 @@ def test_a_primary_that_comes_back_empty_is_replaced():
         assert gate.write() == servers[1].port
 
 
-def test_a_cluster_that_was_made_again_needs_the_option_d():
-    with scenario(1) as (servers, gate):
+def test_a_cluster_that_was_made_again_needs_the_option_d_while_a_server_is_down():
+    with scenario() as (servers, gate):
         gate.stop()
+        servers[2].stop()
         make_again(servers[0])
         servers[1].rejoin(servers[0])
         gate.restart()

@@ -1,7 +1,7 @@
 """synchronous_mode: pgtorii manages synchronous_standby_names."""
 
 import harness
-from scenario import DONE, Operated, is_standby, kill, point, row_count, scenario
+from scenario import DONE, Operated, cut, is_standby, kill, point, row_count, scenario
 from test_sealing import PROVEN, QUICK, check_that_nothing_is_lost
 from web import Web
 from wire import query
@@ -76,6 +76,15 @@ def test_a_standby_that_returns_unseen_confirms_nothing():
         kill(servers[2], servers[0])
         gate.restart()
         gate.log.wait_for(PROVEN)
+
+
+def test_a_listed_standby_without_primary_conninfo_blocks_no_failover():
+    with scenario(synchronous_mode="on") as (servers, gate):
+        until_listed(gate, *servers)
+        cut(servers[1])
+        gate.write()
+        kill(servers[0])
+        gate.until_primary(2)
 
 
 def test_a_stalled_standby_is_removed():

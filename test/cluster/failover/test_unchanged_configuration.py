@@ -3,8 +3,8 @@
 import shutil
 from pathlib import Path
 
-import harness
 from scenario import PROMOTES, kill, scenario, wait_for_sender
+from test_false_primaries import make_again
 
 EARLIER_FILES = Path(__file__).parent.parent / "watchdog" / "earlier_files"
 
@@ -24,18 +24,10 @@ def test_the_primary_of_a_version_1_file_is_replaced():
 def test_a_cluster_that_was_initialized_again_is_served():
     with scenario(1) as (servers, gate):
         gate.stop()
-        kill(*servers)
-        first = servers[0].directory
-        configuration = {name: (first / name).read_text() for name in ("postgresql.conf", "pg_hba.conf")}
-        shutil.rmtree(first)
-        harness.call(gate.cluster.programs / "initdb", "-N", "-U", "postgres", "-D", first, log=servers[0].log.path)
-        for name, text in configuration.items():
-            (first / name).write_text(text)
-        servers[0].start()
-        servers[0].run("CREATE TABLE t (i int)")
+        make_again(servers[0])
         servers[1].rejoin(servers[0])
         gate.start()
-        assert gate.write() == servers[0].port
+        assert gate.one("SELECT inet_server_port() FROM txid_current()") == servers[0].port
 
 
 def test_two_runs_of_failover_command_do_not_overlap():
