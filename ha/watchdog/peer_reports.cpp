@@ -16,9 +16,8 @@ constexpr clock::duration report_delay = 2s;
 /// The longest time from the begin of one look at a server that hangs to the end of the next.
 clock::duration report_age_max(const node_config& node)
 {
-    auto limit = std::chrono::milliseconds{10s};
-    if (node.connect_timeout > 0ms) limit = std::min(limit, node.connect_timeout);
-    if (node.check_timeout > 0ms) limit = std::min(limit, node.check_timeout);
+    // A server that hangs may still accept the TCP connection.
+    const auto limit = node.check_timeout > 0ms ? node.check_timeout : 10s;
     return 2 * limit + std::max<clock::duration>(pause_of_lost, node.health_period) + 1s;
 }
 
