@@ -9,7 +9,8 @@ import harness
 import pcp
 
 from . import messages
-from .cluster import Cluster, Server
+from .archive import pending_segments
+from .cluster import Cluster, Server, wait_for
 from .connection import Failed
 from .history import Command, Finding, History
 from .observer import Observer
@@ -19,16 +20,6 @@ PATIENCE = STARTUP_GRACE + 1  # seconds without a write before the administrator
 WAITS_MAX = 7  # so many of these periods without any hint are an outage
 ACTIONS_MAX = 8
 PCP_LETTERS = {"promote": "J", "attach": "C", "detach": "D"}
-
-
-def wait_for(condition, seconds: float) -> bool:
-    """Unlike harness.wait_until(), a timeout is not an error."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.2)
-    return True
 
 
 class Administrator:
@@ -124,7 +115,7 @@ class Administrator:
                     and primary.value("SELECT pg_is_in_recovery()") == "f")
         others = [each for each in self._cluster.servers if each is not primary]
         for server in others:
-            if not self._replicates(server, primary, keeps_cascade) and is_stable():
+            if not server.replicates(primary, keeps_cascade) and is_stable():
                 if self._cluster.layout.heals and not server.is_destroyed and self._rejoin(server, primary, is_stable):
                     continue
                 self._note(f"rebuilding node {server.node} from node {node}")
@@ -141,11 +132,12 @@ class Administrator:
     def scripts_are_idle(self) -> bool:
         return not (self._cluster.scripts and self._cluster.scripts.running())
 
-    def wait_for_writes(self, seconds: float) -> bool:
-        """Whether every pgtorii acknowledges a new write within that time."""
-        since = time.time()
-        return wait_for(lambda: len({each.snapshot.proxy for each in self._history.writes
-                                     if each.row and each.row.time > since}) == len(self._proxies), seconds)
+    def wait_for_writes(self, seconds: float, proxies: int = 0) -> bool:
+        """Whether every pgtorii, or this many, acknowledge a new write within that time."""
+        since, count = time.time(), proxies or len(self._proxies)
+        return wait_for(lambda: count <= len({each.snapshot.proxy for each in self._history.writes
+                                              if each.row and each.row.time > since and not each.was_canceled}),
+                        seconds)
 
     def restore_service(self) -> bool:
         """Starts everything, waits, and then does only what pgtorii asks for. Returns whether writes have resumed."""
@@ -182,15 +174,20 @@ class Administrator:
     def _rejoin(self, server: Server, primary: Server, is_stable) -> bool:
         """Returns whether the server streams from the primary afterwards."""
         server.kill()
+        archive, pending = self._cluster.archive, pending_segments(server.directory)
         outcome = server.run_rejoin([each.gate for each in self._proxies], "--allow-basebackup", "--discard-newer",
                                     f"--application-name={server.name}")
         self._note(f"pgtorii rejoin on node {server.node}: status {outcome.status} {' '.join(outcome.actions)}")
         self.counts.update(f"rejoins by {each}" for each in outcome.actions)
         if outcome.status == 0:
+            self.counts["segments pending at a rejoin"] += len(pending)
+            if archive and (gaps := archive.gaps(pending, server.directory, primary.directory)):
+                self._history.incidents.append(Finding("gap in the archive", time.time(),
+                                                       f"the rejoin of node {server.node} dropped {' '.join(gaps)}"))
             server.boot()
             if outcome.actions == ["nothing"]:  # It may be a cascading standby.
-                return wait_for(lambda: self._replicates(server, primary, False), 2)
-            if wait_for(lambda: self._replicates(server, primary, False), 30):
+                return wait_for(lambda: server.replicates(primary, False), 2)
+            if wait_for(lambda: server.replicates(primary, False), 30):
                 return True
         if outcome.status != 2 and is_stable():
             self._history.incidents.append(Finding("rejoin fails", time.time(), f"node {server.node}: {outcome.text}"))
@@ -217,8 +214,7 @@ class Administrator:
         return error
 
     def _blocked_hint(self) -> str | None:
-        events = [event for proxy in self._proxies.running() for event in proxy.get("/api/events").get("events", ())]
-        return next((each["hint"] for each in reversed(events)
+        return next((each["hint"] for each in reversed(self._proxies.open_events())
                      if each["outcome"] == "blocked" and messages.command_in(each.get("hint") or "")), None)
 
     def _logged_hint(self) -> str | None:
@@ -243,14 +239,3 @@ class Administrator:
                "WHERE pg_is_in_recovery()")
         positions = {each: int(lsn) for each in self._cluster.backends if (lsn := each.value(sql))}
         return max(positions, key=positions.get, default=None)
-
-    @staticmethod
-    def _replicates(server: Server, primary: Server, keeps_cascade: bool) -> bool:
-        lsn = primary.value("SELECT pg_current_wal_flush_lsn()")
-
-        def has_caught_up() -> bool:
-            upstream = server.upstream()
-            if keeps_cascade and upstream not in (None, primary):
-                upstream = upstream.upstream()
-            return upstream is primary and server.value(f"SELECT pg_last_wal_replay_lsn() >= '{lsn}'") == "t"
-        return server.is_running and server.is_standby and wait_for(has_caught_up, 1)

@@ -6,11 +6,12 @@ one between the last snapshot that has the row and the first that lacks it.
 
 import itertools
 import math
+import re
 from collections import Counter
 from collections.abc import Iterator
 
 from .history import (ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, Finding, History, Report, Row,
-                      Snapshot)
+                      SingleFailure, Snapshot)
 
 # A change is logged before it takes effect. Its report covers writes sent up to this many seconds later, but none sent
 # after the new primary has acknowledged a write.
@@ -22,11 +23,22 @@ def check(history: History) -> list[Finding]:
     """The first finding of each kind, in order of time."""
     checker = _Checker(history)
     found = sorted((*history.incidents, *checker.lost_writes(), *checker.changes(), *checker.reports(),
-                    *checker.unexpected_rows(), *checker.foreign_reads()), key=lambda each: each.time)
+                    *checker.lost_direct_writes(), *checker.single_failures(), *checker.unexpected_rows(),
+                    *checker.foreign_reads()), key=lambda each: each.time)
     counts = Counter(each.kind for each in found)
     first = [next(each for each in found if each.kind == kind) for kind in counts]
     return [each._replace(text=f"{each.text} (and {counts[each.kind] - 1} more)") if counts[each.kind] > 1 else each
             for each in first]
+
+
+def excuse_for(failure: SingleFailure) -> str:
+    """Why writes need not resume; empty if they must."""
+    if failure.synchronous_mode != "off":
+        return "synchronous_mode is strict" if failure.synchronous_mode == "strict" and failure.lacks_standbys else ""
+    if not failure.of_primary:
+        return "the user's synchronous_standby_names requires this standby" if failure.lacks_standbys else ""
+    warning = re.search(r"no standby will be promoted automatically|commits will wait", failure.warnings)
+    return f"pgtorii check warned that {warning[0]}" if warning else ""
 
 
 class _Checker:
@@ -46,10 +58,31 @@ class _Checker:
                 if write.row in later.rows:
                     holder = later
                 elif later.sent > write.snapshot.answered or later.node != holder.node:
-                    if kind := self._classify_loss(holder, later):
-                        yield Finding(kind, later.answered, f"write {write.id}, acknowledged by node {write.row.node}, "
-                                                            f"is missing on the primary, node {later.node}")
+                    yield from self._loss("canceled write" if write.was_canceled else "write", write.row, holder, later)
                     break
+
+    def lost_direct_writes(self) -> Iterator[Finding]:
+        """Unlike a client of pgtorii, a direct client may get its answer after the primary has been replaced."""
+        history = self._history
+        for row, answered in history.direct_writes if history.is_synchronous and history.covers_direct_writes else ():
+            holder = None
+            for later in self._snapshots:
+                if row in later.rows or later.node == row.node and later.sent <= answered:
+                    holder = later
+                elif later.sent > answered:
+                    if holder and not any(node == row.node and holder.sent < at < answered
+                                          for at, node in history.repointings):
+                        yield from self._loss("direct write", row, holder, later)
+                    break
+
+    def single_failures(self) -> Iterator[Finding]:
+        for each in self._history.single_failures:
+            if not each.has_resumed and not excuse_for(each):
+                yield Finding("outage after a single failure", each.time,
+                              f"{each.event}; pgtorii shows {each.shown or 'no event'}")
+            if each.left_behind:
+                yield Finding("synchronous commit on no standby" if each.is_unconfirmed else "standby left behind",
+                              each.time, f"{each.event}: commits of the new primary do not reach {each.left_behind}")
 
     def changes(self) -> Iterator[Finding]:
         for old, new in self._changes:
@@ -64,9 +97,9 @@ class _Checker:
                 yield Finding("incomplete report", report.time, f"{change}: the DETAIL does not state the loss")
             if self._was_decided(report.new, report.time):
                 continue
-            if report.claim == SYNCHRONOUS_LOSS:
+            if report.claim == SYNCHRONOUS_LOSS and self._history.is_guarded and self._history.is_provable:
                 yield Finding("override without an administrator", report.time, f"{change}: {report.claim}")
-            if report.lost_bytes > self._history.max_lag:
+            if report.lost_bytes > self._history.max_lag and report.claim != NO_LOSS:
                 yield Finding("failover_max_lag exceeded", report.time, f"{change}: {report.lost_bytes} bytes are lost")
 
     def unexpected_rows(self) -> Iterator[Finding]:
@@ -109,6 +142,11 @@ class _Checker:
         current = [each.new for each in self._reports if each.time < marker.time][-1:]
         return marker.node in current or any(marker.time <= each.time <= until for each in self._reports)
 
+    def _loss(self, what: str, row: Row, holder: Snapshot, later: Snapshot) -> Iterator[Finding]:
+        if kind := self._classify_loss(holder, later):
+            yield Finding(kind, later.answered, f"{what} {row.id}, acknowledged by node {row.node}, "
+                                                f"is missing on the primary, node {later.node}")
+
     def _classify_loss(self, holder: Snapshot, later: Snapshot) -> str | None:
         """The kind of fault, or None if the loss is permitted."""
         if kind := self._forbidden_takeover(later):
@@ -117,14 +155,18 @@ class _Checker:
         reports = [report for chain in chains for report in chain]
         if any(self._permits_loss(each) for each in reports):
             return None
+        if {each.claim for each in reports} == {NO_LOSS}:
+            return "loss reported as none"
         if self._history.is_synchronous and not self._was_decided(later.node, later.answered):
             return "lost synchronous commit"
-        return "loss reported as none" if {each.claim for each in reports} == {NO_LOSS} else "unreported loss"
+        return "unreported loss"
 
     def _permits_loss(self, report: Report) -> bool:
+        history = self._history
+        is_accepted = not history.is_guarded or self._was_decided(report.new, report.time)
         if report.claim == ASYNCHRONOUS_LOSS:
-            return not self._history.is_synchronous
-        return report.claim == SYNCHRONOUS_LOSS and self._was_decided(report.new, report.time)
+            return not history.is_synchronous or history.may_turn_asynchronous and is_accepted
+        return report.claim == SYNCHRONOUS_LOSS and is_accepted
 
     def _report_chains(self, old: Snapshot, new: Snapshot) -> list[list[Report]]:
         """Sequences of reports that lead from one primary to the other; those in between acknowledged nothing."""

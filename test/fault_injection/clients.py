@@ -1,18 +1,22 @@
-"""Clients that write and read through pgtorii and record what they are told."""
+"""Clients that write and read through pgtorii, or write directly, and record what they are told."""
 
+import contextlib
 import itertools
 import threading
 import time
 
 from .connection import ALL_ROWS, NODE, Connection, Failed, parse_row, parse_rows
-from .history import ACKNOWLEDGED, ROLLED_BACK, UNKNOWN, History, Snapshot, Write
+from .history import ACKNOWLEDGED, ROLLED_BACK, UNKNOWN, DirectWrite, History, Snapshot, Write
 
 PAUSE = 0.15  # seconds between statements
 TIMEOUT = 12  # seconds until a client gives up its connection
+QUERY_TIMEOUT = 0.7  # seconds until a client that cancels does so
+DIRECT_LINGER = 3  # seconds for which the direct client stays with a former primary
 
 
 class Clients:
-    def __init__(self, history: History, stopping: threading.Event):
+    def __init__(self, history: History, stopping: threading.Event, cancels: bool):
+        self._query_timeout = QUERY_TIMEOUT if cancels else None
         self.idle_until = 0.0
         self._ports: list[int] = []
         self._history = history
@@ -23,8 +27,27 @@ class Clients:
         """Functions with their arguments, each for a thread. Some clients keep their connection, others reconnect."""
         self._ports = ports
         proxies = range(len(self._ports)) if len(self._ports) > 1 else (0, 0)
-        return [(self._run, proxy, step, 12 if number % 2 else None)
-                for number, proxy in enumerate(proxies) for step in (self._write, self._read)]
+        return [(self._run, proxy, step, 12 if number % 2 else None) for number, proxy in enumerate(proxies)
+                for step in (self._write, self._read)]
+
+    def write_directly(self, primary_port) -> None:
+        """Like a scheduled job on the primary's host, it is not affected by a cut link."""
+        while not self._stopping.wait(2 * PAUSE):
+            port, seen = primary_port(), time.monotonic()
+            with contextlib.suppress(Failed), Connection(port, "application", TIMEOUT) as connection:
+                while not self._stopping.wait(PAUSE / 2) and time.monotonic() < seen + DIRECT_LINGER:
+                    if primary_port() == port:
+                        seen = time.monotonic()
+                    if time.monotonic() >= self.idle_until:
+                        answer = connection.run(f"INSERT INTO writes VALUES ({next(self._ids)}) RETURNING writes")
+                        if not answer.notices:
+                            self._history.direct_writes.append(DirectWrite(parse_row(answer.one), time.time()))
+
+    def run_batch(self, seconds: float) -> None:
+        """One statement that writes WAL for so long, even after its connection is cut."""
+        with contextlib.suppress(Failed), Connection(self._ports[0], "application", seconds) as connection:
+            connection.run(f"INSERT INTO batch SELECT repeat('x', 1900) || pg_sleep(0.01) "
+                           f"FROM generate_series(1, {int(seconds * 100)})")
 
     def _run(self, proxy: int, step, steps_per_connection: int | None) -> None:
         while not self._stopping.wait(PAUSE):
@@ -48,7 +71,12 @@ class Clients:
             connection.run("ROLLBACK")
 
     def _write(self, connection: Connection, proxy: int) -> None:
-        number, sent = next(self._ids), time.time()
+        number = next(self._ids)
+        with connection.canceling_after(None if number % 7 == 0 else self._query_timeout) as canceled:
+            self._insert(connection, proxy, number, canceled)
+
+    def _insert(self, connection: Connection, proxy: int, number: int, canceled: threading.Event) -> None:
+        sent = time.time()
         in_transaction = number % 3 == 0
         may_commit = not in_transaction
         try:
@@ -64,11 +92,11 @@ class Clients:
         except Failed as failure:
             is_definite = failure.fields.get("S") == "ERROR" and failure.fields["C"] not in ("08006", "08007")
             outcome = UNKNOWN if may_commit and not is_definite else ROLLED_BACK
-            self._history.writes.append(Write(number, outcome, error=str(failure)))
+            self._history.writes.append(Write(number, outcome, error=str(failure), was_canceled=canceled.is_set()))
             raise
         row = parse_row(own)
         snapshot = Snapshot(sent, time.time(), proxy, row.node, parse_rows(others) | {row})
-        self._history.writes.append(Write(number, ACKNOWLEDGED, row, snapshot))
+        self._history.writes.append(Write(number, ACKNOWLEDGED, row, snapshot, was_canceled=canceled.is_set()))
 
     def _read(self, connection: Connection, proxy: int) -> None:
         sent = time.time()

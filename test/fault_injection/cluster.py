@@ -11,9 +11,11 @@ from types import SimpleNamespace
 
 import harness
 import rejoining
+from links import Links
 from restarts import Restarts
 from sample_scripts import RECOVERY_FILE, SampleScripts, give_to_owner
 
+from .archive import SEGMENT_MEGABYTES, Archive
 from .connection import NODE, Connection, Failed
 from .history import History
 from .schedule import Layout
@@ -21,20 +23,33 @@ from .schedule import Layout
 SETTINGS = harness.SERVER_SETTINGS | {
     "log_statement": "none", "log_line_prefix": "%m %p ", "log_timezone": "UTC", "max_connections": 40,
     "shared_buffers": "4MB", "dynamic_shared_memory_type": "mmap", "wal_log_hints": "on", "wal_init_zero": "off",
-    "wal_retrieve_retry_interval": "500ms", "max_standby_streaming_delay": -1, "include_if_exists": RECOVERY_FILE}
+    "wal_retrieve_retry_interval": "500ms", "max_standby_streaming_delay": -1, "include_if_exists": RECOVERY_FILE,
+    "min_wal_size": "4MB"}
+WAL_LIMIT_MEGABYTES = 8
 SCHEMA = f"""
     CREATE TABLE writes (id int, node int DEFAULT {NODE}, time numeric DEFAULT extract(epoch FROM clock_timestamp()));
-    CREATE TABLE report ();
-    CREATE USER application; GRANT ALL ON writes TO application;
+    CREATE TABLE report (); CREATE TABLE batch (filler text);
+    CREATE USER application; GRANT ALL ON writes, batch TO application;
     CREATE USER monitor IN ROLE pg_monitor; CREATE USER unprivileged"""
 LOCAL_COMMIT = "SET synchronous_commit = local"
 _IPC_RMID = 0
+
+
+def wait_for(condition, seconds: float) -> bool:
+    """Unlike harness.wait_until(), a timeout is not an error."""
+    deadline = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(0.2)
+    return True
 
 
 class Server(harness.Server):
     def __init__(self, cluster: "Cluster", node: int):
         super().__init__(cluster, f"server{node}")
         self.node = node
+        self.party = cluster.links and cluster.links.party(self.port)
         self.is_frozen = False
         self.is_destroyed = False  # It does not start again until it is rebuilt.
         self._lock = threading.RLock()
@@ -55,11 +70,13 @@ class Server(harness.Server):
             if self.is_standby:
                 self.cluster.history.standby_starts.append((time.time(), self.node))
             self.is_frozen = False
-            self.process = harness.start_process(
-                [self.cluster.programs / "postgres", "-D", self.directory, "-p", self.port,
-                 "-k", self.cluster.directory, "-c", f"cluster_name={self.node}",
-                 "-c", f"synchronous_standby_names={self.cluster.layout.synchronous_standby_names(self.node)}"],
-                self.log.path, as_owner=True)
+            command = [self.cluster.programs / "postgres", "-D", self.directory, "-p", self.port,
+                       "-k", self.cluster.directory, "-c", f"cluster_name={self.node}"]
+            if not self.cluster.is_setting_owned:
+                names = self.cluster.layout.synchronous_standby_names(self.node)
+                command += ["-c", f"synchronous_standby_names={names}"]
+            launcher = self.party.launcher(as_owner=True) if self.party else []
+            self.process = harness.start_process(launcher + command, self.log.path, as_owner=not launcher)
 
     def boot(self) -> None:
         """Starts the server, unless a script is rewriting its data directory or has left a partial copy."""
@@ -83,6 +100,12 @@ class Server(harness.Server):
             if self.is_running:
                 self.is_frozen = True
                 super().freeze()
+
+    def freeze_postmaster(self) -> None:
+        with self._lock:
+            if self.is_running:
+                self.is_frozen = True
+                self.process.send_signal(signal.SIGSTOP)
 
     def thaw(self) -> None:
         with self._lock:
@@ -116,6 +139,37 @@ class Server(harness.Server):
         port = self.value("SELECT sender_port FROM pg_stat_wal_receiver WHERE status = 'streaming'")
         return next((each for each in self.cluster.servers if str(each.port) == port), None)
 
+    def replicates(self, primary: "Server", accepts_cascade: bool) -> bool:
+        lsn = primary.value("SELECT pg_current_wal_flush_lsn()")
+
+        def has_caught_up() -> bool:
+            upstream = self.upstream()
+            if accepts_cascade and upstream not in (None, primary):
+                upstream = upstream.upstream()
+            return upstream is primary and self.value(f"SELECT pg_last_wal_replay_lsn() >= '{lsn}'") == "t"
+        return self.is_running and self.is_standby and wait_for(has_caught_up, 1)
+
+    def synchronous_standby_names(self) -> str:
+        return self.value("SHOW synchronous_standby_names") or ""
+
+    @contextlib.contextmanager
+    def replay_blocked(self, primary: "Server"):
+        with self.connect() as report:
+            report.run("BEGIN; TABLE report")
+            primary.query(LOCAL_COMMIT, "TRUNCATE report")
+            yield
+
+    @contextlib.contextmanager
+    def replay_delayed(self):
+        self.query("ALTER SYSTEM SET recovery_min_apply_delay = '1h'", "SELECT pg_reload_conf()")
+        yield
+        self.query("ALTER SYSTEM RESET recovery_min_apply_delay", "SELECT pg_reload_conf()", timeout=harness.WAIT_LIMIT)
+
+    def switch_wal(self, segments: int) -> None:
+        """Slowly enough for the standbys to keep up."""
+        self.query(LOCAL_COMMIT, *["SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal(), pg_sleep(0.1)"]
+                   * segments)
+
     def configure(self, upstream: "Server | None") -> None:
         """Replaces the configuration files in a new data directory."""
         settings = self.cluster.settings
@@ -128,7 +182,9 @@ class Server(harness.Server):
 
     def create_slot_for(self, standby: "Server") -> None:
         if self.cluster.layout.slots:
-            self.query(f"SELECT pg_create_physical_replication_slot('{standby.name}', true) WHERE NOT EXISTS "
+            self.query("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
+                       f"WHERE slot_name = '{standby.name}' AND wal_status = 'lost' AND NOT active",
+                       f"SELECT pg_create_physical_replication_slot('{standby.name}', true) WHERE NOT EXISTS "
                        f"(SELECT FROM pg_replication_slots WHERE slot_name = '{standby.name}')", timeout=10)
 
     def follow(self, upstream: "Server | None") -> None:
@@ -137,6 +193,7 @@ class Server(harness.Server):
             raise Failed("the server is no standby, or a script is working on it")
         self._write_recovery_file(upstream)
         if upstream:
+            self.cluster.history.repointings.append((time.time(), upstream.node))
             with contextlib.suppress(Failed):
                 upstream.create_slot_for(self)
         self.query("ALTER SYSTEM RESET primary_conninfo", "ALTER SYSTEM RESET primary_slot_name",
@@ -185,23 +242,29 @@ class Server(harness.Server):
 
 
 class Cluster(harness.Cluster):
-    def __init__(self, layout: Layout, history: History, settings: dict | None = None, segment_megabytes: int = 0):
-        self.settings = SETTINGS | (settings or {})
+    def __init__(self, layout: Layout, history: History, settings: dict, links: Links | None = None,
+                 is_setting_owned: bool = False):
+        self.settings = SETTINGS | settings
+        self.archive = Archive() if layout.archive else None
+        if self.archive:
+            self.settings |= self.archive.settings(restores=layout.archive == "restore")
+        if layout.limits_wal:
+            self.settings |= dict.fromkeys(("wal_keep_size", "max_slot_wal_keep_size"), f"{WAL_LIMIT_MEGABYTES}MB")
+        self.links = links
+        self.is_setting_owned = is_setting_owned  # pgtorii writes synchronous_standby_names.
         self.restart_command: str | None = None
-        self._segment_megabytes = segment_megabytes
         self.layout = layout
         self.history = history
         self.scripts: SampleScripts | None = None
         self.programs = harness.find_server_programs()
-        self.directory = harness.make_directory()
+        self.directory = harness.make_directory(in_memory=True)
         self.servers = [Server(self, node) for node in range(layout.servers)]
         self.backends = self.servers[:layout.backends]
 
     def start(self) -> None:
         harness.copy_tree(harness.data_template(self.programs), self.primary.directory)
-        if self._segment_megabytes:
-            harness.call(self.programs / "pg_resetwal", f"--wal-segsize={self._segment_megabytes}",
-                         self.primary.directory, log=self.primary.log.path)
+        harness.call(self.programs / "pg_resetwal", f"--wal-segsize={SEGMENT_MEGABYTES}", self.primary.directory,
+                     log=self.primary.log.path)
         self.primary.configure(None)
         self.primary.start()
         # Copying data directories is the largest cost of a run, and template0 is a third of the files.

@@ -1,6 +1,8 @@
 """SQL connections with a timeout on every operation, since any server may be frozen."""
 
+import contextlib
 import functools
+import threading
 
 import wire
 
@@ -20,13 +22,14 @@ class Failed(Exception):
 
 class Connection:
     def __init__(self, port: int, user: str, timeout: float):
+        self._port = port
         try:
             self._wire = wire.Wire(port)
         except OSError as error:
             raise Failed(str(error)) from None
         self._wire.socket.settimeout(timeout)
         try:
-            self._exchange(wire.start_up(user=user, database="postgres"))
+            self._welcome = self._exchange(wire.start_up(user=user, database="postgres"))
         except Failed:
             self.close()
             raise
@@ -42,6 +45,25 @@ class Connection:
 
     def run(self, sql: str, extended: bool = False) -> wire.Answer:
         return self._exchange(wire.ask(sql) if extended else wire.query(sql))
+
+    @contextlib.contextmanager
+    def canceling_after(self, seconds: float | None):
+        """Acts like the query timeout of a driver. Yields an event that is set if the timeout has expired."""
+        expired = threading.Event()
+        timer = threading.Timer(seconds, self._cancel, (expired,))
+        if seconds:
+            timer.start()
+        try:
+            yield expired
+        finally:
+            timer.cancel()
+
+    def _cancel(self, expired: threading.Event) -> None:
+        expired.set()
+        key = next(each.body for each in self._welcome.messages if each.kind == "K")
+        with contextlib.suppress(OSError), wire.Wire(self._port) as request:
+            request.socket.settimeout(3)
+            request.send(wire.cancel_request(int.from_bytes(key[:4], "big"), key[4:])).socket.recv(1)
 
     def _exchange(self, request: bytes) -> wire.Answer:
         try:

@@ -4,9 +4,10 @@ import contextlib
 import signal
 import time
 
-from .administrator import Administrator, wait_for
+from .administrator import Administrator
+from .availability import Availability
 from .clients import Clients
-from .cluster import LOCAL_COMMIT, Cluster, Server
+from .cluster import LOCAL_COMMIT, WAL_LIMIT_MEGABYTES, Cluster, Server, wait_for
 from .connection import Failed
 from .observer import Observer, write_marker
 from .proxies import Proxies
@@ -15,7 +16,8 @@ from .schedule import Event
 
 class Events:
     def __init__(self, cluster: Cluster, proxies: Proxies, observer: Observer, administrator: Administrator,
-                 clients: Clients):
+                 clients: Clients, availability: Availability):
+        self._availability = availability
         self._clients = clients
         self._cluster = cluster
         self._proxies = proxies
@@ -27,11 +29,44 @@ class Events:
         self._clients.idle_until = time.monotonic() + event.seconds
         time.sleep(event.seconds)
 
+    def batch(self, event: Event, _) -> None:
+        self._clients.run_batch(event.seconds)
+
+    def _hold(self, event: Event) -> None:
+        time.sleep(event.seconds)
+        if event.is_single:
+            self._availability.wait_for_recovery()
+
+    # Links -----------------------------------------------------------------------------------------------------------
+
+    def cut_from_proxy(self, event: Event, server: Server) -> None:
+        self._cut(event, server, [each.gate for each in self._proxies.select(event.option or "all")])
+
+    def cut_from_upstream(self, event: Event, server: Server) -> None:
+        self._cut(event, server, [self._upstream_of(server)])
+
+    def cut_from_standby(self, event: Event, server: Server) -> None:
+        """A link that may be needed only after a failover. The option chooses the other standby."""
+        others = [each for each in self._cluster.servers if each not in (server, self._observer.primary)]
+        if not others:
+            raise Failed("there is no other standby")
+        self._cut(event, server, [others[0 if event.option == "first" else -1]])
+
+    def isolate(self, event: Event, server: Server) -> None:
+        self._cut(event, server, [*(each.gate for each in self._proxies),
+                                  *(each for each in self._cluster.servers if each is not server)])
+
+    def _cut(self, event: Event, server: Server, others: list) -> None:
+        if not self._cluster.links:
+            raise Failed("cutting a link requires root")
+        with self._cluster.links.cut(server.party, *(each.party for each in others)):
+            self._lag(event)
+
     # Servers ---------------------------------------------------------------------------------------------------------
 
     def kill(self, event: Event, server: Server) -> None:
         server.kill()
-        time.sleep(event.seconds)
+        self._hold(event)
         if event.option != "stays down":
             server.boot()
 
@@ -41,12 +76,18 @@ class Events:
 
     def freeze(self, event: Event, server: Server) -> None:
         server.freeze()
-        time.sleep(event.seconds)
+        self._hold(event)
+        server.thaw()
+
+    def freeze_postmaster(self, event: Event, server: Server) -> None:
+        """Sessions and replication continue, but new connections get no answer."""
+        server.freeze_postmaster()
+        self._hold(event)
         server.thaw()
 
     def restart(self, event: Event, server: Server) -> None:
         self._shut_down(server)
-        time.sleep(event.seconds)
+        self._hold(event)
         server.boot()
 
     def slow_shutdown(self, event: Event, server: Server) -> None:
@@ -110,17 +151,31 @@ class Events:
                      or server.value("SELECT pg_wal_replay_resume()") is not None, 20)
             return
         self._upstream_of(server)
-        with server.connect() as report:
-            report.run("BEGIN; TABLE report")
-            self._observer.primary.query(LOCAL_COMMIT, "TRUNCATE report")
+        with server.replay_blocked(self._observer.primary):
             time.sleep(event.seconds)
+
+    def break_archive(self, event: Event, server: Server) -> None:
+        """The archiver falls behind by segments that precede the last checkpoint."""
+        with self._cluster.archive.broken():
+            server.switch_wal(3)
+            server.query("CHECKPOINT")
+            time.sleep(event.seconds)
+
+    def recycle_wal(self, _: Event, server: Server) -> None:
+        """Exceeds max_slot_wal_keep_size, which invalidates every slot that does not advance."""
+        server.switch_wal(WAL_LIMIT_MEGABYTES + 3)
+        for each in (server, *(other for other in self._cluster.servers if other is not server)):
+            with contextlib.suppress(Failed):
+                lost = each.query("CHECKPOINT", "SELECT 1 FROM pg_replication_slots WHERE wal_status = 'lost'")
+                self._administrator.counts["invalid slots"] += len(lost)
+            time.sleep(0.3)  # A standby needs the checkpoint record for its restartpoint.
 
     def _lag(self, event: Event) -> None:
         if event.option == "2 MB":
             with contextlib.suppress(Failed):
                 self._observer.primary.query(LOCAL_COMMIT,
                                              "SELECT pg_logical_emit_message(true, '', repeat('x', 2 << 20))")
-        time.sleep(event.seconds)
+        self._hold(event)
 
     @staticmethod
     def _upstream_of(server: Server) -> Server:
@@ -204,6 +259,6 @@ class Events:
         chosen = self._proxies.select(event.target)
         for proxy in chosen:
             proxy.stop(how)
-        time.sleep(event.seconds)
+        self._hold(event)
         for proxy in chosen:
             proxy.start(event.option)

@@ -14,17 +14,14 @@ import pcp
 import rejoining
 
 from . import writers
-from .administrator import wait_for
-from .cluster import Cluster, Server
+from .cluster import Cluster, Server, wait_for
 from .history import Finding, History
 from .proxies import Proxies, is_in_use
 from .schedule import Layout
 from .trial import TEST_ERROR, save_logs
 
 STOPS = {"kill -9": signal.SIGKILL, "immediate shutdown": signal.SIGQUIT, "fast shutdown": signal.SIGINT}
-# Each timeline begins with a segment of its own, and pg_rewind copies them all.
-SEGMENT_MEGABYTES = 1
-SERVER_SETTINGS = {"max_connections": 140, "wal_keep_size": "16MB", "min_wal_size": "4MB"}
+SERVER_SETTINGS = {"max_connections": 140, "wal_keep_size": "16MB"}
 # A busy machine must cause neither a failover nor a timeout.
 PROXY_SETTINGS = {"resolve_commits": "on", "num_init_children": 40, "max_pool": 1, "health_check_timeout": 20,
                   "connect_timeout": 20000, "failover_hold_timeout": harness.WAIT_LIMIT}
@@ -52,7 +49,7 @@ class Healing:
         self._random = random.Random(seed)
         self._history = History(is_synchronous=True)
         self.findings = self._history.incidents
-        self._cluster = Cluster(self._layout, self._history, SERVER_SETTINGS, SEGMENT_MEGABYTES)
+        self._cluster = Cluster(self._layout, self._history, SERVER_SETTINGS)
         self._proxies = Proxies()
         self._writers = [writers.Writer(each) for each in range(writers.COUNT)]
         self._hurry, self._stopping = threading.Event(), threading.Event()

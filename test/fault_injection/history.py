@@ -35,6 +35,13 @@ class Write(NamedTuple):
     row: Row | None = None
     snapshot: Snapshot | None = None
     error: str = ""
+    was_canceled: bool = False  # The client sent a cancel request.
+
+
+class DirectWrite(NamedTuple):
+    """A commit that a server acknowledged to a client that bypasses pgtorii."""
+    row: Row
+    answered: float
 
 
 class Report(NamedTuple):
@@ -56,6 +63,21 @@ class Command:
     refused: float = math.inf
 
 
+@dataclass
+class SingleFailure:
+    """One failure of a healthy cluster, during which the administrator did nothing."""
+    event: str
+    of_primary: bool
+    synchronous_mode: str
+    lacks_standbys: bool = False  # Too few remain to confirm a commit.
+    warnings: str = ""  # the output of `pgtorii check` before the failure
+    has_resumed: bool = False
+    time: float = 0
+    shown: str = ""  # pgtorii's open events during an outage
+    left_behind: list[int] = field(default_factory=list)  # standbys that never got a commit of the new primary
+    is_unconfirmed: bool = False  # That commit was synchronous, and no standby got it.
+
+
 class Finding(NamedTuple):
     kind: str
     time: float
@@ -67,6 +89,13 @@ class History:
     is_synchronous: bool
     expects_reports: bool = True  # false for a release that does not log changes of the primary
     max_lag: float = math.inf
+    is_guarded: bool = True  # false if the user lets a failover proceed without the proof
+    is_provable: bool = True  # false with synchronous_standby_names = '*'
+    may_turn_asynchronous: bool = False  # with synchronous_mode = on
+    covers_direct_writes: bool = True  # false if pgtorii may not run ALTER SYSTEM
+    direct_writes: list[DirectWrite] = field(default_factory=list)
+    single_failures: list[SingleFailure] = field(default_factory=list)
+    repointings: list[tuple[float, int]] = field(default_factory=list)  # the test pointed a standby at this node
     writes: list[Write] = field(default_factory=list)
     reads: list[Snapshot] = field(default_factory=list)
     reports: list[Report] = field(default_factory=list)

@@ -1,8 +1,10 @@
 """One pgtorii or a watchdog of three: starting and stopping them, and reading what they show."""
 
 import contextlib
+import functools
 import http.client
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -14,6 +16,7 @@ import harness
 import pcp
 import web
 from gate import SANITIZER_REPORT, Gate
+from links import Links
 from test_watchdog import Trio
 
 from . import messages
@@ -27,9 +30,26 @@ SETTINGS = {
     "environment": {"TZ": "UTC"}}
 
 
+@functools.cache
 def has_parameter(name: str) -> bool:
-    return name in subprocess.run([Gate.program, "--print-sample-config"], capture_output=True, text=True, check=True,
-                                  timeout=harness.WAIT_LIMIT).stdout
+    sample = subprocess.check_output([Gate.program, "--print-sample-config"], text=True, timeout=harness.WAIT_LIMIT)
+    return bool(re.search(rf"\b{name} *=", sample))
+
+
+class LinkedGate(Gate):
+    """A pgtorii whose links to the servers can be cut."""
+
+    def __init__(self, cluster, links: Links | None, **settings):
+        self.party = links and links.party()
+        super().__init__(cluster, **settings)
+
+    def launcher(self) -> list:
+        return [*(self.party.launcher(as_owner=False) if self.party else ()), self.program]
+
+
+class _LinkedTrio(Trio):
+    def make_gate(self, number: int, cluster, **settings) -> Gate:
+        return LinkedGate(cluster, **settings)
 
 
 class Proxy:
@@ -82,6 +102,10 @@ class Proxy:
         shutil.rmtree(self._work_dir)
         self._work_dir.mkdir()
 
+    def check(self) -> str:
+        return subprocess.run([Gate.program, "check", "-f", self.gate.conf, *self._arguments], stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT, check=False).stdout
+
     def get(self, path: str) -> dict:
         """The answer of the REST API; empty if there is none."""
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.gate.rest_port, timeout=3)) as connection:
@@ -105,22 +129,28 @@ class Proxies(list[Proxy]):
     def start(self, cluster: Cluster, history: History) -> None:
         layout = cluster.layout
         backends = SimpleNamespace(servers=cluster.backends, standbys=cluster.backends[1:])
-        settings = {**SETTINGS, **layout.settings, "weights": (1,) * layout.backends,
+        settings = {**SETTINGS, **layout.settings, "weights": (1,) * layout.backends, "links": cluster.links,
                     "auto_promote": "on" if layout.promotion == "auto_promote" else "off",
                     "sr_check_user": layout.monitor, "health_check_user": layout.monitor}
         if has_parameter("failover_startup_grace"):
             settings["failover_startup_grace"] = STARTUP_GRACE
+        if has_parameter("failover_synchronous_guard"):
+            settings["failover_synchronous_guard"] = layout.guard
+        if cluster.is_setting_owned:
+            settings |= {"synchronous_mode": layout.synchronous_mode, "synchronous_node_count": layout.confirmations}
+        if not layout.names_primary:
+            settings["backend_application_name0"] = None
         if layout.heals:
             settings.setdefault("restart_command", cluster.restart_command)
-        own = tuple({"work_dir": harness.make_directory()} for _ in range(layout.proxies))
+        own = tuple({"work_dir": harness.make_directory(in_memory=True)} for _ in range(layout.proxies))
         for each in own if cluster.scripts else ():
             each |= cluster.scripts.settings() | {f"backend_data_directory{layout.backends}": None}
             if layout.promotion == "failover script":
                 del each["follow_primary_command"]
         if layout.proxies == 1:
-            gates = [Gate(backends, waits=False, files={"pcp.conf": pcp.CONF}, **settings, **own[0])]
+            gates = [LinkedGate(backends, waits=False, files={"pcp.conf": pcp.CONF}, **settings, **own[0])]
         else:
-            gates = Trio(backends, own=own, **settings).gates
+            gates = _LinkedTrio(backends, own=own, **settings).gates
         self.extend(Proxy(number, gate, own[number]["work_dir"], history) for number, gate in enumerate(gates))
 
     def running(self) -> list[Proxy]:
@@ -139,6 +169,10 @@ class Proxies(list[Proxy]):
 
     def primary(self) -> int | None:
         return agreed_primary(self.views())
+
+    def open_events(self) -> list[dict]:
+        return [event for proxy in self.running() for event in proxy.get("/api/events").get("events", ())
+                if event["outcome"] in ("blocked", "in progress")]
 
     def log(self, current_processes: bool = False) -> list[messages.Message]:
         logs = (each.gate.log.since(each.log_mark if current_processes else 0) for each in self)

@@ -3,6 +3,7 @@
 import multiprocessing
 import multiprocessing.connection
 import signal
+import tempfile
 import time
 from collections import Counter
 from pathlib import Path
@@ -19,13 +20,18 @@ ROUND_LIMIT = 30  # and for each of its rounds of --heal
 COUNTS = ("events", "events skipped", "changes of primary", "reported changes", "promotions by hand", "switchovers",
           "overrides", "refused promotion requests", "hints followed", "script calls", "rebuilt standbys",
           "acknowledged writes", "lost writes", "rolled back writes", "unknown writes", "reads", "reads from standbys",
-          "marker rows", "pauses", "rejoins by follow", "rejoins by pg_rewind", "rejoins by pg_basebackup")
+          "marker rows", "pauses", "rejoins by follow", "rejoins by pg_rewind", "rejoins by pg_basebackup",
+          "direct writes", "canceled writes", "invalid slots", "segments pending at a rejoin", "single failures",
+          "single failures survived")
+SHOWN_FINDINGS = 5
+START_INTERVAL = 1  # seconds between two seeds, because creating a cluster takes the most CPU time
 
 
 class Result(NamedTuple):
     kinds: list[str]
     counts: Counter
     description: str
+    explanation: str = ""  # replaces the description if that is in a file
 
 
 def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, rounds: int, settings: dict, pipe) -> None:
@@ -36,9 +42,12 @@ def _run_seed(seed: int, program: Path, templates: Path, keep: Path | None, roun
     try:
         trial = Healing(seed, rounds, settings) if rounds else Trial(seed)
         trial.run()
+        explanation = ""
         if keep and trial.findings:
             trial.keep_logs(keep / str(seed))
-        pipe.send(Result(sorted({each.kind for each in trial.findings}), trial.counts(), trial.describe()))
+            explanation = "".join(f"  {each.kind}: {each.text}\n" for each in trial.findings[:SHOWN_FINDINGS])
+            explanation += f"  See {keep / str(seed) / 'schedule.txt'}."
+        pipe.send(Result(sorted({each.kind for each in trial.findings}), trial.counts(), trial.describe(), explanation))
     finally:
         harness.clean_up()
 
@@ -53,17 +62,18 @@ def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: 
         settings: dict) -> bool:
     """`rounds` and `settings` are those of healing.Healing. Without rounds, each seed is a random schedule."""
     harness.install_clean_up()
-    templates = harness.make_directory()
-    context = multiprocessing.get_context("spawn")
+    templates = tempfile.TemporaryDirectory(prefix="pgtorii-")  # A child would remove a directory of the harness.
+    context = multiprocessing.get_context("fork")
     waiting, running, results = seeds[::-1], {}, []
     while waiting or running:
         while waiting and len(running) < jobs:
             seed, (reader, writer) = waiting.pop(), context.Pipe(duplex=False)
             process = context.Process(target=_run_seed, daemon=True,
-                                      args=(seed, program, templates, keep, rounds, settings, writer))
+                                      args=(seed, program, Path(templates.name), keep, rounds, settings, writer))
             process.start()
             writer.close()
             running[reader] = seed, process, time.monotonic()
+            time.sleep(START_INTERVAL)
         for reader in multiprocessing.connection.wait(running):
             seed, process, started = running.pop(reader)
             try:
@@ -75,7 +85,9 @@ def run(seeds: list[int], program: Path, jobs: int, keep: Path | None, verbose: 
             print(f"{'FAILED' if result.kinds else 'passed'} seed {seed} ({time.monotonic() - started:.0f} s)",
                   "; ".join(result.kinds), flush=True)
             if result.kinds or verbose:
-                print(result.description, end="\n\n", flush=True)
+                print(result.description if verbose else result.explanation or result.description,
+                      end="\n\n", flush=True)
+    templates.cleanup()
     return _summarize(results, shows_zeros=not rounds)
 
 

@@ -1,7 +1,7 @@
 """Draws a cluster and a schedule of faults from a seed."""
 
 import random
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 DURATION = 13  # seconds; rounds are added until their planned length reaches it
 
@@ -19,6 +19,21 @@ class Layout:
     proxies: int
     settings: dict
     heals: bool = False  # with restart_command and pgtorii rejoin
+    synchronous_mode: str = "off"  # A program without this parameter gets `replication` as a static setting.
+    guard: str = "auto"  # failover_synchronous_guard
+    names_primary: bool = True  # Otherwise backend_application_name0 is not set, and no server lists itself.
+    archive: str = ""  # "archive", or "restore" if the standbys also have a restore_command
+    limits_wal: bool = False  # with max_slot_wal_keep_size
+    direct_client: bool = False
+    cancels: bool = False  # Clients have a query timeout.
+
+    @property
+    def confirmations(self) -> int:
+        return int(self.replication[-1]) if self.replication[-1].isdigit() else int(self.replication != "asynchronous")
+
+    @property
+    def is_guarded(self) -> bool:
+        return self.guard == "on" or self.guard == "auto" and "script" not in self.promotion
 
     def synchronous_standby_names(self, node: int) -> str:
         if self.replication == "asynchronous":
@@ -27,7 +42,8 @@ class Layout:
             return f"server{2 % self.servers if node == 1 else 1}"
         if self.replication == "*":
             return "*"
-        return f"{self.replication} ({', '.join(f'server{each}' for each in range(self.servers))})"
+        names = (f"server{each}" for each in range(self.servers) if self.names_primary or each != node)
+        return f"{self.replication} ({', '.join(names)})"
 
 
 @dataclass(frozen=True)
@@ -41,10 +57,13 @@ class Event:
     target: str = ""
     seconds: float = 0
     option: str = ""
+    is_single: bool = False  # It is the only failure of its round, and lasts until writes resume.
+    handicap: str = ""  # During a single failure, a "report" or a "delay" holds up replay on the last standby.
 
     def __str__(self):
         parts = (self.kind, self.target, self.option and f"({self.option})",
-                 self.seconds and f"for {self.seconds:.1f} s")
+                 self.seconds and f"for {self.seconds:.1f} s", self.is_single and "and until writes resume",
+                 self.handicap and f"(with a {self.handicap} on a standby)")
         return " ".join(part for part in parts if part)
 
 
@@ -53,30 +72,37 @@ def draw(seed: int) -> tuple[Layout, list[list[Event]]]:
     source = random.Random(seed)
     layout = _draw_layout(source)
     rounds = _Rounds(source, layout).draw()
-    heals = layout.promotion == "auto_promote" and source.random() < 0.6
     for events in rounds:
-        if len(events) > 1 and source.random() < 0.1:
+        if len(events) > 1 and not any(each.is_single for each in events) and source.random() < 0.1:
             events.append(Event(source.uniform(0, 2), "pause_failover", "", source.uniform(1, 3)))
-    return replace(layout, heals=heals), rounds
+    return layout, rounds
 
 
 def _draw_layout(source: random.Random) -> Layout:
     pick = source.choice
-    servers = pick((2, 3, 3, 3, 3, 4, 4))
-    cascade = servers > 2 and source.random() < 0.25
-    count = pick((1, 1, 2)) if servers == 4 else 1
-    promotion = pick(("auto_promote",) * 6 + ("both scripts",) * 3 + ("failover script", "by hand", "by hand"))
-    needs_superuser = promotion in ("auto_promote", "failover script")
+    servers = pick((2, 2, 3, 3, 3, 3, 3, 3, 4))
+    cascade = servers > 2 and source.random() < 0.2
+    backends = servers - (servers > 2 and source.random() < 0.15)
+    count = pick((1, 2)) if backends == 4 else 1
+    promotion = pick(("auto_promote",) * 10 + ("both scripts",) * 3 + ("failover script", "by hand", "by hand"))
+    mode = "off" if promotion == "by hand" else pick(("off", "off", "off", "off", "on", "on", "strict"))
+    static = pick(("asynchronous", "asynchronous", "named", "*", f"FIRST {count}", f"ANY {count}", f"ANY {count}"))
+    needs_superuser = promotion in ("auto_promote", "failover script") or mode != "off"
+    slots = promotion == "both scripts" or source.random() < 0.5
     return Layout(
-        servers=servers, backends=servers - (servers > 2 and source.random() < 0.12),
-        replication=pick(("asynchronous", "asynchronous", "named", "*", f"FIRST {count}", f"ANY {count}")),
-        cascade=cascade, slots=promotion == "both scripts" or source.random() < 0.4, promotion=promotion,
+        servers=servers, backends=backends, replication=static if mode == "off" else f"ANY {count}",
+        cascade=cascade, slots=slots, promotion=promotion,
         monitor="postgres" if needs_superuser else pick(("postgres", "monitor", "monitor", "unprivileged")),
         proxies=pick((1, 1, 1, 3)),
-        settings={"pool_mode": pick(("session", "transaction")), "sr_check_period": pick((1, 1, 1, 3)),
+        settings={"pool_mode": pick(("session", "transaction")), "sr_check_period": pick((1, 1, 3)),
                   "health_check_max_retries": pick((0, 0, 1)),
                   **{name: pick(("on", "off")) for name in ("failover_on_backend_error", "auto_failback",
-                                                            "failover_on_backend_shutdown", "detach_false_primary")}})
+                                                            "failover_on_backend_shutdown", "detach_false_primary")}},
+        heals=promotion == "auto_promote" and source.random() < 0.6, synchronous_mode=mode,
+        guard=pick(("auto", "on") if "script" in promotion else ("auto",) * 9 + ("off",)),
+        names_primary=mode != "off" or source.random() < (0.9 if backends == servers else 0.4),
+        archive=pick(("", "", "", "archive", "restore" if promotion == "auto_promote" else "")),
+        limits_wal=slots and source.random() < 0.4, direct_client=source.random() < 0.5, cancels=source.random() < 0.3)
 
 
 class _Rounds:
@@ -89,15 +115,25 @@ class _Rounds:
     def draw(self) -> list[list[Event]]:
         patterns = (self._failover, self._failover, self._best_standby_away, self._best_standby_away, self._stray,
                     self._stray, self._power_cut, self._power_cut, self._switchover, self._switchover,
-                    self._switchover, self._two_failovers, self._power_cut_after_failover, self._unrelated)
+                    self._switchover, self._two_failovers, self._power_cut_after_failover, self._unrelated,
+                    self._partition, self._partition, self._partition, self._unconfirmed_commits)
+        layout = self._layout
+        if layout.confirmations and layout.servers > 2:
+            patterns += (self._unseen_return,) * 6
+        patterns += (self._unconfirmed_commits,) * 4 * layout.cancels + (self._invalid_slot,) * 5 * layout.limits_wal
+        patterns += (self._archive_backlog,) * 8 * bool(layout.archive)
         rounds, length = [], 0.0
         ends_with_loss = self._random() < (0.3 if self._layout.replication == "asynchronous" else 0.5)
         if self._random() < (0.5 if self._layout.replication == "named" else 0.15):
             # Planned maintenance. Later rounds seldom find the cluster as its layout describes it.
             rounds.append([Event(0, "idle", "", 2), Event(0.7, "switchover", self._standbys()[-1])])
             length += 2
+        single = self._pick(("first", "first", "last", ""))
+        if single == "first":
+            rounds += self._single_failure(needs_repair=bool(rounds))
+        length += 3 * bool(single)
         while length < DURATION - (7 if ends_with_loss else 0):
-            if rounds and self._random() < 0.7:
+            if rounds and self._random() < 0.8:
                 rounds.append([Event(0, "repair")])
                 length += 1
             if self._random() < 0.15:
@@ -108,6 +144,10 @@ class _Rounds:
                 events.append(self._any_event())
             rounds.append(sorted(events, key=lambda event: event.at))
             length += max(event.at + event.seconds for event in events) + 1
+        if single == "last":
+            rounds += self._single_failure(needs_repair=True)
+        elif layout.archive and not ends_with_loss:
+            rounds.append([Event(0, "repair")])
         return [*rounds, [Event(0, "repair")], self._permanent_loss()] if ends_with_loss else rounds
 
     def _standbys(self) -> list[str]:
@@ -120,11 +160,13 @@ class _Rounds:
         kind, option, shortest, longest = self._pick((
             ("kill", "", 1, 5), ("kill", "", 3, 5), ("kill", "stays down", 3, 4), ("freeze", "", 2, 6),
             ("restart", "", 0, 3), ("slow_shutdown", self._pick(("smart", "fast")), 2, 4), ("fill", "", 2, 4),
-            ("detach", "", 2, 4)))
+            ("detach", "", 2, 4), ("isolate", "", 3, 6), ("freeze_postmaster", "", 3, 6),
+            ("cut_from_proxy", self._pick(("all", "all", "leader", "follower")), 3, 6)))
         return Event(at, kind, target, self._between(shortest, longest), option)
 
     def _lag(self, at: float, target: str, seconds: float) -> Event:
-        return Event(at, self._pick(("stall_sender", "disconnect")), target, seconds, self._pick(("", "", "2 MB")))
+        return Event(at, self._pick(("stall_sender", "disconnect", "cut_from_upstream")), target, seconds,
+                     self._pick(("", "", "2 MB")))
 
     def _weakness(self, at: float, target: str) -> Event:
         seconds = self._between(3, 6)
@@ -140,7 +182,13 @@ class _Rounds:
         at, target = self._between(0, 3), self._pick(("current primary", self._standby()))
         return self._pick((self._outage(at, target), self._weakness(at, self._standby()), self._proxy_restart(at),
                            self._proxy_restart(at), Event(at, "attach", target), Event(at, "idle", "", 2),
-                           Event(at, "switchover", self._standby()), Event(at, "promote", self._standby())))
+                           Event(at, "switchover", self._standby()), self._stray_promotion(at, self._standby()),
+                           Event(at, "cut_from_standby", self._standby(), 5, self._pick(("first", "last"))),
+                           Event(at, "batch", "", 4)))
+
+    def _stray_promotion(self, at: float, target: str) -> Event:
+        """Not with restore_command: every standby would follow the stray timeline, even after a new base backup."""
+        return self._outage(at, target) if self._layout.archive == "restore" else Event(at, "promote", target)
 
     def _everything_off(self, at: float, first: str = "") -> list[Event]:
         """Each machine returns at its own time, the primary sometimes after failover_startup_grace."""
@@ -148,6 +196,61 @@ class _Rounds:
         return [Event(at, "kill_proxy", "all", self._between(0.5, 2), self._pick(("", "-D"))),
                 *(Event(at + 0.1, kind, target, 0.3 if target == first else self._pick((0.3, 2, 4, longest)))
                   for target, longest in (("primary", 8), *((each, 5) for each in self._standbys())))]
+
+    def _single_failure(self, needs_repair: bool) -> list[list[Event]]:
+        layout, before = self._layout, [Event(0, "repair")] * needs_repair
+        if layout.limits_wal:  # A former primary may have slots that nothing advances.
+            before += [Event(0, "switchover", self._standby()), Event(0, "repair"), Event(0, "recycle_wal", "primary")]
+        # Without a follow_primary_command, a person has to give the new primary its synchronous standbys.
+        is_automatic = layout.promotion in ("auto_promote", "both scripts") or (
+            layout.promotion == "failover script" and (not layout.confirmations or layout.synchronous_mode == "on"))
+        kinds, handicap = ("kill", "kill", "restart", "freeze", "freeze_postmaster", "isolate", "cut_from_proxy"), ""
+        if layout.proxies > 1 and self._random() < 0.15:
+            target, kind = "leader", "kill_proxy"
+        elif is_automatic and self._random() < 0.7:
+            target, kind = "primary", self._pick(kinds + ("cut_from_proxy",) * 3)
+            if layout.promotion == "auto_promote" and layout.backends > 2 and not layout.cascade:
+                handicap = self._pick(("",) * 5 + ("report", "delay"))
+        else:
+            target, kind = self._standby(), self._pick(kinds + ("cut_from_upstream",) * 2)
+        # Sessions outlast a frozen postmaster until the health check fails.
+        seconds = 8 if kind == "freeze_postmaster" else self._between(1, 4)
+        events = [Event(0.5, kind, target, seconds, is_single=True, handicap=handicap)]
+        if self._random() < (0.7 if kind in ("cut_from_proxy", "freeze_postmaster") else 0.15):
+            events.append(Event(0, "batch", "", 10))
+        return [*([each] for each in before), events]
+
+    def _partition(self) -> list[Event]:
+        """The primary goes on writing, and some standbys go on receiving."""
+        events = [Event(0.5, self._pick(("cut_from_proxy", "cut_from_proxy", "freeze_postmaster")), "primary",
+                        self._between(4, 8))]
+        events += [Event(self._between(0, 4), self._pick(("cut_from_proxy", "cut_from_upstream", "cut_from_standby")),
+                         each, self._between(2, 5)) for each in self._standbys() if self._random() < 0.3]
+        if self._random() < 0.3:
+            events.append(self._proxy_restart(self._between(2, 4)))
+        return events + self._pick(([], [Event(0, "batch", "", 8)]))
+
+    def _unseen_return(self) -> list[Event]:
+        """A standby returns where pgtorii cannot see it, confirms commits, and fails together with the primary."""
+        hidden = self._pick((self._standby(), self._standbys()[-1]))
+        back = 1 + self._layout.settings["sr_check_period"] * self._between(1.5, 2.5)
+        end = back + self._between(0.5, 1.5)
+        return [Event(0, self._pick(("kill", "restart")), hidden, back), Event(back - 0.5, "cut_from_proxy", hidden, 6),
+                *(self._lag(back - self._between(0, 0.3), each, 3) for each in self._standbys() if each != hidden),
+                *(Event(end, "kill", each, self._between(4, 5)) for each in (hidden, "primary"))]
+
+    def _unconfirmed_commits(self) -> list[Event]:
+        at = self._between(1, 4)
+        return [*(self._lag(0, each, at + 1) for each in self._standbys()), Event(at, "kill", "primary", 3)]
+
+    def _archive_backlog(self) -> list[Event]:
+        at = self._between(1.5, 2.5)
+        return [Event(0, "break_archive", "primary", at), Event(at, "kill", "primary", 3, "stays down"),
+                *(self._lag(at - 0.5, each, 1) for each in self._standbys() if self._random() < 0.8)]
+
+    def _invalid_slot(self) -> list[Event]:
+        return [self._weakness(0, self._standby()), Event(0.3, "recycle_wal", "primary"),
+                self._pick((self._outage(3, "primary"), Event(3, "switchover", self._standby())))]
 
     def _failover(self) -> list[Event]:
         at = self._between(0.5, 2.5)
@@ -170,7 +273,7 @@ class _Rounds:
         at = self._between(1, 4)
         later = self._pick(([self._outage(at, "primary")], [self._outage(at, "primary")], [self._proxy_restart(at)],
                             [Event(0, "kill_proxy", "all", 2, self._pick(("", "-D")))], self._everything_off(at)))
-        return [Event(0.2, "promote", self._standby()), *later]
+        return [self._stray_promotion(0.2, self._standby()), *later]
 
     def _power_cut(self) -> list[Event]:
         at = self._between(1, 2)
@@ -198,7 +301,7 @@ class _Rounds:
         """Starting everything does not end this outage, so it often takes a hint."""
         at, best = self._between(1.5, 2.5), self._pick(("standby 1", self._standby()))
         events = [self._lag(0, each, at + 0.5) for each in self._standbys() if each != best]
-        choices = [Event(0, "promote", best), Event(0, "disconnect", best, at + 0.5, "2 MB")]
+        choices = [self._stray_promotion(0, best), Event(0, "disconnect", best, at + 0.5, "2 MB")]
         if self._layout.backends > 2:
             choices += [Event(at, "destroy", best)] * 4
         return [*events, self._pick(choices), Event(at, "destroy", "primary")]

@@ -2,18 +2,18 @@
 
 import unittest
 
-from . import checker, messages, schedule
+from . import archive, checker, messages, schedule
 from .events import Events
 from .history import (ACKNOWLEDGED, ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNKNOWN, Command,
-                      History, Report, Row, Snapshot, Write)
+                      DirectWrite, History, Report, Row, SingleFailure, Snapshot, Write)
 from .writers import Writer
 
 
 class Story:
     """Builds a history, one step every 0.1 s. At first, node 0 has acknowledged a write that only node 1 received."""
 
-    def __init__(self, synchronous: bool = False):
-        self.history = History(synchronous, max_lag=1000)
+    def __init__(self, synchronous: bool = False, **rules):
+        self.history = History(synchronous, max_lag=1000, **rules)
         self.tables = {node: frozenset() for node in range(3)}
         self._step = 0
         self.write(0, 1)
@@ -29,6 +29,10 @@ class Story:
             self.tables[each] |= {row}
         told = (row, Snapshot(now, now, 0, node, self.tables[node])) if outcome == ACKNOWLEDGED else ()
         self.history.writes.append(Write(row.id, outcome, *told))
+        return self
+
+    def write_directly(self, node: int, *standbys: int):
+        self.write(node, *standbys).history.direct_writes.append(DirectWrite(self.history.writes.pop().row, self.now()))
         return self
 
     def mark(self, node: int):
@@ -97,6 +101,37 @@ class CheckerTest(unittest.TestCase):
             self.finds(story.report(0, 2, SYNCHRONOUS_LOSS).write(2),
                        "lost synchronous commit", "override without an administrator")
 
+    def test_a_false_claim_is_never_permitted(self):
+        for rules in ({}, {"is_guarded": False}, {"is_provable": False}, {"may_turn_asynchronous": True}):
+            self.finds(Story(True, **rules).report(0, 2, NO_LOSS).write(2), "loss reported as none")
+
+    def test_failovers_without_the_proof(self):
+        self.finds(Story(True, is_guarded=False).report(0, 2, SYNCHRONOUS_LOSS).write(2))
+        self.finds(Story(True, is_provable=False).report(0, 1, SYNCHRONOUS_LOSS).write(1))
+        self.finds(Story(True, is_provable=False).report(0, 2, SYNCHRONOUS_LOSS).write(2), "lost synchronous commit")
+        self.finds(Story(True, may_turn_asynchronous=True).report(0, 2).write(2), "lost synchronous commit")
+        self.finds(Story(True, may_turn_asynchronous=True).command("promote", 2).report(0, 2).write(2))
+
+    def test_the_proof_overrides_the_lag_limit(self):
+        self.finds(Story(True).report(0, 1, NO_LOSS, size=1001).write(1))
+
+    def test_direct_writes(self):
+        self.finds(Story(True).write_directly(0, 1).report(0, 1, NO_LOSS).write(1))
+        self.finds(Story(True).write_directly(0, 2).report(0, 1, NO_LOSS).write(1), "loss reported as none")
+        self.finds(Story(True).report(0, 1, NO_LOSS).write(1).write_directly(0, 2).write(1), "loss reported as none")
+        self.finds(Story().report(0, 1).write(1).write_directly(0).write(1))
+
+    def test_availability(self):
+        outage, warning = "outage after a single failure", "warning: no standby will be promoted automatically"
+        for of_primary, mode, facts, *kinds in (
+                (True, "on", {"has_resumed": True}), (False, "on", {"lacks_standbys": True}, outage),
+                (True, "on", {"warnings": warning}, outage), (True, "strict", {"lacks_standbys": True}),
+                (True, "strict", {}, outage), (True, "off", {"warnings": warning}),
+                (True, "off", {"lacks_standbys": True}, outage), (False, "off", {"lacks_standbys": True}),
+                (False, "off", {"warnings": warning}, outage),
+                (True, "on", {"has_resumed": True, "left_behind": [2]}, "standby left behind")):
+            self.finds(Story(True, single_failures=[SingleFailure("kill", of_primary, mode, **facts)]), *kinds)
+
     def test_second_primary(self):
         self.finds(Story().stray(2).write(0).report(0, 2).write(2), "second primary took over")
         self.finds(Story().stray(2).report(0, 2).write(2))
@@ -120,6 +155,12 @@ class CheckerTest(unittest.TestCase):
     def test_reads_of_markers(self):
         self.finds(Story().mark(2).read(2), "read from another history")
         self.finds(Story().mark(2).report(0, 2).read(2))
+
+
+class ArchiveTest(unittest.TestCase):
+    def test_only_segments_before_the_fork_are_needed(self):
+        names = [f"{timeline:08X}{number:016X}" for timeline, number in ((1, 0x20), (1, 0x21), (2, 0x20))]
+        self.assertEqual(archive.needed_segments(names, "1\t0/21000A0\tno recovery target specified\n"), names[:1])
 
 
 class WritersTest(unittest.TestCase):

@@ -13,11 +13,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
+from links import Links
 
 from . import checker, messages, schedule
 from .administrator import Administrator
+from .availability import Availability
 from .clients import Clients
-from .cluster import Cluster, Server
+from .cluster import Cluster, Server, wait_for
 from .connection import ALL_ROWS, Failed, parse_rows
 from .events import Events
 from .history import Finding, History, Snapshot
@@ -26,6 +28,7 @@ from .proxies import Proxies, has_parameter
 
 POLL_INTERVAL = 0.3
 DEFAULT_MAX_LAG = 1 << 20
+SERVER_SETTINGS = {"wal_sender_timeout": "10s", "wal_receiver_timeout": "10s"}
 LOG_MESSAGES = 25  # shown for a failure
 TEST_ERROR = "error in the test"
 
@@ -40,6 +43,14 @@ def save_logs(directory: Path, description: str, cluster: Cluster, proxies: Prox
         (directory / owner.log.path.name).write_text(owner.log.since())
 
 
+def _make_links() -> Links | None:
+    try:
+        return Links()
+    except harness.Skip as reason:
+        print(f"No link is cut: {reason}")
+        return None
+
+
 class Trial:
     def __init__(self, seed: int):
         self.seed = seed
@@ -48,15 +59,23 @@ class Trial:
         self._started = time.time()
         self._notes: list[tuple[float, str]] = []
         self._skipped: list[schedule.Event] = []
-        self._history = History(self._layout.replication != "asynchronous", has_parameter("failover_max_lag"),
-                                DEFAULT_MAX_LAG if self._layout.promotion == "auto_promote" else math.inf)
-        self._cluster = Cluster(self._layout, self._history)
+        layout = self._layout
+        is_owned = layout.synchronous_mode != "off" and has_parameter("synchronous_mode")
+        self._history = History(layout.confirmations > 0, has_parameter("failover_max_lag"),
+                                DEFAULT_MAX_LAG if layout.promotion == "auto_promote" else math.inf,
+                                is_guarded=layout.is_guarded or not has_parameter("failover_synchronous_guard"),
+                                is_provable=layout.replication != "*",
+                                may_turn_asynchronous=is_owned and layout.synchronous_mode == "on",
+                                covers_direct_writes=layout.monitor == "postgres")
+        self._cluster = Cluster(layout, self._history, SERVER_SETTINGS, _make_links(), is_owned)
         self._proxies = Proxies()
         self._observer = Observer(self._cluster, self._proxies, self._history, self._note)
         self._administrator = Administrator(self._cluster, self._proxies, self._observer, self._history, self._note)
         self._faults_over, self._stopping = threading.Event(), threading.Event()
-        self._clients = Clients(self._history, self._stopping)
-        self._events = Events(self._cluster, self._proxies, self._observer, self._administrator, self._clients)
+        self._clients = Clients(self._history, self._stopping, layout.cancels)
+        self._availability = Availability(self._cluster, self._proxies, self._administrator, self._note)
+        self._events = Events(self._cluster, self._proxies, self._observer, self._administrator, self._clients,
+                              self._availability)
         # A process is killed when the thread that started it exits. The threads of a pool last until its shutdown.
         self._threads = ThreadPoolExecutor(64)
 
@@ -85,6 +104,10 @@ class Trial:
             "reads from standbys": sum(max(each.rows, key=lambda row: row.time).node != each.node
                                        for each in history.reads if each.rows),
             "lost writes": sum(each.row not in final.rows for each in writes) if final else 0,
+            "direct writes": len(history.direct_writes),
+            "canceled writes": sum(each.was_canceled for each in history.writes),
+            "single failures": len(history.single_failures),
+            "single failures survived": sum(each.has_resumed for each in history.single_failures),
             "marker rows": self._observer.markers,
             "script calls": len(self._cluster.scripts.calls()) if self._cluster.scripts else 0})
 
@@ -112,8 +135,13 @@ class Trial:
     def _run(self) -> None:
         self._cluster.start()
         self._proxies.start(self._cluster, self._history)
+        if self._cluster.is_setting_owned and not wait_for(self._has_turned_synchronous, harness.WAIT_LIMIT):
+            self._history.incidents.append(Finding("does not start", time.time(), "no standby becomes synchronous"))
+            return
         tasks = self._clients.tasks([each.gate.port for each in self._proxies])
         tasks.append((self._repeat, self._observer.poll, self._stopping))
+        if self._layout.direct_client:
+            tasks.append((self._clients.write_directly, lambda: self._observer.primary.port))
         if self._layout.promotion == "by hand":
             tasks.append((self._repeat, self._administrator.fail_over_by_hand, self._faults_over))
         for task in tasks:
@@ -134,6 +162,10 @@ class Trial:
         for proxy in self._proxies:
             proxy.stop(signal.SIGINT)
 
+    def _has_turned_synchronous(self) -> bool:
+        return (self._proxies.primary() is not None and "server" in self._cluster.primary.synchronous_standby_names()
+                and not self._proxies.open_events())
+
     def _play_round(self, events: list[schedule.Event]) -> None:
         for proxy in self._proxies:
             proxy.start()
@@ -142,8 +174,11 @@ class Trial:
         primary = self._observer.primary
         others = [each for each in self._cluster.servers if each is not primary]
         roles = {"primary": primary, **{f"standby {number}": each for number, each in enumerate(others, start=1)}}
-        for future in [self._threads.submit(self._guarded, self._play, each, roles) for each in events]:
-            future.result()
+        single = next((each for each in events if each.is_single), None)
+        with (self._availability.judging(single, roles.get(single.target), primary) if single
+              else contextlib.nullcontext()):
+            for future in [self._threads.submit(self._guarded, self._play, each, roles) for each in events]:
+                future.result()
 
     def _play(self, event: schedule.Event, roles: dict[str, Server]) -> None:
         time.sleep(event.at)

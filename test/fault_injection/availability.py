@@ -1,0 +1,95 @@
+"""Holds a single failure of a healthy cluster until writes resume, and records what happened."""
+
+import contextlib
+import time
+
+from . import checker
+from .administrator import Administrator
+from .cluster import Cluster, Server, wait_for
+from .connection import Failed
+from .history import SingleFailure
+from .proxies import Proxies, is_in_use
+from .schedule import Event
+
+OUTAGE_LIMIT = 40  # seconds, which also suffice on a busy machine
+EXCUSED_LIMIT = 2  # if writes need not resume
+HEALTH_LIMIT = 8
+
+
+class Availability:
+    def __init__(self, cluster: Cluster, proxies: Proxies, administrator: Administrator, note):
+        self._cluster = cluster
+        self._proxies = proxies
+        self._administrator = administrator
+        self._note = note
+        self._failure: SingleFailure | None = None
+        self._survivors: list[Server] = []  # the backends that can still replay WAL
+
+    @contextlib.contextmanager
+    def judging(self, event: Event, failing: Server | None, primary: Server):
+        """Surrounds the round of the event. If the cluster is not healthy, it is an ordinary round."""
+        with contextlib.ExitStack() as stack:
+            try:
+                if not wait_for(lambda: self._is_healthy(primary), HEALTH_LIMIT):
+                    raise Failed("the cluster is not healthy")
+                slow = [each for each in self._cluster.backends if each is not primary][-1] if event.handicap else None
+                if slow:
+                    stack.enter_context(slow.replay_blocked(primary) if event.handicap == "report"
+                                        else slow.replay_delayed())
+                    self._note(f"node {slow.node}: a {event.handicap} holds up replay")
+                    time.sleep(self._cluster.layout.settings["sr_check_period"] + 2)
+                self._survivors = [each for each in self._cluster.backends if each not in (failing, slow)]
+                self._failure = self._describe(event, failing, primary, slow)
+            except Failed as reason:
+                self._note(f"availability is not judged: {reason}")
+            yield
+            self._failure = None
+
+    def wait_for_recovery(self) -> None:
+        """Called while the failure lasts."""
+        failure, history = self._failure, self._cluster.history
+        if failure is None:
+            return
+        excuse = checker.excuse_for(failure)
+        failure.has_resumed = self._administrator.wait_for_writes(EXCUSED_LIMIT if excuse else OUTAGE_LIMIT,
+                                                                  len(self._proxies.running()))
+        if not failure.has_resumed:
+            failure.shown = "; ".join({f"{each['kind']}: {each['detail']}" for each in self._proxies.open_events()})
+            self._note(f"writes have not resumed{excuse and f', which is permitted: {excuse}'}")
+        elif failure.of_primary and self._cluster.layout.promotion == "auto_promote" and history.is_synchronous:
+            row = history.acknowledged()[-1].row
+            standbys = [each for each in self._survivors if each.node != row.node]
+
+            def lacking() -> list[int]:
+                return [each.node for each in standbys if not each.value(f"SELECT 1 FROM writes WHERE id = {row.id}")]
+            if not wait_for(lambda: not lacking(), OUTAGE_LIMIT / 2):
+                failure.left_behind = lacking()
+                failure.is_unconfirmed = (len(failure.left_behind) == len(self._cluster.servers) - 2
+                                          and bool(self._cluster.servers[row.node].synchronous_standby_names()))
+        failure.time = time.time()
+        history.single_failures.append(failure)
+
+    def _is_healthy(self, primary: Server) -> bool:
+        cluster, views = self._cluster, self._proxies.views()
+        if (self._proxies.primary() != primary.node or not self._administrator.scripts_are_idle()
+                or not all(is_in_use(view, each.node) for view in views for each in cluster.backends)
+                or not all(each.replicates(primary, True) for each in cluster.servers if each is not primary)):
+            return False
+        if cluster.is_setting_owned:
+            names = primary.synchronous_standby_names()
+            if any(each.upstream() is primary and each.name not in names for each in cluster.backends):
+                return False
+        return not self._proxies.open_events() and self._administrator.wait_for_writes(2)
+
+    def _describe(self, event: Event, failing: Server | None, primary: Server, slow: Server | None) -> SingleFailure:
+        layout = self._cluster.layout
+        if failing is primary:
+            remaining = len(self._survivors) - 1
+        else:
+            names = primary.synchronous_standby_names()
+            is_repointed = layout.promotion == "auto_promote"
+            remaining = sum((names == "*" or each.name in names)
+                            and (each.upstream() is primary or is_repointed and each in self._cluster.backends)
+                            for each in self._cluster.servers if each not in (primary, failing, slow))
+        return SingleFailure(str(event), failing is primary, layout.synchronous_mode,
+                             lacks_standbys=remaining < layout.confirmations, warnings=self._proxies[0].check())
