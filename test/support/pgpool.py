@@ -12,7 +12,8 @@ import wire
 class Pgpool:
     """Pgpool-II with the least configuration: reads that may be balanced go to the standbys. Ends with its `with`."""
 
-    def __init__(self, cluster: harness.Cluster, files: dict[str, str] | None = None, **settings):
+    def __init__(self, cluster: harness.Cluster, files: dict[str, str] | None = None, launcher: tuple = (), **settings):
+        """`launcher` precedes the command, and must itself change to the user harness.OWNER."""
         self.cluster = cluster
         self.directory = harness.make_directory()
         self.port = harness.hold_port()
@@ -22,8 +23,9 @@ class Pgpool:
             (self.directory / name).write_text(text)
         conf = self.directory / "pgpool.conf"
         conf.write_text("".join(f"{name} = '{value}'\n" for name, value in {**self._defaults(), **settings}.items()))
-        self.process = harness.start_process([self.program(), "-n", "-f", conf, "-a", self.directory / "pool_hba.conf",
-                                              "-F", self.directory / "pcp.conf"], self.log.path, as_owner=True,
+        command = [self.program(), "-n", "-f", conf, "-a", self.directory / "pool_hba.conf",
+                   "-F", self.directory / "pcp.conf"]
+        self.process = harness.start_process([*launcher, *command], self.log.path, as_owner=not launcher,
                                              environment={"PGPOOLKEYFILE": str(self.directory / "key")})
         harness.wait_until(self._accepts, "Pgpool-II accepts connections", alive=self.process)
 
