@@ -10,8 +10,8 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
-from .history import (ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, Finding, History, Report, Row,
-                      SingleFailure, Snapshot)
+from .history import (ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNPROVEN, Finding, History,
+                      Report, Row, SingleFailure, Snapshot)
 
 # A change is logged before it takes effect. Its report covers writes sent up to this many seconds later, but none sent
 # after the new primary has acknowledged a write.
@@ -97,9 +97,9 @@ class _Checker:
                 yield Finding("incomplete report", report.time, f"{change}: the DETAIL does not state the loss")
             if self._was_decided(report.new, report.time):
                 continue
-            if report.claim == SYNCHRONOUS_LOSS and self._history.is_guarded and self._history.is_provable:
+            if report.claim == SYNCHRONOUS_LOSS and self._history.is_guarded:
                 yield Finding("override without an administrator", report.time, f"{change}: {report.claim}")
-            if report.lost_bytes > self._history.max_lag and report.claim != NO_LOSS:
+            if report.lost_bytes > self._history.max_lag and report.claim not in (NO_LOSS, UNPROVEN):
                 yield Finding("failover_max_lag exceeded", report.time, f"{change}: {report.lost_bytes} bytes are lost")
 
     def unexpected_rows(self) -> Iterator[Finding]:
@@ -166,6 +166,8 @@ class _Checker:
         is_accepted = not history.is_guarded or self._was_decided(report.new, report.time)
         if report.claim == ASYNCHRONOUS_LOSS:
             return not history.is_synchronous or history.may_turn_asynchronous and is_accepted
+        if report.claim == UNPROVEN:
+            return is_accepted or not history.is_provable
         return report.claim == SYNCHRONOUS_LOSS and is_accepted
 
     def _report_chains(self, old: Snapshot, new: Snapshot) -> list[list[Report]]:

@@ -10,6 +10,7 @@ MARKER = -1  # the ID of rows that are written directly to a server that is not 
 NO_LOSS = "commit is lost."  # after "No acknowledged" or "No synchronous"
 ASYNCHRONOUS_LOSS = "Replication was asynchronous: later commits may be lost, too."
 SYNCHRONOUS_LOSS = "Synchronous commits may be lost."
+UNPROVEN = "It is unproven that the new primary has all synchronous commits."
 
 
 class Row(NamedTuple):
@@ -49,7 +50,7 @@ class Report(NamedTuple):
     time: float
     new: int
     old: int
-    claim: str  # one of the three sentences above, or empty if the DETAIL is incomplete
+    claim: str  # one of the four sentences above, or empty if the DETAIL is incomplete
     lost_bytes: int = 0
 
 

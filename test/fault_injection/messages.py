@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from datetime import datetime, timezone
 
-from .history import ASYNCHRONOUS_LOSS, NO_LOSS, SYNCHRONOUS_LOSS, Report
+from .history import ASYNCHRONOUS_LOSS, NO_LOSS, SYNCHRONOUS_LOSS, UNPROVEN, Report
 
 PREFIX = "%m "
 _LINE = re.compile(r"^(\d{4}-\d\d-\d\d [\d:.]+) (?:UTC )?([A-Z]+\d?): +(.*)", re.MULTILINE)
@@ -36,7 +36,7 @@ def reports_in(messages: list[Message]) -> list[Report]:
     for message in messages:
         if change := re.search(r"node (\d+) replaces node (\d+) as the primary", message.text):
             size = re.search(r"(\d+) bytes of WAL are known to be lost\.", message.detail)
-            claims = (NO_LOSS, SYNCHRONOUS_LOSS, ASYNCHRONOUS_LOSS) if size else (NO_LOSS,)
+            claims = (NO_LOSS, SYNCHRONOUS_LOSS, ASYNCHRONOUS_LOSS, UNPROVEN) if size else (NO_LOSS,)
             claim = next((each for each in claims if each in message.detail), "")
             reports.append(Report(message.time, int(change[1]), int(change[2]), claim, int(size[1]) if size else 0))
     return reports

@@ -4,8 +4,8 @@ import unittest
 
 from . import archive, checker, messages, schedule
 from .events import Events
-from .history import (ACKNOWLEDGED, ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNKNOWN, Command,
-                      DirectWrite, History, Report, Row, SingleFailure, Snapshot, Write)
+from .history import (ACKNOWLEDGED, ASYNCHRONOUS_LOSS, MARKER, NO_LOSS, ROLLED_BACK, SYNCHRONOUS_LOSS, UNKNOWN,
+                      UNPROVEN, Command, DirectWrite, History, Report, Row, SingleFailure, Snapshot, Write)
 from .writers import Writer
 
 
@@ -107,8 +107,9 @@ class CheckerTest(unittest.TestCase):
 
     def test_failovers_without_the_proof(self):
         self.finds(Story(True, is_guarded=False).report(0, 2, SYNCHRONOUS_LOSS).write(2))
-        self.finds(Story(True, is_provable=False).report(0, 1, SYNCHRONOUS_LOSS).write(1))
-        self.finds(Story(True, is_provable=False).report(0, 2, SYNCHRONOUS_LOSS).write(2), "lost synchronous commit")
+        self.finds(Story(True, is_provable=False).report(0, 2, UNPROVEN).write(2))
+        self.finds(Story(True).report(0, 1, UNPROVEN).write(1))
+        self.finds(Story(True).report(0, 2, UNPROVEN).write(2), "lost synchronous commit")
         self.finds(Story(True, may_turn_asynchronous=True).report(0, 2).write(2), "lost synchronous commit")
         self.finds(Story(True, may_turn_asynchronous=True).command("promote", 2).report(0, 2).write(2))
 
