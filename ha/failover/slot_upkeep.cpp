@@ -1,5 +1,5 @@
-// The replication slots that pgtorii has created. A slot enters the record only after its creation
-// has succeeded: a crash may leave a slot behind, but never leads to the loss of someone else's.
+// The recorded replication slots, which pgtorii drops when they are obsolete. slot_rounds maintains
+// the copies among them.
 
 #include "ha/failover/slot_upkeep.hpp"
 
@@ -22,6 +22,10 @@ void slot_upkeep::on_result(const running_order& ended)
 {
     const auto& order = ended.order;
     const auto& result = *ended.result;
+    if (order.what == failover_order::kind::maintain_slots)
+        return slot_rounds{*this, own_.rounds}.on_result(ended);
+    if (order.what == failover_order::kind::follow || order.what == failover_order::kind::demote)
+        claim_copy(ended);
     const auto forget = [this](int node, const std::string& name) {
         own_.slot_checks.erase({node, name});
         std::erase_if(record_.slots, [&](const created_slot& each) {
@@ -54,6 +58,18 @@ void slot_upkeep::on_result(const running_order& ended)
                     order.other, order.node));
 }
 
+/// A copy becomes the slot of a standby that is pointed at it, and retains all that this needs. One
+/// that is past the fork will never use it.
+void slot_upkeep::claim_copy(const running_order& ended)
+{
+    const auto& order = ended.order;
+    const auto* const standby = seen_.find(order.node);
+    if (!standby || (!ended.result->is_done && standby->facts.lsn > record_.fork_lsn)) return;
+    const created_slot copy{.node = order.other, .name = record_.node(order.node).slot_name};
+    if (const auto found = std::ranges::find(record_.slots, copy); found != record_.slots.end())
+        found->standby = order.node;
+}
+
 /// pgtorii rejoin has created the slot that this standby will use on the primary.
 outcome slot_upkeep::adopt_slot(int standby)
 {
@@ -79,8 +95,14 @@ bool slot_upkeep::is_obsolete(const created_slot& slot) const
 
 void slot_upkeep::update()
 {
+    drop_obsolete_slots();
+    slot_rounds{*this, own_.rounds}.update();
+}
+
+void slot_upkeep::drop_obsolete_slots()
+{
     using enum failover_order::kind;
-    if (!rules().is_managed || record_.is_paused || record_.plan.is_active() ||
+    if (!rules().is_managed || record_.plan.is_active() ||
         condition() != primary_condition::fit)
         return;
     std::erase_if(record_.slots, [this](const created_slot& each) {
@@ -89,6 +111,9 @@ void slot_upkeep::update()
         return !server || (server->answers && is_foreign(record_, server->facts));
     });
     for (const auto& slot : record_.slots) {
+        if (is_kept_copy(record_, seen_, rules(), slot)) continue;
+        // A copy looks active while it is advanced. One that is no longer advanced cannot wait.
+        if (slot.standby < 0 ? is_running(maintain_slots) : record_.is_paused) continue;
         const bool is_moving =
             is_busy(slot.standby) ||
             std::ranges::count(record_.moved, slot.standby, &moved_standby::node) > 0;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "ha/failover/machine_part.hpp"
+#include "ha/failover/slot_rounds.hpp"
 
 namespace pgtorii::ha {
 
@@ -14,6 +15,7 @@ public:
     };
     struct memory {
         std::map<std::pair<int, std::string>, slot_check> slot_checks;  ///< By node and name.
+        slot_rounds::memory rounds;
     };
 
     slot_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
@@ -24,6 +26,8 @@ public:
     outcome adopt_slot(int standby);
 
 private:
+    void claim_copy(const running_order& ended);
+    void drop_obsolete_slots();
     bool is_obsolete(const created_slot& slot) const;
 
     memory& own_;

@@ -40,9 +40,14 @@ awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int n
     const auto is_taken = co_await candidate.ask(
         "SELECT active OR slot_type <> 'physical' FROM pg_replication_slots WHERE slot_name = " +
         quote_literal(own));
-    co_return own.empty() || own == candidates || is_taken == "t"
-        ? fmt::format("pgtorii_node{}", node)
-        : own;
+    // A standby that is down has an inactive slot. The candidate then has a copy by the other name.
+    const auto other = default_slot_name(node);
+    const std::string reserves =
+        "SELECT restart_lsn IS NOT NULL FROM pg_replication_slots WHERE slot_name = ";
+    const auto was_used = co_await old.ask(reserves + quote_literal(own));
+    const auto has_other = co_await candidate.ask(reserves + quote_literal(other));
+    const bool is_awaited = was_used == "t" && has_other == "t";
+    co_return own.empty() || own == candidates || is_taken == "t" || is_awaited ? other : own;
 }
 
 }  // namespace
@@ -71,6 +76,7 @@ awaitable<order_result> try_replication(const order_target& target, std::string 
 
 awaitable<order_result> prepare_demotion(order_target target, std::string name)
 {
+    if (auto slots = co_await check_failover_slots(target); !slots.is_done) co_return slots;
     // The file is not created unless it can be removed again.
     if (auto removed = co_await remove_standby_signal(target); !removed.is_done) co_return removed;
     std::string own;
@@ -123,7 +129,8 @@ awaitable<order_result> demote_server(order_target target, std::string conninfo)
             config::message_level::log, {},
             {.message = fmt::format("node {} keeps its replication slots as a standby: {}",
                                     target.node.id, slots),
-             .hint = "pgtorii drops those that it has created. Drop the others if they stay "
+             .hint = "pgtorii maintains the slots of backends and logical failover slots. Drop the "
+                     "others if they stay "
                      "inactive: they retain WAL."});
     auto result = old.result();
     result.created_slot = created;

@@ -15,12 +15,15 @@ std::vector<std::string> conninfos_for_demotion(std::string_view own, std::strin
                                                 const std::string& name)
 {
     const std::string key = "application_name";
-    const auto taken_name = read_conninfo(candidates).value_or(conninfo_options{})[key];
+    auto theirs = read_conninfo(candidates).value_or(conninfo_options{});
+    const auto taken_name = theirs[key];
     std::vector<std::string> found;
     for (const auto source : {own, candidates}) {
         auto options = read_conninfo(source).value_or(conninfo_options{});
         if (options.empty()) continue;
         options.erase("target_session_attrs");  // the candidate is still a standby
+        // sync_replication_slots requires a database.
+        if (theirs.contains("dbname")) options.try_emplace("dbname", theirs["dbname"]);
         if (!name.empty())
             options[key] = name;
         else if (options[key].empty() || options[key] == taken_name)

@@ -121,7 +121,9 @@ awaitable<order_result> run_sql_order(order_target target, failover_order order)
 {
     using enum failover_order::kind;
     switch (order.what) {
-    case check: co_return co_await check_replication(target, order);
+    case check:
+        if (auto slots = co_await check_failover_slots(target); !slots.is_done) co_return slots;
+        co_return co_await check_replication(target, order);
     case fence: co_return co_await fence_server(target, order.other);
     case unfence: co_return co_await unfence_server(target);
     case position: co_return co_await flush_position(target);

@@ -66,13 +66,14 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         gate.until_primary(1)
 
 
-def test_slots_are_created_only_those_are_dropped_and_failover_still_works():
-    with restartable(synchronous="ANY 1 (*)") as (servers, gate, restarts):
+def test_without_copies_slots_are_created_and_dropped_and_failover_still_works():
+    with restartable(synchronous="ANY 1 (*)", synchronize_slots="off") as (servers, gate, restarts):
         for standby in servers[1:]:
             give_slot(standby, servers[0])
         assert gate.ask("J", 1) == DONE
         until_healed(gate, 1, 0, 2)
         assert slots(servers[1]) == {"pgtorii_node0", "standby2"}
+        gate.until(lambda: not slots(servers[0]), "the slots on node 0 are dropped")
         # After a canceled switchover, node 0 is slow to leave the candidate. It still needs its slot on node 1.
         servers[2].run("SELECT pg_create_physical_replication_slot('pgtorii_node0', true)")
         startup = servers[0].one("SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'")
@@ -91,7 +92,7 @@ def test_slots_are_created_only_those_are_dropped_and_failover_still_works():
         assert gate.ask("J", 2) == DONE
         until_healed(gate, 2, 0, 1)
         gate.until(lambda: not slots(servers[1]), "the slots on node 1 are dropped")
-        assert slots(servers[2]) == {"pgtorii_node0", "standby1"} and slots(servers[0]) == {"standby1", "standby2"}
+        assert slots(servers[2]) == {"pgtorii_node0", "standby1"}
         servers[1].set("primary_slot_name", "")
         gate.until(lambda: servers[2].one("SELECT NOT bool_and(active) FROM pg_replication_slots"), "a slot is unused")
         wait_for_sender(servers[1], servers[2].port)
@@ -117,7 +118,7 @@ def test_the_replication_login_is_tried_first():
 
 
 def test_a_failing_command_is_undone():
-    with restartable() as (servers, gate, _):
+    with restartable(synchronize_slots="off") as (servers, gate, _):
         give_slot(servers[2], servers[0])
         servers[1].run("SELECT pg_create_physical_replication_slot('standby2', true)")
         give_slot(servers[1], servers[0])
@@ -140,7 +141,7 @@ def test_an_old_primary_that_does_not_start_is_replaced():
 
 
 def test_the_old_primary_is_promoted_again_if_the_candidate_dies():
-    with restartable(synchronous="ANY 1 (*)") as (servers, gate, restarts):
+    with restartable(synchronous="ANY 1 (*)", synchronize_slots="off") as (servers, gate, restarts):
         give_slot(servers[2], servers[0])
         restarts.while_stopped = lambda: kill(servers[1])
         assert "node 1 is no longer available" in gate.refusal("J", 1)

@@ -86,7 +86,7 @@ def test_a_candidate_that_refuses_replication_on_the_same_port():
         point(other, port, "127.0.0.10")
         give_slot(other, cluster.primary)
         conninfo = other.one("SHOW primary_conninfo")
-        with Operated(cluster, **settings) as gate:
+        with Operated(cluster, synchronize_slots="off", **settings) as gate:
             # The first rule shows in pg_hba_file_rules, the second only in the attempt.
             for method, words in (("reject", "pg_hba.conf"), ("scram-sha-256", "does not stream")):
                 candidate.write_hba(f"host replication all 127.0.0.0/8 {method}")
@@ -111,7 +111,7 @@ def test_standbys_that_are_delayed_detached_or_want_a_primary_follow():
 
 
 def test_a_standby_that_has_diverged_keeps_no_slot():
-    with scenario() as (servers, gate):
+    with scenario(synchronize_slots="off") as (servers, gate):
         give_slot(servers[2], servers[0])
         servers[2].stop()
         assert gate.ask("J", 1) == DONE
@@ -142,7 +142,7 @@ def test_the_old_primary_is_read_only_until_it_is_a_standby():
 
 
 def test_a_crash_of_pgtorii_in_the_middle_is_undone():
-    with scenario(synchronous="standby1", fence_command="sleep 60") as (servers, gate):
+    with scenario(synchronous="standby1", fence_command="sleep 60", synchronize_slots="off") as (servers, gate):
         give_slot(servers[1], servers[0])
 
         def crash():
@@ -203,8 +203,10 @@ def test_the_standby_with_the_failover_slots_is_preferred():
             assert gate.until(gate.primary, "there is a new primary") == 2
             wait_for_sender(other, syncing.port)
             assert "will lose logical failover slots" in check(gate)
-            assert gate.ask("J", 1) == DONE
-            assert "lacks 1 of the logical failover slots" in gate.events()[-1]["detail"]
+            assert "would lose the logical failover slots cdc" in gate.refusal("J", 1)
+            syncing.stop()
+            gate.until_primary(1)
+            assert any("lacks 1 of the logical failover slots" in each["detail"] for each in gate.events())
 
 
 def test_a_request_that_waits_for_an_equal_one_is_refused():

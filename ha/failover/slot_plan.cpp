@@ -1,0 +1,248 @@
+#include "ha/failover/slot_plan.hpp"
+
+#include "ha/record/replication.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+/// The default of max_wal_size.
+constexpr std::uint64_t copy_allowance_bytes_min = std::uint64_t{1} << 30;
+/// Of max_replication_slots, for pg_basebackup and the like.
+constexpr int spare_slot_count = 2;
+/// The rest of the record is for slots that are in use.
+constexpr std::size_t copy_count_max = cluster_record::slot_count_max * 3 / 4;
+
+bool is_being_moved(const cluster_record& record, int node)
+{
+    return std::ranges::count(record.moved, node, &moved_standby::node) > 0;
+}
+
+const slot_row* physical_slot(const slot_survey& survey, const std::string& name)
+{
+    const auto* const found = survey.find(name);
+    return found && !found->is_logical && !found->is_temporary ? found : nullptr;
+}
+
+std::string standby_slot_name(const cluster_record& record, const cluster_evidence& seen,
+                              const slot_survey& primary, int id, const std::string& setting)
+{
+    const auto& node = record.node(id);
+    const auto* const sender = sender_of(record, seen, *seen.find(id));
+    const bool is_direct = sender && sender->id() == record.primary;
+    const bool is_moving = node.must_move || node.must_follow || is_being_moved(record, id);
+    if (sender && !is_direct && !is_moving) return {};
+    if (setting == node.slot_name) return setting;
+    const bool is_own = is_direct || slot_owner(record, setting) < 0;
+    return is_own && physical_slot(primary, setting) ? setting : std::string{};
+}
+
+/// The primary's primary_slot_name may be a copy of a standby's.
+std::string future_slot_name(const cluster_record& record, const slot_survey& primary)
+{
+    const auto& own = record.node(record.primary);
+    const bool are_slots_used = std::ranges::any_of(record.nodes, [&](const node_record& each) {
+        return &each != &own && !each.slot_name.empty();
+    });
+    if (!are_slots_used) return {};
+    for (const auto& name : {primary.primary_slot_name, default_slot_name(record.primary)}) {
+        const auto* const slot = primary.find(name);
+        const bool is_unused = !slot || (slot->restart_lsn == 0 && !slot->is_invalid);
+        const bool is_free = slot_owner(record, name) < 0 && is_unused;
+        if (!name.empty() && (name == own.slot_name || is_free)) return name;
+    }
+    return {};
+}
+
+/// Plans the changes on one server.
+struct slot_planner {
+    using enum slot_change::kind;
+
+    cluster_record& record;
+    const cluster_evidence& seen;
+    const failover_config& rules;
+    int node;
+    const slot_survey& here;
+    const slot_survey* primary;  ///< Null if it was not surveyed.
+    std::vector<slot_change> changes{};
+
+    created_slot copy_named(const std::string& name) const { return {.node = node, .name = name}; }
+    bool is_copy(const std::string& name) const
+    {
+        return std::ranges::count(record.slots, copy_named(name)) > 0;
+    }
+    bool is_recorded(const std::string& name) const
+    {
+        return std::ranges::any_of(record.slots, [&](const created_slot& each) {
+            return each.node == node && each.name == name;
+        });
+    }
+
+    /// Returns the oldest WAL that a copy may retain; zero if the server enforces its own limit.
+    std::uint64_t oldest_lsn() const
+    {
+        const auto allowance = std::max(here.max_wal_bytes, copy_allowance_bytes_min);
+        return here.limits_slots || here.lsn < allowance ? 0 : here.lsn - allowance;
+    }
+
+    bool has_room() const
+    {
+        const auto awaited = std::ranges::count_if(primary->slots, [this](const slot_row& each) {
+            return each.is_failover && !here.find(each.name);
+        });
+        const auto taken =
+            std::ssize(here.slots) + std::ranges::count(changes, create, &slot_change::what);
+        return taken + awaited + spare_slot_count < here.slot_count_max &&
+               record.slots.size() < copy_count_max;
+    }
+
+    /// Only a new slot is without the xmin of its last user. It begins at the last checkpoint, so
+    /// the old one stays while an absent standby can still catch up by it.
+    void update_copy(const slot_row& copy, std::uint64_t needed, bool is_owner_present)
+    {
+        const auto target = std::clamp(std::max(needed, copy.restart_lsn), oldest_lsn(), here.lsn);
+        const bool is_dispensable =
+            is_owner_present || needed >= here.redo_lsn || target == oldest_lsn();
+        if (copy.is_invalid || copy.restart_lsn == 0 || (copy.has_xmin && is_dispensable))
+            changes.push_back({replace, copy.name, std::max(target, here.redo_lsn)});
+        else if (target > copy.restart_lsn)
+            changes.push_back({advance, copy.name, target});
+    }
+
+    void plan_on_primary(const server_evidence& owner, const slot_row& slot)
+    {
+        const auto& state = record.node(owner.id());
+        const bool is_rejoining =
+            std::ranges::count(record.slots, created_slot{node, owner.id()}) > 0;
+        if (is_rejoining) return;
+        // The order that repoints a standby replaces its slot.
+        if (is_copy(slot.name) && slot.is_invalid && state.must_move && !owner.is_standby())
+            changes.push_back({drop, slot.name});
+        else if (slot.is_invalid && owner.is_standby() && !state.must_move)
+            changes.push_back({replace, slot.name});
+        else if (is_copy(slot.name) && !slot.is_invalid && slot.restart_lsn != 0)
+            update_copy(slot, 0, false);
+    }
+
+    void plan_on_standby(int owner, const std::string& name, const slot_row* copy)
+    {
+        const auto* const original = physical_slot(*primary, name);
+        const bool is_for_primary = owner == record.primary;
+        const bool retains = original && !original->is_invalid && original->restart_lsn != 0;
+        // pg_rewind takes a former primary back to the last checkpoint before the fork.
+        const auto needed = retains && !is_for_primary ? original->restart_lsn : here.redo_lsn;
+        const bool is_wanted = is_for_primary || retains;
+        if (!copy) {
+            if (!is_wanted || !rules.moves_standbys() || here.find(name) || !has_room() ||
+                !is_current_standby(record, *seen.find(node)))
+                return;
+            changes.push_back({create, name, std::min(needed, here.lsn)});
+        } else if (!is_for_primary && !original && !is_recorded(name)) {
+            return;
+        } else if (!is_wanted && rules.moves_standbys()) {
+            changes.push_back({drop, name});
+        } else {  // a script may rely on the slot
+            update_copy(*copy, needed, original && original->is_active);
+        }
+        record_slot(record, copy_named(name));
+    }
+
+    void plan_slot_of(const server_evidence& owner)
+    {
+        const auto& name = record.node(owner.id()).slot_name;
+        if (name.empty() || owner.id() == node || is_being_moved(record, owner.id())) return;
+        const auto* const slot = physical_slot(here, name);
+        if (!slot) std::erase(record.slots, copy_named(name));
+        if (slot && slot->is_active) {
+            if (is_copy(name)) record_slot(record, {node, owner.id(), name});
+        } else if (node == record.primary) {
+            if (slot) plan_on_primary(owner, *slot);
+        } else if (rules.synchronizes_slots && primary) {
+            plan_on_standby(owner.id(), name, slot);
+        } else if (slot && is_copy(name) && slot->restart_lsn < oldest_lsn()) {
+            update_copy(*slot, 0, false);
+        }
+    }
+
+    /// A former primary's own failover slot keeps PostgreSQL from synchronizing that slot.
+    void drop_superseded_slots()
+    {
+        if (!primary || !is_current_standby(record, *seen.find(node))) return;
+        for (const auto& each : here.slots) {
+            const auto* const successor = primary->find(each.name);
+            if (each.is_failover && !each.is_synced && !each.is_active && successor &&
+                successor->is_usable_failover_slot())
+                changes.push_back({drop_logical, each.name});
+        }
+    }
+};
+
+}  // namespace
+
+bool manages_slots(const failover_config& rules)
+{
+    return rules.moves_standbys() || (rules.promotes() && !rules.restart_command.empty());
+}
+
+int slot_owner(const cluster_record& record, const std::string& name)
+{
+    const auto found = std::ranges::find(record.nodes, name, &node_record::slot_name);
+    if (name.empty() || found == record.nodes.end()) return -1;
+    return static_cast<int>(found - record.nodes.begin());
+}
+
+void learn_slot_names(cluster_record& record, const cluster_evidence& seen,
+                      const slot_surveys& surveys)
+{
+    for (int id = 0; id < std::ssize(record.nodes); ++id) {
+        if (!seen.find(id)) record.edit(id).slot_name.clear();
+    }
+    if (!surveys.contains(record.primary)) return;
+    const auto& primary = surveys.at(record.primary);
+    for (const auto& [id, survey] : surveys) {
+        if (id == record.primary) continue;
+        auto name = standby_slot_name(record, seen, primary, id, survey.primary_slot_name);
+        if (const int before = slot_owner(record, name); before >= 0)
+            record.edit(before).slot_name.clear();
+        record.edit(id).slot_name = std::move(name);
+    }
+    record.edit(record.primary).slot_name = future_slot_name(record, primary);
+}
+
+bool is_kept_copy(const cluster_record& record, const cluster_evidence& seen,
+                  const failover_config& rules, const created_slot& slot)
+{
+    const int owner = slot_owner(record, slot.name);
+    const auto* const server = seen.find(slot.node);
+    if (!manages_slots(rules) || !rules.synchronizes_slots || !seen.find(owner) ||
+        owner == slot.node || !server || !server->facts.may_alter_system)
+        return false;
+    return slot.node == record.primary ? slot.standby < 0 : server->is_standby();
+}
+
+void record_slot(cluster_record& record, created_slot slot)
+{
+    const auto found = std::ranges::find_if(record.slots, [&](const created_slot& each) {
+        return each.node == slot.node && each.name == slot.name;
+    });
+    if (found != record.slots.end())
+        found->standby = slot.standby;
+    else if (record.slots.size() < cluster_record::slot_count_max)
+        record.slots.push_back(std::move(slot));
+}
+
+std::vector<slot_change> plan_slots(cluster_record& record, const cluster_evidence& seen,
+                                    const failover_config& rules, const slot_surveys& surveys,
+                                    int node)
+{
+    const auto* const primary =
+        surveys.contains(record.primary) ? &surveys.at(record.primary) : nullptr;
+    slot_planner planner{record, seen, rules, node, surveys.at(node), primary};
+    planner.drop_superseded_slots();
+    for (const auto& each : seen.servers) planner.plan_slot_of(each);
+    return std::move(planner.changes);
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,90 @@
+"""Subscriptions with failover slots outlast changes of the primary (PostgreSQL 17 and later)."""
+
+import contextlib
+
+import harness
+from scenario import Operated, kill, point, prepared, row_count
+from test_demotion import slots, until_healed
+from test_slots import NAMES, slot, switch_over, with_slots
+
+
+@contextlib.contextmanager
+def subscribed(servers: list[harness.Server]):
+    """Yields a server that subscribes to the table t of whichever server is the primary."""
+    servers[0].run("CREATE PUBLICATION p FOR TABLE t")
+    ports = ",".join(str(each.port) for each in servers)
+    with prepared(harness.Cluster(0)) as other:
+        other.primary.run(f"CREATE SUBSCRIPTION cdc CONNECTION 'host=127.0.0.1,127.0.0.1,127.0.0.1 port={ports} "
+                          "user=postgres target_session_attrs=primary' PUBLICATION p "
+                          "WITH (failover, copy_data = false)")
+        yield other.primary
+
+
+def until_delivered(gate: Operated, subscriber: harness.Server) -> None:
+    gate.write()
+    count = row_count(gate.cluster.servers[gate.primary()])
+    gate.until(lambda: row_count(subscriber) == count, "the subscriber has every row")
+
+
+def synchronize(gate: Operated, standby: harness.Server) -> None:
+    primary = gate.cluster.servers[gate.primary()]
+    standby.set("sync_replication_slots", "on")
+
+    def is_synchronized():
+        primary.run("SELECT txid_current(), pg_log_standby_snapshot()")
+        standby.run("SELECT pg_reload_conf()")  # ends the worker's pause of up to 30 s
+        return slot(standby, "cdc", "synced AND NOT temporary")
+    gate.until(is_synchronized, "the slot is synchronized")
+
+
+def until_awaited(gate: Operated, node: int, names: str) -> None:
+    gate.until(lambda: gate.cluster.servers[node].one("SHOW synchronized_standby_slots") == names,
+               f"synchronized_standby_slots is {names} on node {node}")
+
+
+def test_a_subscription_outlasts_switchovers_there_and_back():
+    with with_slots(is_logical=True) as (servers, gate, _), subscribed(servers) as subscriber:
+        servers[0].run("SELECT pg_create_logical_replication_slot('only_here', 'pgoutput')")
+        for server in servers:
+            server.set("synchronized_standby_slots", "standby1,standby2")
+        assert "would lose the logical failover slots cdc" in gate.refusal("J", 1)
+        for node, names in ((1, "standby2,pgtorii_node0"), (0, "standby1,standby2")):
+            synchronize(gate, servers[node])
+            switch_over(gate, node)
+            until_awaited(gate, node, names)
+            until_delivered(gate, subscriber)
+        until_awaited(gate, 1, "standby1,standby2")
+        assert "only_here" in slots(servers[0])
+
+
+def test_a_switchover_that_is_canceled_after_the_demotion_keeps_the_failover_slot():
+    with with_slots(is_logical=True) as (servers, gate, restarts), subscribed(servers) as subscriber:
+        servers[0].set("synchronized_standby_slots", "standby1")
+        synchronize(gate, servers[1])
+        servers[0].set("synchronized_standby_slots", "standby2")
+        restarts.while_stopped = lambda: kill(servers[1])
+        assert "node 1 is no longer available" in gate.refusal("J", 1)
+        until_healed(gate, 0, 2)
+        until_delivered(gate, subscriber)
+
+
+def test_subscribers_do_not_wait_for_the_slot_of_the_new_primary_or_of_the_failed_one():
+    with with_slots(is_logical=True) as (servers, gate, _), subscribed(servers) as subscriber:
+        servers[0].set("synchronized_standby_slots", "standby1,standby2")
+        with (servers[1].directory / "postgresql.conf").open("a") as file:
+            file.write(f"synchronized_standby_slots = '{', '.join(NAMES)}'\n")
+        servers[1].run("SELECT pg_reload_conf()")
+        synchronize(gate, servers[1])
+        servers[0].stop()
+        until_healed(gate, 1, 2)
+        until_delivered(gate, subscriber)
+        gate.until(lambda: any(each["kind"] == "slot" for each in gate.events()), "the change is reported")
+        (servers[0].directory / "standby.signal").touch()
+        servers[0].start()
+        servers[0].set("primary_slot_name", NAMES[0])
+        point(servers[0], servers[1].port)
+        until_awaited(gate, 1, "pgtorii_node0,standby2")
+        synchronize(gate, servers[2])
+        switch_over(gate, 2)
+        gate.until(lambda: "standby_slots" not in (servers[1].directory / "postgresql.auto.conf").read_text(),
+                   "postgresql.conf applies again")
