@@ -75,6 +75,9 @@ if(NOT PGTORII_SANITIZE)
   add_test(NAME ${PGTORII_VARIANT}_long_failovers COMMAND unit_ha ${fail_without_tests} "However servers*")
   set_tests_properties(${PGTORII_VARIANT}_long_failovers PROPERTIES LABELS long TIMEOUT 3600
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_SIMULATIONS=10000")
+  add_test(NAME ${PGTORII_VARIANT}_long_search COMMAND unit_ha ${fail_without_tests} "synchronous_mode survives*")
+  set_tests_properties(${PGTORII_VARIANT}_long_search PROPERTIES LABELS long TIMEOUT 3600
+    ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};PGTORII_SEARCH_FAULTS=2;PGTORII_SEARCH_DISTANCE=4")
 endif()
 
 # Checks on the code itself: they need a configured build tree and nothing built, so that test/run begins with them.
