@@ -1,5 +1,7 @@
 #include "admin/check/check_slots.hpp"
 
+#include "ha/failover/slot_plan.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -85,12 +87,15 @@ private:
             warn(candidate.node,
                  "a failover to this node will lose logical failover slots of the primary",
                  "Enable sync_replication_slots on this node.");
+        // pgtorii then leaves out the slots of the new and the old primary.
+        const bool is_adapted =
+            ha::manages_slots(of_.cluster.failover) && candidate.look.seen.facts.may_alter_system;
         for (const auto& name : candidate.replication.awaited_slots) {
-            const bool may_be_used = std::ranges::any_of(facts_.servers, [&](const auto& each) {
-                return each.node != candidate.node && each.node != primary.id() &&
-                       each.replication.slot_name.value_or(name) == name;
+            const bool has_owner = std::ranges::any_of(facts_.servers, [&](const auto& each) {
+                const bool remains = each.node != candidate.node && each.node != primary.id();
+                return (remains || is_adapted) && each.replication.slot_name.value_or(name) == name;
             });
-            if (may_be_used) continue;
+            if (has_owner || (is_adapted && ha::slot_owner(record_, name) >= 0)) continue;
             warn(candidate.node,
                  fmt::format(
                      "after a failover to this node, logical failover slots will stall: no "

@@ -153,6 +153,7 @@ private:
         if (primary == seen_.servers.end()) return;
         check_standby_failure(*primary);
         if (rules_.promotes()) check_external_standbys(*primary);
+        if (rules_.promotes()) check_sealing(*primary);
         for (const auto& each : seen_.servers) {
             if (!rules_.promotes() || !is_candidate(each)) continue;
             check_commits_after_failover(*primary, each);
@@ -201,6 +202,23 @@ private:
                            blocks ? "fail over at the risk of losing commits"
                                   : "block such a failover",
                            blocks ? "off" : "on"));
+    }
+
+    void check_sealing(const server& primary)
+    {
+        if (!rules_.requires_proof() || !rules_.fence_command.empty()) return;
+        const auto listed = listed_by(primary);
+        const auto unsealable_count = std::ranges::count_if(seen_.servers, [&](const server& each) {
+            const auto name = ha::standby_name_of(names_, each);
+            return each.is_standby() && !each.facts.may_alter_system &&
+                   (name.empty() || listed.matches(name));
+        });
+        if (listed.count == 0 || unsealable_count < listed.count) return;
+        report(severity::warning, primary,
+               "if this node fails but still sends WAL, no standby will be promoted automatically: "
+               "the standbys cannot be sealed without ALTER SYSTEM",
+               "Make sr_check_user a superuser and enable allow_alter_system, set fence_command, "
+               "or set failover_synchronous_guard = off.");
     }
 
     /// A standby connects to a new primary only when it has replayed the WAL that it has.

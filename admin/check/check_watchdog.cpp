@@ -90,7 +90,8 @@ std::vector<config::diagnostic> check_quorum(const configuration& of, const clus
         fmt::format(
             "writes are held without a quorum of {} watchdog nodes: could not connect to node {}",
             needed, fmt::join(missing, " and node ")),
-        "Start the other watchdog nodes, or correct hostnameN and wd_portN.")};
+        "Start the other watchdog nodes, or correct hostnameN and wd_portN. If they are stopped, "
+        "pcp_serve_alone lets this node write.")};
 }
 
 }  // namespace pgtorii::admin::check

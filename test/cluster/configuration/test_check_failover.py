@@ -78,11 +78,13 @@ def test_synchronous_standbys_that_are_no_backends(cluster):
     servers = cluster.servers
     with setting(servers, "synchronous_standby_names", ANY):
         wait_for_receivers(cluster.primary, "standby1 standby2")
-        for name in ("other",):
+        for name in ("other", ""):
             expect(servers, 'no standby will be promoted.*"primary" is not a backend.*failover_synchronous_guard = off',
                    backend_application_name0=name)
         expect(servers, "can lose synchronous commits.*failover_synchronous_guard = on",
                backend_application_name0="other", auto_promote="off", failover_command="/bin/true")
+        expect(servers, "no standby will be promoted automatically.*cannot be sealed", sr_check_user="monitor",
+               auto_promote="off", failover_command="/bin/true", failover_synchronous_guard="on")
     directory = harness.make_directory()
     with setting(servers, "synchronous_standby_names", "*"):
         archiver = harness.start_process(
@@ -126,6 +128,15 @@ def test_slots_that_are_left_behind_invalid_or_awaited():
         if cluster.major >= 17:
             with setting(servers, "synchronized_standby_slots", "old"):
                 expect(servers, '^node 0 .*slots stall.*"old"', '^node 1 .*slots will stall.*"old"')
+            with setting([standby], "synchronized_standby_slots", "own"):
+                primary.run("SELECT pg_create_physical_replication_slot('own')")
+                with setting([standby], "primary_slot_name", "own"):
+                    wait_for_receivers(primary, "standby1", "pid IN (SELECT active_pid FROM pg_replication_slots)"
+                                                            " AND flush_lsn IS NOT NULL")
+                    expect(servers)
+                    expect(servers, '^node 1 .*slots will stall.*"own"', follow_primary_command="/bin/true")
+            drop = "SELECT count(pg_drop_replication_slot(slot_name)) FROM pg_replication_slots WHERE NOT active"
+            harness.wait_until(lambda: primary.one(f"{drop} AND slot_name = 'own'"), "the slot is dropped")
         primary.set("wal_keep_size", "0")
         primary.set("max_slot_wal_keep_size", "0")
 
@@ -133,7 +144,7 @@ def test_slots_that_are_left_behind_invalid_or_awaited():
             primary.run("SELECT pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
             cluster.run("SELECT pg_logical_emit_message(true, 'test', '')")
             primary.run("CHECKPOINT")
-            return primary.one("SELECT wal_status = 'lost' FROM pg_replication_slots")
+            return primary.one("SELECT wal_status = 'lost' FROM pg_replication_slots WHERE slot_name = 'old'")
         harness.wait_until(is_lost, "the slot is invalid")
         expect(servers, '^node 0 .*slot "old" is invalid.*pg_drop_replication_slot')
 
@@ -166,6 +177,9 @@ def test_the_state_file_is_compared_with_the_servers():
         (old.directory / "postgresql.conf").write_text(settings)
         old.start()
         expect(servers, "^node 1 .*could not connect", "error: node 0 will not be .*system identifier.* -D", **stored)
+        new.rejoin(old)
+        wait_for_sender(new, old.port)
+        expect(servers, **stored)
 
 
 def test_a_watchdog_node_without_a_quorum(cluster):
