@@ -35,7 +35,7 @@ std::string switchover_steps::name_after_demotion() const
 {
     const auto& configured = primary()->config.application_name;
     const auto name = standby_name_of(record_, *primary());
-    if (name.empty()) return assumed_name_of(record_, seen_, *primary());
+    if (name.empty()) return unused_listed_name(record_, seen_, *primary());
     return name == normalized_name(configured) ? configured : name;
 }
 

@@ -48,7 +48,7 @@ struct node_record {
     std::string identity{};  ///< See node_config and renumber_nodes().
     /// A switchover may have created standby.signal there while it was the primary.
     bool has_standby_signal = false;
-    std::string slot_name{};  ///< Its primary_slot_name, when it was last seen as a standby.
+    std::string slot_name{};  ///< Its slot on the primary: see learn_slot_names().
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 
@@ -122,7 +122,7 @@ struct moved_standby {
 /// A physical replication slot that pgtorii has created, and may therefore drop.
 struct created_slot {
     int node = -1;       ///< The server that has it.
-    int standby = -1;    ///< The server that it was created for.
+    int standby = -1;    ///< The server that it was created for. -1: a copy, see slot_plan.hpp.
     std::string name{};  ///< Empty until the standby has reported it, if pgtorii rejoin created it.
     friend bool operator==(const created_slot&, const created_slot&) = default;
 };

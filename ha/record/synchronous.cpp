@@ -177,8 +177,8 @@ void raise_floor(cluster_record& record, std::uint64_t lsn)
     record.sync.confirmed_lsn = std::max(record.sync.confirmed_lsn, lsn);
 }
 
-std::string assumed_name_of(const cluster_record& record, const cluster_evidence& seen,
-                            const server_evidence& primary)
+std::string unused_listed_name(const cluster_record& record, const cluster_evidence& seen,
+                               const server_evidence& primary)
 {
     auto names = unowned_names(record, seen, parse_standby_names(record.sync.setting));
     for (const auto& each : receiver_names(primary.facts)) std::erase(names, each);

@@ -17,8 +17,8 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
 void raise_floor(cluster_record& record, std::uint64_t lsn);
 
 /// Returns the one listed name that no server uses; empty if there is none, or several.
-std::string assumed_name_of(const cluster_record& record, const cluster_evidence& seen,
-                            const server_evidence& primary);
+std::string unused_listed_name(const cluster_record& record, const cluster_evidence& seen,
+                               const server_evidence& primary);
 
 /// Returns the position that enough synchronous standbys are known to have replayed.
 std::uint64_t confirmed_position(const cluster_record& record, const cluster_evidence& seen,

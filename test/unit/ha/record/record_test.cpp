@@ -1,6 +1,7 @@
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/consensus/consensus_file.hpp"
 #include "ha/record/record_text.hpp"
+#include "ha/record/record_transition.hpp"
 #include "ha/record/standby_names.hpp"
 
 #include <catch2/catch.hpp>
@@ -92,6 +93,36 @@ TEST_CASE("A malformed record is refused")
           R"({"plan":{"commands":[128]}})"})
         CHECK_FALSE(read_cluster_record(text));
     CHECK(read_cluster_record(R"({"primary":1,"later":true})").value().primary == 1);
+}
+
+TEST_CASE("A standby that release 0.2.0 had stopped counting counts")
+{
+    const auto read = read_cluster_record(R"({"nodes":[{"sync":2,"gone":7}]})");
+    CHECK(read.value().node(0).sync == sync_role::member);
+}
+
+TEST_CASE("Transitions that break an invariant are illegal")
+{
+    const cluster_record before{.epoch = 1,
+                                .primary = 0,
+                                .has_history = true,
+                                .timeline = 2,
+                                .sync = {.count = 1, .confirmed_lsn = 9, .is_owned = true},
+                                .nodes = {{}, {.sync = sync_role::member}}};
+    const auto allows = [&](auto change) {
+        auto after = before;
+        change(after);
+        return is_legal_transition(before, after);
+    };
+    CHECK(allows([](auto& next) { next.sync.count = 0; }));
+    CHECK(allows([](auto& next) { next = {.epoch = 2, .primary = 1, .has_history = true}; }));
+    CHECK_FALSE(allows([](auto& next) { next.epoch = 0; }));
+    CHECK_FALSE(allows([](auto& next) { next.primary = 1; }));
+    CHECK_FALSE(allows([](auto& next) { next.timeline = 1; }));
+    CHECK_FALSE(allows([](auto& next) { next.plan = {plan_step::promoting, false, 1}; }));
+    CHECK_FALSE(allows([](auto& next) { next.sync.confirmed_lsn = 8; }));
+    CHECK_FALSE(allows([](auto& next) { next.sync.count = 2; }));
+    CHECK_FALSE(allows([](auto& next) { next.nodes[1].sync = sync_role::none; }));
 }
 
 TEST_CASE("synchronous_standby_names is parsed as PostgreSQL does")
