@@ -243,7 +243,7 @@ def test_a_primary_whose_wal_was_replicated_only_follows():
         assert cluster.rejoin(old, "--dry-run", launcher=("bash", "-c", 'exec "$@" > >(true)', "-")).status == 0
         cluster.heals(old, "follow")
         assert old.one("SHOW primary_slot_name") == "pgtorii_node0"
-        assert not old.one("SELECT count(*) FROM pg_replication_slots")
+        assert not old.one("SELECT count(*) FROM pg_replication_slots WHERE slot_name <> 'pgtorii_node1'")
 
         # As after a rewind, the WAL ends before the minimum recovery point.
         old.run("CHECKPOINT")

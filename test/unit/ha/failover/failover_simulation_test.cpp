@@ -52,6 +52,14 @@ public:
         for (auto& node : config.nodes) node.failover_priority = pick(4);
     }
 
+    void add_synchronous_mode()
+    {
+        if (db.synchronous_count == 0) make_synchronous();
+        config.failover.synchronous_mode =
+            draw() < 0.7 ? config::sync_mode::on : config::sync_mode::strict;
+        config.failover.synchronous_node_count = 1 + pick(2);
+    }
+
     void run()
     {
         start();
@@ -161,6 +169,11 @@ private:
             demand(!db[id].has_standby_signal, "a running primary has standby.signal");
             if (id != primary) db.rebuild(id, primary);
         }
+        // Only attached standbys are listed.
+        if (config.failover.synchronous_mode == config::sync_mode::strict) {
+            for (int id = 0; id < db.size(); ++id) ask(admin_request::kind::attach, id);
+            run_for(10s);
+        }
         const int before = commit_count;
         run_for(2s);
         demand(commit_count > before, "in the end nothing is committed");
@@ -214,8 +227,9 @@ TEST_CASE(
     const char* const first = std::getenv("PGTORII_SEED");
     const unsigned begin = first ? static_cast<unsigned>(std::atoi(first)) : 1;
     const unsigned count = wanted ? static_cast<unsigned>(std::atoi(wanted)) : default_count;
-    const bool has_maintenance = GENERATE(false, true);
-    CAPTURE(has_maintenance);
+    const auto [has_maintenance, is_owned] =
+        GENERATE(table<bool, bool>({{false, false}, {true, false}, {true, true}}));
+    CAPTURE(has_maintenance, is_owned);
     std::string failures;
     int failure_count = 0;
     for (unsigned seed = begin; seed < begin + (has_maintenance && !wanted ? count / 2 : count);
@@ -223,6 +237,7 @@ TEST_CASE(
         try {
             fault_schedule schedule{seed};
             if (has_maintenance) schedule.add_maintenance();
+            if (is_owned) schedule.add_synchronous_mode();
             schedule.run();
         } catch (const std::runtime_error& wrong) {
             if (++failure_count <= 25)

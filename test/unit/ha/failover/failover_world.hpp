@@ -258,6 +258,12 @@ private:
             server.fenced = order.what == fence ? static_cast<std::uint32_t>(order.other) : 0;
             note(order.what == fence ? "fence" : "unfence", order.node);
         }
+        if (order.what == set_standby_names) {
+            server.standby_names = order.text;
+            return {.is_done = true,
+                    .lsn = model_cluster::lsn_of(server.wal.size()),
+                    .is_verified = true};
+        }
         if (order.what == seal) server.seal = order.text;
         if (order.what == follow || order.what == unseal ||
             (order.what == restore && !order.text.empty())) {

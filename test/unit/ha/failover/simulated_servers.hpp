@@ -1,5 +1,6 @@
 #pragma once
 
+#include "ha/record/standby_names.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/observation.hpp"
 
@@ -33,6 +34,7 @@ struct model_server {
     std::uint32_t control_timeline = 1;
     std::uint32_t fenced = 0;
     std::string seal{};
+    std::optional<std::string> standby_names{};  ///< As synchronous_mode has set it.
 
     bool works() const { return runs && !is_frozen; }
     std::uint32_t timeline() const { return wal.back().timeline; }
@@ -115,7 +117,17 @@ struct model_cluster {
 
     bool is_confirmed(int primary, std::size_t place)
     {
-        return synchronous_count <= std::ranges::count_if(synchronous_nodes, [&](int id) {
+        auto needed = synchronous_count;
+        auto members = synchronous_nodes;
+        if (const auto& setting = (*this)[primary].standby_names) {
+            const auto listed = parse_standby_names(*setting);
+            needed = listed.count;
+            members.clear();
+            for (int id = 0; id < size(); ++id) {
+                if (listed.matches(name_of(id))) members.push_back(id);
+            }
+        }
+        return needed <= std::ranges::count_if(members, [&](int id) {
                    return streams(id) && (*this)[id].sender == primary &&
                           (*this)[id].wal.size() > place;
                });
@@ -137,7 +149,7 @@ struct model_cluster {
         facts.lsn = lsn_of(server.replayed);
         facts.received_lsn = lsn_of(server.wal.size());
         facts.fork_lsn = lsn_of(server.fork);
-        facts.synchronous_names = synchronous_names;
+        facts.synchronous_names = server.standby_names.value_or(synchronous_names);
         facts.may_alter_system = is_privileged;
         facts.fenced_timeline = server.fenced;
         facts.seal = server.seal;
