@@ -85,8 +85,8 @@ private:
             found_.push_back(
                 finding(severity::warning, of_.file,
                         "with synchronous_mode = strict, commits will wait if one server fails: "
-                        "there are fewer than two standbys without an apply delay",
-                        "Add a standby, or set synchronous_mode = on."));
+                        "there are fewer than two running standbys without an apply delay",
+                        "Start or add a standby, or set synchronous_mode = on."));
     }
 
     void check_node_names()

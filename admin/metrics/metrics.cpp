@@ -106,7 +106,7 @@ void add_databases(metrics_page& page, const core::operations& gate)
 {
     const auto all = gate.cluster()->figures().databases();
     const auto add = [&](std::string_view name, std::string_view help,
-                         std::uint64_t core::database_counts::*which) {
+                         std::uint64_t core::database_counts::* which) {
         page.begin(name, "counter", help);
         for (const auto& each : all) page.add({{"database", each.name}}, each.*which);
     };

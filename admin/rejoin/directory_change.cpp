@@ -4,6 +4,7 @@
 #include "admin/rejoin/link_isolation.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/wal_directory.hpp"
+#include "ha/orders/archive_guard.hpp"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
@@ -67,7 +68,18 @@ void seal_standby(const local_server& server)
 void configure_standby(const action_context& context)
 {
     replace_file(context.server.directory() / "standby.signal", {});
-    write_settings(context.server, context.standby.changes(context.server.settings()));
+    auto lines = context.standby.changes(context.server.settings());
+    // The other actions copy the first segment of the new timeline, which recovery prefers.
+    const auto& local = context.local;
+    if (context.chosen.what == action::follow && local.has_archive) {
+        const auto size = local.control.segment_bytes;
+        const auto fork = find_fork(local.history, context.primary.history);
+        if (fork && fork->end != no_end)
+            lines["restore_command"] = ha::with_archive_guard(
+                context.server.setting("restore_command"),
+                segment_name({fork->id, fork->end - fork->end % size}, size));
+    }
+    write_settings(context.server, lines);
 }
 
 directory_change::directory_change(const action_context& context)

@@ -3,6 +3,7 @@
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/wal_directory.hpp"
 #include "ha/client/reply_frames.hpp"
+#include "ha/orders/archive_guard.hpp"
 
 #include <fmt/format.h>
 
@@ -122,7 +123,8 @@ private:
             // Before PostgreSQL 15, pg_rewind looks for the setting only here.
             replace_file(
                 directory_ / "postgresql.conf",
-                with_settings({}, {{"restore_command", server_.setting("restore_command")}}));
+                with_settings({}, {{"restore_command", ha::without_archive_guard(
+                                                           server_.setting("restore_command"))}}));
             made.words.emplace_back("--restore-target-wal");
         }
         made.progress = progress;

@@ -49,9 +49,10 @@ void commit_alerts::watch_commits()
         fmt::format("commits on node {} wait for synchronous standbys", record_.primary),
         fmt::format("Too few of the standbys in synchronous_standby_names = '{}' stream from it.",
                     record_.sync.setting),
-        fmt::format(
-            "Make another server a standby of node {}, or change synchronous_standby_names there.",
-            record_.primary));
+        fmt::format("Make another server {} of node {}, or {}.",
+                    record_.sync.is_owned ? "an attached standby" : "a standby", record_.primary,
+                    record_.sync.is_owned ? "set synchronous_mode = on"
+                                          : "change synchronous_standby_names there"));
 }
 
 /// Servers are probed at different times, so a standby that has just been repointed can look like

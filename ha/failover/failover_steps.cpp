@@ -195,8 +195,9 @@ std::string failover_steps::reason_to_wait(int node)
                            own_.promotion_failure.empty() ? "" : ": " + own_.promotion_failure);
     if (!own_.promotion_failure.empty() && !has_passed(own_.candidates[node].retry_at))
         return fmt::format("Node {} could not be promoted: {}.", node, own_.promotion_failure);
-    // After a power cut, machines boot in any order.
+    // After a power cut, machines boot in any order. A failover that has sealed is past that.
     const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
+                            own_.sealing_plan != record_.plan.event &&
                             primary()->progress.answered_at == clock::time_point{};
     if (is_booting && !has_passed(seen_.started + rules().startup_grace))
         return fmt::format("Node {} has not responded since pgtorii started, and "

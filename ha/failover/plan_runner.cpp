@@ -105,6 +105,10 @@ bool plan_runner::advance()
             return call_off(fmt::format("node {} went down", plan.candidate));
     }
     if (!plan.is_active()) return failover_steps{*this, seen_}.begin_if_lost();
+    for (const auto& each : seen_.servers) {
+        if (each.facts.seal.starts_with(fmt::format("{}.", plan.event)))
+            own_.sealing_plan = plan.event;
+    }
     const auto seen = evidence_for_step();
     failover_steps failover{*this, seen};
     switchover_steps switchover{*this, seen};

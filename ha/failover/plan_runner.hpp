@@ -51,7 +51,8 @@ public:
         std::map<int, candidate_memory> candidates{};
         std::string demotion_conninfo{};         ///< Not stored, for its password.
         fence_state fencing = fence_state::due;  ///< In this plan.
-        std::string promotion_failure{};         ///< The last one in this plan.
+        std::uint64_t sealing_plan = 0;   ///< change_plan::event, once a standby has its seal.
+        std::string promotion_failure{};  ///< The last one in this plan.
     };
 
     plan_runner(const machine_part& step, memory& own, primary_tracking& tracking,

@@ -102,8 +102,7 @@ void slot_upkeep::update()
 void slot_upkeep::drop_obsolete_slots()
 {
     using enum failover_order::kind;
-    if (!rules().is_managed || record_.plan.is_active() ||
-        condition() != primary_condition::fit)
+    if (!rules().is_managed || record_.plan.is_active() || condition() != primary_condition::fit)
         return;
     std::erase_if(record_.slots, [this](const created_slot& each) {
         const auto* const server = seen_.find(each.node);

@@ -40,6 +40,7 @@ void synchronous_upkeep::update()
     if (own_.pending &&
         (own_.pending->epoch != record_.epoch || own_.pending->timeline != record_.timeline))
         own_ = {};
+    if (plan.forbids_writes()) clear_alert("asynchronous");  // the plan's event takes over
     const auto* const next = seen_.find(plan.candidate);
     if (plan.step == plan_step::promoting && next && !plan.is_prepared)
         return prepare_candidate(*next);

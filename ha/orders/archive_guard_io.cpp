@@ -1,27 +1,17 @@
 #include "ha/orders/archive_guard_io.hpp"
 
+#include "ha/orders/archive_guard.hpp"
+
 namespace pgtorii::ha {
 namespace {
 
 using runtime::awaitable;
 
-constexpr std::string_view guard_begin = ": pgtorii_fork; ";
-constexpr std::string_view guard_end = " esac; ";
-
 awaitable<std::string> read_restore_command(sql_action& standby, std::string_view condition)
 {
-    return standby.ask(fmt::format(
-        "SELECT setting FROM pg_file_settings WHERE lower(name) = 'restore_command' AND {} AND "
-        "current_setting('server_version_num')::int >= 140000 ORDER BY seqno DESC LIMIT 1",
-        condition));
-}
-
-std::string without_guard(const std::string& command)
-{
-    const auto end = command.find(guard_end);
-    return command.starts_with(guard_begin) && end != std::string::npos
-               ? command.substr(end + guard_end.size())
-               : command;
+    return standby.ask(fmt::format("SELECT setting FROM pg_file_settings WHERE lower(name) = "
+                                   "'restore_command' AND {} ORDER BY seqno DESC LIMIT 1",
+                                   condition));
 }
 
 awaitable<void> write_restore_command(sql_action& standby, std::string value)
@@ -35,12 +25,11 @@ awaitable<void> write_restore_command(sql_action& standby, std::string value)
 
 awaitable<void> add_archive_guard(sql_action& standby, std::string segment)
 {
-    const auto present = co_await read_restore_command(standby, "true");
+    const auto present = co_await read_restore_command(
+        standby, "current_setting('server_version_num')::int >= 140000");
     if (present.empty() || segment.find_first_not_of("0123456789ABCDEF") != std::string::npos)
         co_return;
-    const auto guarded = fmt::format(
-        "{}case %f in {}[0-9A-F]*) LC_ALL=C expr x%f \"<\" x{} >/dev/null || exit 1;;{}{}",
-        guard_begin, segment.substr(0, 8), segment, guard_end, without_guard(present));
+    const auto guarded = with_archive_guard(present, segment);
     if (guarded != present) co_await write_restore_command(standby, quote_literal(guarded));
 }
 
@@ -48,7 +37,7 @@ awaitable<order_result> remove_archive_guard(const order_target& target)
 {
     sql_action standby{target, target.node};
     const auto present = co_await read_restore_command(standby, "true");
-    if (const auto original = without_guard(present); original != present) {
+    if (const auto original = without_archive_guard(present); original != present) {
         const auto overridden =
             co_await read_restore_command(standby, "sourcefile NOT LIKE '%/postgresql.auto.conf'");
         const auto value = overridden == original ? "DEFAULT" : quote_literal(original);

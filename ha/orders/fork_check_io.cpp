@@ -18,6 +18,12 @@ constexpr const char* standby_timeline_query =
     " FROM pg_ls_dir('pg_wal') name WHERE name ~ '^[0-9A-F]{24}$')) FROM pg_control_checkpoint(), "
     "pg_control_recovery()";
 
+awaitable<std::uint32_t> timeline_of_standby(sql_action& standby)
+{
+    co_return number_from<std::uint32_t>(co_await standby.ask(standby_timeline_query), 10)
+        .value_or(1);
+}
+
 /// Returns the last place in the history of `timeline` where one of the timelines `first` to `last`
 /// ends; empty if there is none.
 awaitable<std::string> switch_point(sql_action& server, std::uint32_t timeline, std::uint32_t first,
@@ -53,8 +59,7 @@ awaitable<bool> is_past(sql_action& standby, std::string fork, const failover_or
 awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action& primary,
                            std::uint32_t timeline, const failover_order& order)
 {
-    const auto own =
-        number_from<std::uint32_t>(co_await standby.ask(standby_timeline_query), 10).value_or(1);
+    const auto own = co_await timeline_of_standby(standby);
     // Two servers that are promoted independently choose the same timeline number.
     const auto own_start = co_await switch_point(standby, own, 1, own - 1);
     const auto shared_start = co_await switch_point(primary, timeline, 1, own - 1);
@@ -72,7 +77,12 @@ awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action&
     if (order.seal.empty()) co_await edit.seal(fmt::format("timeline{}", timeline));
     if (standby.has_failed()) co_return false;
     has_diverged = has_diverged || fork.empty();
-    if (!has_diverged) has_diverged = co_await is_past(standby, fork, order);
+    if (!has_diverged && co_await is_past(standby, fork, order)) {
+        // It may have reached a later timeline before it was sealed, or through the archive.
+        if (co_await timeline_of_standby(standby) > own)
+            co_return co_await check_fork(standby, edit, primary, timeline, order);
+        has_diverged = !standby.has_failed();
+    }
     if (has_diverged)
         standby.fail(fmt::format("its WAL has diverged from that of node {}, so it stays sealed",
                                  order.other));

@@ -101,7 +101,7 @@ name_list external_names(const cluster_record& record, const cluster_evidence& s
 
 /// The k-th highest position among the members that answer.
 std::uint64_t quorum_position(const cluster_record& record, const cluster_evidence& seen,
-                              std::uint64_t server_facts::*position)
+                              std::uint64_t server_facts::* position)
 {
     std::vector<std::uint64_t> positions;
     for (const auto& each : seen.servers) {

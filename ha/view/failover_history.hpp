@@ -90,9 +90,8 @@ public:
             for (const auto& phase : event.phases) totals_.steps[phase.name].add(phase.length);
         }
         was_updated_ = true;
-        std::ranges::sort(records_, {}, [](const auto& each) {
-            return std::pair{each.started, each.number};
-        });
+        std::ranges::sort(records_, {},
+                          [](const auto& each) { return std::pair{each.started, each.number}; });
         while (records_.size() > count_max) records_.pop_front();
     }
     /// The oldest first.

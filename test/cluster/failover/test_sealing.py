@@ -116,6 +116,15 @@ def test_seals_are_removed_if_the_primary_stays_even_after_a_crash():
         assert gate.write() == servers[0].port and not is_overridden(servers[2])
 
 
+def test_a_failover_that_has_sealed_continues_after_a_crash_without_a_grace_period():
+    with scenario(1, fence_command="false") as (servers, gate):
+        kill(servers[0])
+        gate.until_blocked("fence_command")
+        gate.write_conf(fence_command="true", failover_startup_grace=3600)
+        gate.restart()
+        gate.until_primary(1)
+
+
 def test_a_seal_does_not_hide_what_a_follow_script_has_written():
     with scenario(synchronous=ANY, backend_failover_priority2=0) as (servers, gate):
         keep_conninfo_in_own_file(servers[2])

@@ -71,7 +71,7 @@ def test_a_standby_that_returns_unseen_confirms_nothing():
         until_listed(gate, servers[0], servers[1])
         gate.crash()
         servers[2].start()
-        state = "SELECT max(sync_state) FROM pg_stat_replication WHERE application_name = 'standby2' AND flush_lsn > '0/0'"
+        state = "SELECT max(sync_state) FROM pg_stat_replication WHERE application_name ~ '2' AND flush_lsn > '0/0'"
         assert harness.wait_until(lambda: servers[0].one(state), "node 2 streams") == "async"
         kill(servers[2], servers[0])
         gate.restart()

@@ -212,3 +212,20 @@ def test_the_first_base_backup_is_restored_after_many_failovers():
         missing = set(acknowledged) - set(cluster.restore(primary, "SELECT array(TABLE ledger)"))
         assert not missing, f"{len(missing)} of {len(acknowledged)} rows are missing"
         assert len(list(cluster.archive.glob("*.history"))) == FAILOVERS
+
+
+def test_a_standby_that_follows_does_not_restore_wal_past_the_fork():
+    with ArchivingCluster(2) as cluster:
+        late = cluster.servers[2]
+        command = f"cp {cluster.archive}/%f %p"
+        late.stop()
+        late.configure(restore_command=command)
+        cluster.diverge()
+        cluster.old.run("SELECT pg_switch_wal()")
+        harness.wait_until(lambda: not backlog(cluster.old), "the diverged WAL is archived")
+        hold_archiver(cluster.new)
+        cluster.fail_over()
+        cluster.heals(late, "follow")
+        release_archiver(cluster.new)
+        harness.wait_until(lambda: "pgtorii_fork" not in (late.directory / "postgresql.auto.conf").read_text(),
+                           "restore_command is as before")
