@@ -64,6 +64,7 @@ struct slot_facts {
 struct replication_facts {
     int version = 0;  ///< server_version_num. Zero: the server did not answer.
     std::string synchronous_commit{};
+    std::string reload_error{};                ///< See ha::reload_error_query.
     bool has_unlimited_delay = false;          ///< max_standby_streaming_delay is -1.
     std::optional<std::string> slot_name{};    ///< primary_slot_name
     std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots

@@ -31,6 +31,7 @@ public:
 
     std::vector<config::diagnostic> take()
     {
+        check_reloads();
         if (of_.values.synchronous_mode != config::sync_mode::off)
             check_mode();
         else if (rules_.is_managed)
@@ -61,6 +62,17 @@ private:
     void reject(std::string_view message, std::string_view hint)
     {
         found_.push_back(finding(severity::error, of_.file, message, hint));
+    }
+
+    void check_reloads()
+    {
+        for (const auto& each : facts_.servers) {
+            if (each.replication.reload_error.empty() || !rules_.seals_standbys()) continue;
+            report(severity::error, *seen_.find(each.node),
+                   "the server cannot reload its configuration, which can block a failover: " +
+                       each.replication.reload_error,
+                   "Correct that file.");
+        }
     }
 
     void check_mode()

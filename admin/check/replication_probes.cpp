@@ -4,6 +4,7 @@
 #include "ha/client/conninfo.hpp"
 #include "ha/orders/demotion_actions_io.hpp"
 #include "ha/orders/demotion_conninfo.hpp"
+#include "ha/orders/sql_action_io.hpp"
 #include "ha/view/number_text.hpp"
 
 namespace pgtorii::admin::check {
@@ -59,6 +60,7 @@ runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& 
     if (server.cause().empty() && !server.row().empty()) facts.slot_name = slot;
     const auto list = co_await server.ask(slot_list_query);
     facts.slots = slots_in(list);
+    facts.reload_error = co_await server.ask(ha::reload_error_query);
     co_return facts;
 }
 

@@ -48,7 +48,7 @@ void commit_alerts::watch_commits()
         "commits wait",
         fmt::format("commits on node {} wait for synchronous standbys", record_.primary),
         fmt::format("Too few of the standbys in synchronous_standby_names = '{}' stream from it.",
-                    record_.sync.setting),
+                    primary()->facts.synchronous_names.value_or("")),
         fmt::format("Make another server {} of node {}, or {}.",
                     record_.sync.is_owned ? "an attached standby" : "a standby", record_.primary,
                     record_.sync.is_owned ? "set synchronous_mode = on"

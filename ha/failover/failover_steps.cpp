@@ -172,7 +172,9 @@ candidate failover_steps::choose_standby(bool needs_replay)
     if (reason.empty() && rules().requires_proof() && rules().fence_command.empty()) {
         reason = loss_with(record_, seen_, *seen_.find(standby.node)).proof.unsealed;
         if (!reason.empty())
-            reason += " Let sr_check_user run ALTER SYSTEM there, or set fence_command.";
+            reason += step_.seal_failure.empty()
+                          ? " Let sr_check_user run ALTER SYSTEM there, or set fence_command."
+                          : fmt::format(" Sealing has failed on {}.", step_.seal_failure);
     }
     if (reason.empty()) return standby;
     return {.reason = reason, .next_best = standby.node};

@@ -64,7 +64,7 @@ void plan_runner::note_seal(int node, const order_result& result)
 {
     if (result.is_done)
         step_.sealed[node] = result.had_no_effect ? seal_state::has_no_sender : seal_state::sealed;
-    else
+    else if (std::exchange(step_.seal_failure, result.cause) != result.cause)
         say(message_level::warning, fmt::format("could not seal node {}", node), result.cause);
 }
 

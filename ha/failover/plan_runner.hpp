@@ -25,6 +25,8 @@ public:
         std::string seal{};                             ///< The token of this step's seals.
         std::map<int, seal_state> sealed{};             ///< By node.
         std::vector<int> fetched{};  ///< Those that were told to fetch WAL up to `target_lsn`.
+        clock::time_point fetched_at{};
+        std::string seal_failure{};  ///< The last one.
 
         /// Earlier probes do not show what the orders have done.
         clock::time_point settled() const { return std::max(begun, ended); }

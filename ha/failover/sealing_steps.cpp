@@ -12,6 +12,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::chrono::seconds seal_retry_pause{5};
+constexpr std::chrono::seconds fetch_retry_pause{20};
 
 }  // namespace
 
@@ -51,12 +52,13 @@ bool failover_steps::begin_sealing()
     return !step_.awaited.empty();
 }
 
-/// Lets a candidate stream from a standby that has more WAL but cannot be promoted. Each one gets
-/// one attempt in a step. The usual rules apply afterwards, whether it has worked or not.
+/// Lets a candidate stream from a standby that has more WAL but cannot be promoted. The
+/// usual rules apply afterwards, whether it has worked or not.
 bool failover_steps::begin_fetching(wal_transfer transfer)
 {
     if (transfer.to < 0 || !(rules().seals_standbys() || rules().auto_promote) ||
-        std::ranges::count(step_.fetched, transfer.to) > 0)
+        (std::ranges::count(step_.fetched, transfer.to) > 0 &&
+         !has_passed(step_.fetched_at + fetch_retry_pause)))
         return false;
     say(config::message_level::log,
         fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
@@ -66,6 +68,7 @@ bool failover_steps::begin_fetching(wal_transfer transfer)
                                  .candidate = transfer.from,
                                  .host = primary()->config.hostname,
                                  .port = primary()->config.port});
+    std::erase(step_.fetched, transfer.to);
     step_.fetched.push_back(transfer.to);
     step_.target_lsn = seen_.find(transfer.from)->facts.received_lsn;
     step_.sealed.erase(transfer.to);
@@ -82,7 +85,7 @@ bool failover_steps::is_fetching_wal()
         poll(*next, step_.ended);
         return true;
     }
-    step_.target_lsn = 0;
+    if (std::exchange(step_.target_lsn, 0) != 0) step_.fetched_at = when_.now;
     return false;
 }
 

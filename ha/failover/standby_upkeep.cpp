@@ -157,7 +157,9 @@ void standby_upkeep::move_standbys()
             is_foreign(record_, each.facts) || each.facts.timeline > record_.timeline)
             continue;
         const auto* const sender = sender_of(record_, seen_, each);
-        const bool is_cascaded = sender && sender->is_standby() && !commits_wait;
+        // One that was down during a switchover finds its primary demoted.
+        const bool is_cascaded = sender && sender->is_standby() &&
+                                 sender->id() != record_.previous_primary && !commits_wait;
         const bool is_ours = rules().moves_standbys() ||
                              (is_sealed && !is_busy(record_.previous_primary, "failover_command") &&
                               is_fresh(each, changed_at(id)));

@@ -107,6 +107,9 @@ std::string synchronous_choice::explain() const
         auto reason = objection_to_listing(record_, seen_, each);
         if (reason.empty() && record_.node(each.id()).state == node_state::down)
             reason = fmt::format("Node {} waits for pcp_attach_node.", each.id());
+        if (reason.empty() && is_connected(each))
+            reason = fmt::format(
+                "Node {} is connected to it, but has reported no progress to pgtorii.", each.id());
         if (reason.empty()) reason = fmt::format("Node {} does not stream from it.", each.id());
         text += " " + reason;
     }

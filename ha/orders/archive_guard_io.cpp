@@ -36,6 +36,7 @@ awaitable<void> add_archive_guard(sql_action& standby, std::string segment)
 awaitable<order_result> remove_archive_guard(const order_target& target)
 {
     sql_action standby{target, target.node};
+    co_await standby.require_valid_files();
     const auto present = co_await read_restore_command(standby, "true");
     if (const auto original = without_archive_guard(present); original != present) {
         const auto overridden =

@@ -24,6 +24,7 @@ std::string conninfo_in_files(std::string_view condition)
 
 awaitable<std::string> conninfo_edit::read()
 {
+    co_await standby_.require_valid_files();
     const auto setting = co_await standby_.ask(conninfo_in_files("true"));
     co_return std::string{without_seal(setting)};
 }
@@ -64,17 +65,23 @@ awaitable<void> conninfo_edit::seal(std::string token)
                               "pg_settings WHERE name = 'primary_conninfo'");
     if (is_reloadable != "t") standby_.fail("primary_conninfo cannot be changed without a restart");
     const auto before = co_await lock();
-    had_no_effect_ = had_no_effect_ || (before.empty() && !standby_.has_failed());
-    if (before.empty()) co_return co_await stop_receiver();
-    const auto own =
-        co_await standby_.ask(conninfo_in_files("sourcefile LIKE '%/postgresql.auto.conf'"));
-    if (own.empty() || overrides_file()) token += override_mark;
-    const auto prefix = fmt::format("{}{} ", seal_option, token);
-    co_await write(prefix + std::string{without_seal(before)});
-    if (!co_await standby_.wait_for(
-            "current_setting('primary_conninfo') ^@ " + quote_literal(prefix), seal_limit))
+    std::string applies = "current_setting('primary_conninfo') ";
+    if (before.empty()) {
+        co_await standby_.run("SELECT pg_reload_conf()");
+        applies += "= ''";
+    } else {
+        const auto own =
+            co_await standby_.ask(conninfo_in_files("sourcefile LIKE '%/postgresql.auto.conf'"));
+        if (own.empty() || overrides_file()) token += override_mark;
+        const auto prefix = fmt::format("{}{} ", seal_option, token);
+        co_await write(prefix + std::string{without_seal(before)});
+        applies += "^@ " + quote_literal(prefix);
+    }
+    // Only the value in effect proves anything.
+    if (!co_await standby_.wait_for(applies, seal_limit))
         standby_.fail("it does not reload its configuration; its server log gives the cause");
     co_await stop_receiver();
+    if (before.empty() && !standby_.has_failed()) had_no_effect_ = true;
 }
 
 /// The startup process ends the WAL receiver only when it has replayed all WAL, and

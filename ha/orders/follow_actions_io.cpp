@@ -107,6 +107,9 @@ awaitable<order_result> follow_server(const order_target& target, const failover
         co_await await_candidate(target, standby, sender);
     } else if (conninfo &&
                !co_await await_stream(standby, streams_from_server(to, *timeline), order)) {
+        if (co_await standby.ask("SELECT pg_is_wal_replay_paused()") == "t")
+            standby.fail(
+                "it does not stream while its replay is paused; run pg_wal_replay_resume()");
         standby.fail(fmt::format(
             "it does not stream from node {}{}", to.id,
             slot.empty() ? "" : fmt::format(", where its slot \"{}\" retains WAL", slot)));

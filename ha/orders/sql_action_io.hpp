@@ -14,6 +14,13 @@
 
 namespace pgtorii::ha {
 
+/// Returns an error in the configuration files because of which a reload changes nothing. After a
+/// syntax error, pg_file_settings also omits postgresql.auto.conf.
+inline constexpr const char* reload_error_query =
+    "SELECT pg_catalog.concat(error, ' at ', sourcefile, ':', sourceline) FROM "
+    "pg_catalog.pg_file_settings WHERE error IS NOT NULL AND (name IS NULL OR error "
+    "OPERATOR(pg_catalog.~) '^unrecognized') LIMIT 1";
+
 enum class guarded_setting : std::uint8_t { primary_conninfo, synchronous_standby_names };
 
 /// A sequence of statements on one server, which stops at the first failure.
@@ -80,10 +87,16 @@ public:
                    " ('track_activities', 'off'), ('pg_stat_statements.track', 'none')) q "
                    "(name, quiet) USING (name)");
     }
+    runtime::awaitable<void> require_valid_files()
+    {
+        const auto error = co_await ask(reload_error_query);
+        if (!error.empty()) fail("it cannot reload its configuration: " + error);
+    }
     /// Takes the advisory lock that guards a setting. Its holder is terminated, so that a late
     /// statement of an earlier order or watchdog leader fails.
     runtime::awaitable<void> lock(guarded_setting setting)
     {
+        co_await require_valid_files();
         const auto is_taken = fmt::format(
             "CASE count(pg_terminate_backend(pid)) WHEN 0 THEN pg_try_advisory_lock({0}, {1}) END"
             " FROM pg_locks WHERE (locktype, classid, objid, objsubid) = ('advisory', {0}, {1}, 2)"

@@ -2,6 +2,7 @@
 
 import harness
 from scenario import DONE, Operated, cut, is_standby, kill, point, row_count, scenario
+from test_doctor import Doctor
 from test_sealing import PROVEN, QUICK, check_that_nothing_is_lost
 from web import Web
 from wire import query
@@ -85,6 +86,21 @@ def test_a_listed_standby_without_primary_conninfo_blocks_no_failover():
         gate.write()
         kill(servers[0])
         gate.until_primary(2)
+
+
+def test_a_standby_that_cannot_reload_its_configuration_is_not_taken_for_sealed():
+    with scenario(synchronous_mode="on") as (servers, gate):
+        until_listed(gate, *servers)
+        files = {path: path.read_text() for path in (each.directory / "postgresql.conf" for each in servers[1:])}
+        for (path, text), mistake in zip(files.items(), ("no_such_parameter = 1", "work_mem = 4 MB"), strict=True):
+            path.write_text(f"{text}\n{mistake}\n")
+        assert sum("cannot reload" in line for line in Doctor(*servers, auto_promote="on").lines) == 2
+        kill(servers[0])
+        gate.until_blocked("cannot reload its configuration")
+        for path, text in files.items():
+            path.write_text(text)
+        gate.log.wait_for(PROVEN)
+        gate.write()
 
 
 def test_a_stalled_standby_is_removed():
