@@ -163,7 +163,8 @@ std::string advice_on_absence(const ha::observation& seen, int node)
         return "Check backend_ssl_mode and backend_ssl_ca_cert in pgpool.conf, and ssl in the "
                "node's postgresql.conf.";
     return fmt::format("Start PostgreSQL on this node with that address in its listen_addresses, "
-                       "or correct backend_hostname{0} and backend_port{0}.",
+                       "or correct backend_hostname{0} and backend_port{0}. If it is a former "
+                       "primary, run pgtorii rejoin before you start it.",
                        node);
 }
 

@@ -66,6 +66,20 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         gate.until_primary(1)
 
 
+def test_a_standby_that_was_down_does_not_stay_behind_the_demoted_primary():
+    with restartable(synchronous_mode="strict") as (servers, gate, _):
+        servers[2].stop()
+        gate.until_down(2)
+        assert gate.ask("J", 1) == DONE
+        gate.write()
+        servers[2].start()
+        until_healed(gate, 1, 0, 2)
+        for node in (2, 0, 1):
+            assert gate.ask("J", node) == DONE
+            until_healed(gate, node, *{0, 1, 2} - {node})
+        assert "diverged" not in gate.log.since()
+
+
 def test_without_copies_slots_are_created_and_dropped_and_failover_still_works():
     with restartable(synchronous="ANY 1 (*)", synchronize_slots="off") as (servers, gate, restarts):
         for standby in servers[1:]:

@@ -95,10 +95,78 @@ TEST_CASE("A malformed record is refused")
     CHECK(read_cluster_record(R"({"primary":1,"later":true})").value().primary == 1);
 }
 
-TEST_CASE("A standby that release 0.2.0 had stopped counting counts")
+TEST_CASE("A state file of release 0.2.0 opens whole")
 {
-    const auto read = read_cluster_record(R"({"nodes":[{"sync":2,"gone":7}]})");
-    CHECK(read.value().node(0).sync == sync_role::member);
+    const auto* const file =
+        R"x(version 3)x"
+        "\n"
+        R"x(memory 1)x"
+        "\n"
+        R"x(self -1)x"
+        "\n"
+        R"x(majority 0)x"
+        "\n"
+        R"x(settled 1)x"
+        "\n"
+        R"x(term 0)x"
+        "\n"
+        R"x(vote -1)x"
+        "\n"
+        R"x(state 0 1)x"
+        "\n"
+        R"x(cluster 0)x"
+        "\n"
+        R"x(epoch 1)x"
+        "\n"
+        R"x(primary 1)x"
+        "\n"
+        R"x(candidate -1)x"
+        "\n"
+        R"x(system 0)x"
+        "\n"
+        R"x(timeline 0)x"
+        "\n"
+        R"x(switched 0)x"
+        "\n"
+        R"x(closed 0)x"
+        "\n"
+        R"x(server 0 0 -1)x"
+        "\n"
+        R"x(server 0 0 -1)x"
+        "\n"
+        R"x(server 1 1 -1)x"
+        "\n"
+        R"x(plan 0 1 )x"
+        "\n"
+        R"x(record {"serial":17,"epoch":1,"primary":1,"history":true,"address":"127.0.0.1(20)x"
+        R"x(301)","system":7725651539835207611,"timeline":2,"fork":22115896,"lsn":22116224,")x"
+        R"x(previous":0,"sync":{"setting":"ANY 1 (primary, standby1, standby2)","count":1,"c)x"
+        R"x(onfirmed":22116224},"nodes":[{"state":4,"history":3,"sync":2,"gone":22115944,"mo)x"
+        R"x(ve":true,"identity":"127.0.0.1:30912"},{"history":1,"identity":"127.0.0.1:20301")x"
+        R"x(},{"state":2,"history":1,"sync":1,"identity":"127.0.0.1:23552"}],"events":[{"num)x"
+        R"x(ber":1,"epoch":1,"kind":"failover","node":0,"new_primary":1,"started":1798787109)x"
+        R"x(395471119,"phases":[{"name":"closing","ms":23},{"name":"choosing","ms":47},{"nam)x"
+        R"x(e":"fencing"},{"name":"promoting","ms":99}],"outcome":"done","cause":"Connection)x"
+        R"x( refused","detail":"0 bytes of WAL are known to be lost. No synchronous commit i)x"
+        R"x(s lost."},{"number":2,"kind":"standby detached","node":2,"started":1798787113212)x"
+        R"x(277936,"outcome":"done","cause":"An administrator has detached it."},{"number":3)x"
+        R"x(,"kind":"pause","started":1798787113275646741,"outcome":"in progress","cause":"A)x"
+        R"x(n administrator has paused automatic failover.","detail":"No standby is promoted)x"
+        R"x( automatically.","hint":"Run pcp_resume_failover to resume it."}],"event_count":)x"
+        R"x(3,"replicated":22116224,"start":"1798787107.049532","paused":true,"created_slots)x"
+        R"x(":[{"node":1,"standby":2,"name":"standby2"}]})x"
+        "\n"
+        R"x(checksum d413c7cb)x"
+        "\n";
+    auto state = read_consensus_memory(file).state;
+    const auto record = record_of(state);
+    REQUIRE((record.primary == 1 && record.is_paused && record.slots.size() == 1));
+    // Node 0 was down, and had stopped counting as a synchronous standby.
+    auto expected = take_record_text(state.plan);
+    const auto left = expected.find(R"("sync":2,"gone":)");
+    expected.replace(left, expected.find_first_of(",}", expected.find("gone", left)) - left,
+                     R"("sync":1)");
+    CHECK(text_of(record) == expected);
 }
 
 TEST_CASE("Transitions that break an invariant are illegal")
