@@ -120,7 +120,7 @@ def prepare(cluster):
     Path("/etc/pgtorii").mkdir(exist_ok=True)
     shutil.copy(Gate.program, INSTALLED)
     for name in ("pg_md5", "pg_enc", "pcp_node_info", "pcp_attach_node", "pcp_detach_node", "pcp_promote_node",
-                 "pcp_recovery_node"):
+                 "pcp_recovery_node", "pcp_serve_alone"):
         (INSTALLED / name).symlink_to("pgtorii")
     cluster.run("CREATE TABLE items (id int, name text); CREATE TABLE stock (item int, count int);"
                 "CREATE FUNCTION price(int) RETURNS int STABLE LANGUAGE sql AS 'SELECT 1';"
@@ -270,7 +270,7 @@ def test_configuration(cluster):
 
 def test_pages_of_settings(cluster):
     machine = Machine(cluster)
-    for name in ("pooling.md", "reading-your-writes.md", "query-cache.md", "patroni.md"):
+    for name in ("pooling.md", "reading-your-writes.md", "query-cache.md", "patroni.md", "synchronous.md"):
         for block in blocks_of(ROOT / "docs" / name):
             machine.play(block)
     machine.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout server.key -out server.crt -subj /CN=db1 2>&1 "
@@ -284,7 +284,9 @@ def test_pages_of_settings(cluster):
 
 def test_watchdog(cluster):
     machine = Machine(cluster)
-    settings, witness, certificates = blocks_of(ROOT / "docs/watchdog.md")
+    settings, witness, certificates, serve_alone = blocks_of(ROOT / "docs/watchdog.md")
+    with machine.served():
+        assert "watchdog" in machine.run(f"({serve_alone}\n) 2>&1 || true")
     others = "".join(f"\nhostname{n} = 'server{n + 1}'\nwd_port{n} = 9000\npgpool_port{n} = 9999" for n in (1, 2))
     machine.write("pgpool_node_id", "0\n")
     machine.play(settings + others)

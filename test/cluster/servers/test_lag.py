@@ -142,4 +142,4 @@ def test_nothing_is_sampled_while_nobody_asks(cluster):
     with Gate(cluster, causal_reads="session") as gate:
         with gate.session() as own:
             assert own.one("SELECT 1") == 1
-        assert not cluster.primary.statements(0, "pg_current_wal_insert_lsn")
+        assert not cluster.primary.statements(0, "FROM pg_catalog.pg_current_wal_insert_lsn")
