@@ -61,6 +61,8 @@ def check_that_nothing_is_lost(servers: list[harness.Server], gate: Operated) ->
 
 def test_a_primary_that_goes_on_writing_loses_no_commit_and_no_standby():
     with scenario(synchronous=ANY, **QUICK) as (servers, gate):
+        for standby in servers[1:]:  # The promotion takes long enough for the other one to get ahead.
+            standby.set("recovery_end_command", "sleep 1")
         uri = f"postgresql://postgres@127.0.0.1:{servers[0].port}/postgres?application_name=standby2"
         servers[2].set("primary_conninfo", uri)
         wait_for_sender(servers[2], servers[0].port)
