@@ -121,7 +121,7 @@ TEST_CASE("A server that can't be reached has one line")
           "node 1 (db1:5433): error: could not connect to server: Connection refused; hint: Start "
           "PostgreSQL on this node with that address in its listen_addresses, or correct "
           "backend_hostname1 and "
-          "backend_port1.\n");
+          "backend_port1. If it is a former primary, run pgtorii rejoin before you start it.\n");
     CHECK_THAT(finding_on("", failure(ha::verdict::absent, ha::errc::check_late)),
                Catch::Contains("no response within connect_timeout"));
 }
