@@ -4,7 +4,7 @@
 #include "admin/route/route_input.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/session/worker/session_home.hpp"
-#include "core/state/own_settings.hpp"
+#include "core/settings/own_settings.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "routing/rules/decision.hpp"
 #include "routing/rules/rules.hpp"

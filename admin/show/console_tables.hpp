@@ -3,8 +3,8 @@
 #include "admin/show/result_table.hpp"
 #include "core/base/clock.hpp"
 #include "core/operations.hpp"
-#include "core/state/census.hpp"
-#include "core/state/session_figures.hpp"
+#include "core/statistics/census.hpp"
+#include "core/statistics/session_figures.hpp"
 
 #include <chrono>
 #include <map>

@@ -2,7 +2,7 @@
 
 #include "core/catalog/catalog_fetch.hpp"
 #include "core/catalog/catalog_generations.hpp"
-#include "core/state/node_counters.hpp"
+#include "core/statistics/node_counters.hpp"
 
 #include <deque>
 #include <functional>

@@ -2,7 +2,7 @@
 
 #include "core/catalog/catalog_generations.hpp"
 #include "core/catalog/catalog_reader.hpp"
-#include "core/state/session_settings.hpp"
+#include "core/settings/session_settings.hpp"
 #include "routing/catalog/facts_memo.hpp"
 
 #include <cstdint>

@@ -3,7 +3,7 @@
 #include "core/base/clock.hpp"
 #include "core/catalog/custom_settings.hpp"
 #include "core/catalog/lookup_queue.hpp"
-#include "core/state/catalog_signs.hpp"
+#include "core/links/catalog_signs.hpp"
 #include "routing/catalog/effect_check.hpp"
 #include "routing/effects/reachable_code.hpp"
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/links/link_pool.hpp"
-#include "core/state/census.hpp"
+#include "core/statistics/census.hpp"
 
 #include <chrono>
 #include <map>

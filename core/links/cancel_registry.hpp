@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/state/session_key.hpp"
+#include "core/base/session_key.hpp"
 
 #include <array>
 #include <cstddef>

@@ -1,8 +1,8 @@
 #pragma once
 
+#include "core/base/session_key.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/runtime/event_set.hpp"
-#include "core/state/session_key.hpp"
 
 #include <atomic>
 #include <cstddef>

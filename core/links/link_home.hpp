@@ -8,7 +8,7 @@
 #include "core/runtime/side_threads.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "core/runtime/worker.hpp"
-#include "core/state/shared_settings.hpp"
+#include "core/settings/shared_settings.hpp"
 #include "ha/view/cluster_view.hpp"
 
 namespace pgtorii::core {

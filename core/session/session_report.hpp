@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
-#include "core/state/census.hpp"
+#include "core/statistics/census.hpp"
 
 namespace pgtorii::core {
 

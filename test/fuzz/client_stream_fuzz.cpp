@@ -2,7 +2,7 @@
 // and the second one the options below.
 
 #include "config/load/load.hpp"
-#include "core/state/client_stream.hpp"
+#include "core/session/request/client_stream.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/writer.hpp"
 #include "test/fuzz/pieces.hpp"

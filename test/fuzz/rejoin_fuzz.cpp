@@ -2,7 +2,7 @@
 #include "admin/rejoin/file_formats.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "admin/rejoin/timelines.hpp"
-#include "core/state/commit_rule.hpp"
+#include "core/commit/commit_rule.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/state/prepared_statements.hpp"
+#include "core/prepared/prepared_statements.hpp"
 
 #include <cstddef>
 #include <span>

@@ -2,7 +2,7 @@
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/verdicts.hpp"
-#include "core/state/setting_kinds.hpp"
+#include "core/settings/setting_kinds.hpp"
 #include "routing/sql/builtin_names.hpp"
 
 #include <algorithm>

@@ -3,7 +3,7 @@
 #include "core/catalog/catalog_service.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
-#include "core/state/settings_check.hpp"
+#include "core/settings/settings_check.hpp"
 
 #include <algorithm>
 

@@ -14,9 +14,9 @@
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/loss.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 #include "core/session/route/router.hpp"
-#include "core/state/loss.hpp"
 
 #include <utility>
 

@@ -6,9 +6,9 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/loss.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
-#include "core/state/loss.hpp"
 
 #include <algorithm>
 

@@ -3,8 +3,8 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
+#include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
-#include "core/state/loss.hpp"
 
 #include <fmt/format.h>
 

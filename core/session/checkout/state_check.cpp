@@ -8,7 +8,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
-#include "core/state/settings_check.hpp"
+#include "core/settings/settings_check.hpp"
 #include "routing/catalog/catalog_rows.hpp"
 
 #include <algorithm>

@@ -6,7 +6,7 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
-#include "core/state/loss.hpp"
+#include "core/session/replies/loss.hpp"
 
 #include <algorithm>
 

@@ -7,9 +7,9 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
+#include "core/session/replies/loss.hpp"
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/transaction_replay.hpp"
-#include "core/state/loss.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -5,9 +5,9 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/worker/session_census.hpp"
-#include "core/state/loss.hpp"
 
 namespace pgtorii::core {
 

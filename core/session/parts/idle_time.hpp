@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/client.hpp"
-#include "core/state/session_limits.hpp"
+#include "core/session/request/session_limits.hpp"
 
 namespace pgtorii::core {
 

@@ -2,8 +2,8 @@
 
 #include "core/base/always_assert.hpp"
 #include "core/base/clock.hpp"
-#include "core/state/session_figures.hpp"
-#include "core/state/unit_at_work.hpp"
+#include "core/session/request/unit_at_work.hpp"
+#include "core/statistics/session_figures.hpp"
 
 #include <cstdint>
 #include <optional>

@@ -1,9 +1,9 @@
 #pragma once
 
-#include "core/state/custom_names.hpp"
-#include "core/state/prepared_statements.hpp"
-#include "core/state/session_settings.hpp"
-#include "core/state/temporary_tables.hpp"
+#include "core/prepared/prepared_statements.hpp"
+#include "core/session/parts/temporary_tables.hpp"
+#include "core/settings/custom_names.hpp"
+#include "core/settings/session_settings.hpp"
 #include "routing/rules/session_tracker.hpp"
 
 #include <memory>

@@ -4,15 +4,15 @@
 #include "core/cache/recording.hpp"
 #include "core/session/parts/causal_reads.hpp"
 #include "core/session/parts/client.hpp"
+#include "core/session/parts/doubts.hpp"
 #include "core/session/parts/idle_time.hpp"
 #include "core/session/parts/lease.hpp"
 #include "core/session/parts/pinning.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
+#include "core/session/request/client_stream.hpp"
+#include "core/session/request/unit_at_work.hpp"
 #include "core/session/worker/session_home.hpp"
-#include "core/state/client_stream.hpp"
-#include "core/state/doubts.hpp"
-#include "core/state/unit_at_work.hpp"
 
 #include <cstdint>
 #include <memory>

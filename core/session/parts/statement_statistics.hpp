@@ -2,7 +2,7 @@
 
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/session_record.hpp"
-#include "core/state/unit_at_work.hpp"
+#include "core/session/request/unit_at_work.hpp"
 
 #include <cstdint>
 #include <string>

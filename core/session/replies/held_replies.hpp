@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
-#include "core/state/loss.hpp"
+#include "core/session/replies/loss.hpp"
 #include "protocol/byte_reader.hpp"
 
 #include <cstddef>

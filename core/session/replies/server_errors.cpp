@@ -5,8 +5,8 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/loss.hpp"
 #include "core/session/route/remembered_writes.hpp"
-#include "core/state/loss.hpp"
 #include "protocol/server_messages.hpp"
 
 #include <algorithm>

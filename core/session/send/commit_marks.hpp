@@ -5,7 +5,7 @@
 #include <span>
 #include <string_view>
 
-// Adds the marks of resolve_commits to a client's messages; see core/state/commit_tracker.hpp.
+// Adds the marks of resolve_commits to a client's messages; see core/commit/commit_tracker.hpp.
 // Only for transactions in which the tracker is enabled.
 namespace pgtorii::core {
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
-#include "core/state/census.hpp"
+#include "core/statistics/census.hpp"
 
 #include <cstdint>
 #include <string_view>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/state/census.hpp"
+#include "core/statistics/census.hpp"
 
 #include <atomic>
 #include <chrono>

@@ -1,7 +1,7 @@
 #include "core/session/worker/session_home.hpp"
 
 #include "core/links/connection_budget.hpp"
-#include "core/state/session_limits.hpp"
+#include "core/session/request/session_limits.hpp"
 
 namespace pgtorii::core {
 

@@ -1,0 +1,29 @@
+#pragma once
+
+#include "core/commit/commit_rule.hpp"
+
+#include <cstdint>
+#include <mutex>
+
+namespace pgtorii::core {
+
+/// Numbers the runs of a cluster's primaries in the order in which any session sees them. A session
+/// can then tell that others have written in a run that it has missed. Any thread.
+class primary_runs {
+public:
+    /// A run that is seen again after another gets a new number, which can only prevent a proof.
+    std::uint64_t number_of(const primary_run& seen)
+    {
+        const std::scoped_lock lock{mutex_};
+        if (!seen.is_same(last_)) ++count_;
+        last_ = seen;
+        return count_;
+    }
+
+private:
+    std::mutex mutex_;
+    primary_run last_;
+    std::uint64_t count_ = 0;
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,175 @@
+#include "core/prepared/portals.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// A journal whose answered head is at least so long is moved up.
+constexpr std::size_t move_count_min = 1024;
+
+}  // namespace
+
+const portal* portals::find(std::string_view name) const
+{
+    if (name.empty()) return unnamed_.is_open ? &unnamed_ : nullptr;
+    if (named_.empty()) return nullptr;
+    const auto found = named_.find(std::string{name});
+    return found == named_.end() ? nullptr : &found->second;
+}
+
+std::vector<prepared_ptr> portals::statements_away(int main) const
+{
+    std::vector<prepared_ptr> found;
+    const auto add_if_away = [&](const portal& each) {
+        const bool is_away = each.node != main && each.node != portal::unplaced;
+        if (each.is_open && is_away) found.push_back(each.statement);
+    };
+    add_if_away(unnamed_);
+    for (const auto& each : named_) add_if_away(each.second);
+    return found;
+}
+
+bool portals::has_named_on(int node) const
+{
+    return std::ranges::any_of(named_,
+                               [node](const auto& each) { return each.second.node == node; });
+}
+
+void portals::open(std::string_view name, prepared_ptr statement)
+{
+    auto& opened = name.empty() ? unnamed_ : named_[std::string{name}];
+    opened = {.statement = std::move(statement), .node = portal::unplaced, .is_open = true};
+    unplaced_.emplace_back(name);
+}
+
+void portals::open_cached(prepared_ptr statement, std::string_view arguments, int node)
+{
+    unnamed_ = {.statement = std::move(statement),
+                .node = node,
+                .is_open = true,
+                .cached_arguments = std::make_shared<const std::string>(arguments)};
+}
+
+void portals::close(std::string_view name)
+{
+    if (name.empty()) {
+        unnamed_ = {};
+    } else if (!named_.empty()) {
+        named_.erase(std::string{name});
+    }
+}
+
+void portals::close_all()
+{
+    unnamed_ = {};
+    if (!named_.empty()) named_ = {};
+}
+
+void portals::place(int node)
+{
+    const auto put = [node](portal& each) {
+        if (each.is_open && each.node == portal::unplaced) each.node = node;
+    };
+    for (const auto& name : unplaced_) {
+        if (name.empty()) {
+            put(unnamed_);
+        } else if (const auto opened = named_.find(name); opened != named_.end()) {
+            put(opened->second);
+        }
+    }
+    unplaced_.clear();
+}
+
+void portals::forget(int node)
+{
+    if (unnamed_.node == node) unnamed_ = {};
+    std::erase_if(named_, [node](const auto& each) { return each.second.node == node; });
+}
+
+void portals::forget_elsewhere(int node)
+{
+    const auto is_elsewhere = [node](const portal& each) {
+        return each.node != node && each.node != portal::unplaced;
+    };
+    if (is_elsewhere(unnamed_)) unnamed_ = {};
+    std::erase_if(named_, [&](const auto& each) { return is_elsewhere(each.second); });
+}
+
+void portals::keep(char type, std::string_view name)
+{
+    const auto* const known = find(name);
+    journal_.push_back(
+        {.type = type, .name = std::string{name}, .was = known ? *known : portal{}, .number = 0});
+}
+
+void portals::note_sent(char type, int node, std::uint32_t number)
+{
+    if (sent_count_ == journal_.size()) return;
+    auto& oldest = journal_[sent_count_];
+    if (oldest.type != type) return;
+    oldest.number = number;
+    if (oldest.was.node == portal::unplaced) oldest.was.node = node;
+    ++sent_count_;
+}
+
+void portals::note_answered(char type, std::uint32_t number)
+{
+    if (answered_count_ == sent_count_) return;
+    auto& oldest = journal_[answered_count_];
+    if (oldest.type != type || oldest.number != number) return;
+    oldest = {};
+    ++answered_count_;
+    const bool is_long = answered_count_ >= move_count_min && answered_count_ > journal_.size() / 2;
+    if (answered_count_ != journal_.size() && !is_long) return;
+    journal_.erase(journal_.begin(),
+                   journal_.begin() + static_cast<std::ptrdiff_t>(answered_count_));
+    sent_count_ -= answered_count_;
+    answered_count_ = 0;
+}
+
+void portals::undo_last()
+{
+    auto& last = journal_.back();
+    if (!last.was.is_open) {
+        close(last.name);
+    } else if (last.name.empty()) {
+        unnamed_ = std::move(last.was);
+    } else {
+        named_[last.name] = std::move(last.was);
+    }
+    journal_.pop_back();
+}
+
+void portals::bring_back()
+{
+    while (journal_.size() > answered_count_) undo_last();
+    forget_journal();
+}
+
+void portals::forget_journal()
+{
+    if (journal_.capacity() > kept_count_max) {
+        journal_ = {};
+    } else {
+        journal_.clear();
+    }
+    answered_count_ = sent_count_ = 0;
+}
+
+void portals::go_back()
+{
+    while (journal_.size() > sent_count_) undo_last();
+    unplaced_.clear();
+}
+
+void portals::clear()
+{
+    close_all();
+    unplaced_.clear();
+    forget_journal();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,129 @@
+#include "core/session/request/client_stream.hpp"
+
+#include "core/runtime/worker.hpp"
+#include "core/session/request/session_limits.hpp"
+
+namespace pgtorii::core {
+
+std::size_t whole_bytes_max(const config::settings& limits)
+{
+    return std::max(static_cast<std::size_t>(limits.analyze_bytes_max),
+                    2 * runtime::worker::buffer_bytes);
+}
+
+std::size_t statement_bytes_max(const config::settings& limits)
+{
+    return static_cast<std::size_t>(
+        std::max(limits.analyze_bytes_max, limits.long_statement_size_max));
+}
+
+std::size_t client_stream::wanted_bytes(std::size_t present, const config::settings& limits)
+{
+    auto limit = whole_bytes_max(limits);
+    if (present >= limit) limit += statement_bytes_max(limits);  // for a long Parse
+    return std::min(std::max(2 * present, runtime::worker::buffer_bytes), limit);
+}
+
+client_stream::step client_stream::next(std::span<const std::byte> present,
+                                        const config::settings& limits, bool is_in_unit)
+{
+    using enum step::kind;
+    always_assert(passing_ == 0);
+    if (const auto count = take_dropped(present.size()))
+        return {.what = step::kind::drop, .bytes = count};
+    const auto header = protocol::peek_header(present);
+    if (!header) return {.what = wait, .bytes = present.size() + 1};
+    if (check_message_size(*header, limits.message_size_max)) return {.what = refuse};
+    const auto total = header->total();
+    const auto drop_message = [&]() -> step {
+        this->drop(total);
+        return {.what = step::kind::drop, .bytes = take_dropped(present.size())};
+    };
+    if (header->type == 'X') return {.what = serve, .found = {.type = unit::kind::terminate}};
+    if (drops_until_sync_) {
+        if (header->type != 'S') return drop_message();
+        drops_until_sync_ = false;
+        return {.what = answer, .bytes = total};
+    }
+    switch (header->type) {
+    case 'Q': {
+        if (present.size() >= total)
+            return {.what = serve, .found = {.type = unit::kind::query, .bytes = total}};
+        const auto whole_max = statement_bytes_max(limits) + 6;
+        const auto wanted = total > whole_max ? std::min(total, head_bytes_max) : total;
+        if (present.size() < wanted) return {.what = wait, .bytes = wanted};
+        return {.what = serve,
+                .found = {.type = unit::kind::query, .bytes = present.size(), .is_whole = false}};
+    }
+    case 'd':
+    case 'c':
+    case 'f': return drop_message();  // the rest of a COPY that has failed; PostgreSQL drops it too
+    case 'p': return {.what = refuse};
+    default: break;
+    }
+    const auto found = next_extended(present, limits, is_in_unit);
+    if (found.type != unit::kind::none) return {.what = serve, .found = found};
+    return {.what = wait, .bytes = wanted_bytes(present.size(), limits)};
+}
+
+constexpr bool is_of_extended(char type)
+{
+    switch (type) {
+    case 'P':
+    case 'B':
+    case 'D':
+    case 'E':
+    case 'C':
+    case 'H':
+    case 'S':
+    case 'F': return true;
+    default: return false;
+    }
+}
+
+/// Up to the Sync when all of that is there, or a segment of it up to a Flush. A client that sends
+/// more than is kept gets its unit served as it comes, by the primary.
+unit client_stream::next_extended(std::span<const std::byte> present,
+                                  const config::settings& limits, bool is_in_unit)
+{
+    const auto is_refused = [&limits](protocol::frame_header header) {
+        return static_cast<bool>(check_message_size(header, limits.message_size_max));
+    };
+    const auto whole_max = whole_bytes_max(limits);
+    const bool is_pausing = std::exchange(is_pausing_, false);
+    std::size_t at = std::exchange(scanned_, 0U);
+    bool is_broken = false;
+    // One long Parse does not count against the limit. The next scan has to find it again.
+    std::size_t long_bytes = 0;
+    std::size_t long_at = 0;
+    while (const auto header = protocol::peek_header(present.subspan(at))) {
+        is_broken = is_refused(*header);  // found again, and told, when its turn comes
+        if (is_broken) break;
+        // A Query inside a unit is looked at as a whole.
+        const bool is_coming = header->type == 'Q' && at == 0 && present.size() < header->total() &&
+                               header->total() <= whole_max;
+        if (is_coming) break;
+        if (!is_of_extended(header->type))
+            return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
+        if (header->total() > whole_max && header->type == 'P' && long_bytes == 0 &&
+            header->total() <= static_cast<std::size_t>(limits.long_statement_size_max)) {
+            long_bytes = header->total();
+            long_at = at;
+        }
+        if (present.size() - at < header->total()) break;
+        at += header->total();
+        if (header->type != 'S' && header->type != 'F' && header->type != 'H') continue;
+        const bool is_call = header->type == 'F' && at == header->total() && !is_in_unit;
+        return {.type = is_call ? unit::kind::function_call : unit::kind::extended,
+                .bytes = at,
+                .has_end = header->type != 'H'};
+    }
+    if (is_pausing && at > 0 && at == present.size())
+        return {.type = unit::kind::extended, .bytes = at, .has_end = false};
+    if (is_broken || present.size() >= whole_max + long_bytes)
+        return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
+    scanned_ = static_cast<std::uint32_t>(long_bytes > 0 ? long_at : at);
+    return {};
+}
+
+}  // namespace pgtorii::core

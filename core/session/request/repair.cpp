@@ -1,0 +1,61 @@
+#include "core/session/request/repair.hpp"
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Copies that are larger are not kept for the next unit.
+constexpr std::size_t kept_copy_bytes_max = 1024;
+
+}  // namespace
+
+void repair::clear(std::string& copy)
+{
+    copy.clear();
+    if (copy.capacity() > kept_copy_bytes_max) copy.shrink_to_fit();
+}
+
+void repair::forget()
+{
+    stage_ = stage::none;
+    tells_write_ = false;
+    clear(messages_);
+    clear(held_);
+}
+
+void repair::offer(std::span<const std::byte> messages, bool is_on_primary)
+{
+    always_assert(held_.empty());
+    messages_.assign(reinterpret_cast<const char*>(messages.data()), messages.size());
+    stage_ = is_on_primary ? stage::repeatable : stage::possible;
+    tells_write_ = false;
+}
+
+bool repair::takes(std::span<const std::byte> reply)
+{
+    if (stage_ == stage::none || stage_ == stage::again) return false;
+    if (stage_ != stage::due)
+        held_.append(reinterpret_cast<const char*>(reply.data()), reply.size());
+    return true;
+}
+
+/// 25006: it would have written; 40001, outside of a transaction: replay was in the way of its
+/// snapshot.
+bool repair::is_due_by(std::string_view sqlstate)
+{
+    if (stage_ != stage::possible) return false;
+    tells_write_ = sqlstate == "25006";
+    if (!tells_write_ && sqlstate != "40001") return false;
+    stage_ = stage::due;
+    return true;
+}
+
+std::span<const std::byte> repair::begin_again()
+{
+    always_assert(stage_ == stage::due);
+    stage_ = stage::again;
+    clear(held_);
+    return std::as_bytes(std::span{messages_});
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,150 @@
+#pragma once
+
+#include "core/base/always_assert.hpp"
+#include "core/commit/commit_wait.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+
+namespace pgtorii::core {
+
+/// How far a request has come since its first message was sent. Each request has a new one.
+///
+/// The client's side of a request is in one of three phases:
+///
+///     complete   everything has been sent, and only replies are outstanding
+///     streaming  further messages go to the same server connection as they arrive
+///     segmented  further messages are routed segment by segment, possibly to other nodes
+///
+/// A Query is complete unless its text or COPY data is still arriving. An extended request is
+/// complete at its Sync. An error can reopen it, because the server skips messages up to a Sync.
+class request_progress {
+public:
+    bool is_open_ended() const { return phase_ != phase::complete; }
+    bool is_streaming() const { return phase_ == phase::streaming; }
+    bool is_segmented() const { return phase_ == phase::segmented; }
+    /// The last thing sent ends with ReadyForQuery by itself, without a Sync.
+    bool is_query() const { return is_query_; }
+
+    /// A Query, or the beginning of a long FunctionCall, has been sent.
+    void sent_query(bool has_rest)
+    {
+        is_query_ = true;
+        phase_ = has_rest ? phase::streaming : phase::complete;
+    }
+    /// The rest of the Query's text, or the end of its COPY data, has been sent or is not wanted.
+    void end_query()
+    {
+        always_assert(is_query_);
+        phase_ = phase::complete;
+    }
+    /// Messages of the extended protocol are about to be sent, or the server skips up to a Sync.
+    void await_sync()
+    {
+        is_query_ = false;
+        if (phase_ == phase::complete) phase_ = phase::streaming;
+    }
+    /// A Sync or a FunctionCall has been sent. The server ignores a Sync during COPY, and a
+    /// FunctionCall after an error.
+    void sent_end(bool is_ignored)
+    {
+        always_assert(is_open_ended());
+        if (!is_ignored) phase_ = phase::complete;
+    }
+    /// Chooses how the rest of an extended request is served.
+    void continue_in_segments(bool is_segmented)
+    {
+        always_assert(is_open_ended() && !is_query_);
+        phase_ = is_segmented ? phase::segmented : phase::streaming;
+    }
+    /// The server asks for COPY data, which must go to the same connection.
+    void begin_copy_in() { phase_ = phase::streaming; }
+    /// Nothing more is sent. Returns whether the client has more of the request to send.
+    bool stop_sending() { return std::exchange(phase_, phase::complete) != phase::complete; }
+
+    /// The node that serves the current segment, or -1.
+    int node() const { return node_; }
+    void send_to(int node)
+    {
+        always_assert(node >= 0);
+        node_ = node;
+        has_sent_flush_ = false;
+    }
+    /// Returns false if nothing has been sent since the last Flush of ours.
+    bool take_flush() { return !std::exchange(has_sent_flush_, true); }
+    /// An unanswered message changes settings or statement names that later messages depend on.
+    bool is_record_behind() const { return is_record_behind_; }
+    void sent_record_change()
+    {
+        is_record_behind_ = true;
+        has_sent_flush_ = false;
+    }
+    void record_is_current() { is_record_behind_ = false; }
+
+    bool has_failed() const { return has_failed_; }
+    void fail() { has_failed_ = true; }
+    /// The primary has been sent an error of ours, because another node's part has failed.
+    bool has_failed_on_main() const { return has_failed_on_main_; }
+    void fail_on_main()
+    {
+        always_assert(has_failed_);
+        has_failed_on_main_ = true;
+    }
+    bool take_failure_on_main() { return std::exchange(has_failed_on_main_, false); }
+
+    /// A standby's part has failed. ReadyForQuery waits until the primary's part has failed too.
+    bool awaits_abort() const { return awaits_abort_; }
+    void hold_ready_for_abort() { awaits_abort_ = true; }
+    void begin_abort()
+    {
+        always_assert(awaits_abort_);
+        awaits_abort_ = false;
+    }
+    /// ReadyForQuery waits until the server has been asked whether the catalog has changed.
+    bool awaits_catalog_check() const { return awaits_catalog_check_; }
+    void hold_ready_for_catalog_check()
+    {
+        always_assert(!is_open_ended());
+        awaits_catalog_check_ = true;
+    }
+    void begin_catalog_check()
+    {
+        always_assert(awaits_catalog_check_);
+        awaits_catalog_check_ = false;
+    }
+
+    core::commit_wait commit_wait;
+
+    // What the statements of the request have done. These do not depend on each other.
+    std::size_t statement_index = 0;  ///< The number of completed statements of a Query.
+    bool has_effects = false;         ///< Statements of the Query change the session.
+    bool pins = false;                ///< A statement has pinned the session.
+    bool has_only_doubt = false;   ///< Its unknown effects are the only cause of a pin or a doubt.
+    bool may_end_refusal = false;  ///< A statement may end a failed transaction.
+    bool has_ended_transaction = false;
+    bool has_executed = false;      ///< An Execute has been sent.
+    bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
+    bool awaits_bind = false;  ///< The query cache gets the next segment: see only_describes().
+    bool is_marked = false;    ///< It carries a mark of resolve_commits, and is not answered.
+    bool has_carried_begin = false;  ///< A deferred BEGIN has been sent in front of it.
+    bool has_client_flush = false;
+    bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
+    bool settings_changed = false;
+    bool name_is_reset = false;  ///< application_name has been reset.
+
+private:
+    enum class phase : std::uint8_t { complete, streaming, segmented };
+
+    int node_ = -1;
+    phase phase_ = phase::complete;
+    bool is_query_ = false;
+    bool has_sent_flush_ = false;
+    bool is_record_behind_ = false;
+    bool has_failed_ = false;
+    bool has_failed_on_main_ = false;
+    bool awaits_abort_ = false;
+    bool awaits_catalog_check_ = false;
+};
+
+}  // namespace pgtorii::core

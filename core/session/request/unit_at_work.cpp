@@ -1,0 +1,111 @@
+#include "core/session/request/unit_at_work.hpp"
+
+#include "core/statistics/census.hpp"
+#include "protocol/message.hpp"
+#include "protocol/writer.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// The same for texts as kept_count_max for lists.
+constexpr std::size_t kept_bytes_max = 4096;
+
+template <class Value>
+void clear_list(std::vector<Value>& list)
+{
+    if (list.capacity() == 0) return;
+    if (list.capacity() > kept_count_max) {
+        list = std::vector<Value>{};
+    } else {
+        list.clear();
+    }
+}
+
+void clear_text(std::string& text)
+{
+    if (text.capacity() > kept_bytes_max) {
+        text = {};
+    } else {
+        text.clear();
+    }
+}
+
+}  // namespace
+
+bool place::narrow(const place& wish)
+{
+    using enum kind;
+    if (wish.what == anywhere) return true;
+    if (what == anywhere) {
+        *this = wish;
+        return true;
+    }
+    if (what == balanced) {
+        // What may be balanced may also be served by the primary, or where a portal is.
+        if (wish.what != balanced) *this = wish;
+        return true;
+    }
+    if (what == main) return wish.what != at_node;
+    if (wish.what == at_node) return wish.node == node;
+    return wish.what == balanced;
+}
+
+void unit_at_work::tell_instead(const protocol::pg_error& error)
+{
+    protocol::message_buffer out;
+    out.error_response(error);
+    told_instead.assign(reinterpret_cast<const char*>(out.bytes().data()), out.size());
+}
+
+void unit_at_work::clear()
+{
+    way = {};
+    now = {};
+    clear_list(items);
+    for (auto* const notes : {&parses, &executes, &closes, &bound, &described}) {
+        if (notes->capacity() > kept_count_max) {
+            *notes = {};
+        } else {
+            notes->clear();
+        }
+    }
+    clear_list(needed_statements);
+    portals.clear();
+    names.clear();
+    repair.forget();
+    timer.clear();
+    judged = nullptr;
+    judged_place = {};
+    facts = nullptr;
+    question = nullptr;
+    long_text.reset();
+    for (auto* const text : {&query_text, &effects_text, &told_instead, &held_results,
+                             &held_completion, &own.value, &own.refused_setting})
+        clear_text(*text);
+    own.error = nullptr;
+    own.rows.reset();
+    own.prefetched.clear();
+    lost_error = nullptr;
+    drained_bytes = 0;
+    transaction_began = {};
+    deferral_limit.reset();
+    is_timeout_suspended = false;
+}
+
+std::string_view unit_at_work::running_statement() const
+{
+    std::string_view text;
+    if (now.is_query()) {
+        text = std::string_view{query_text}.substr(0, query_text.find('\0'));
+    } else if (judged) {
+        text = judged->text;
+    } else if (!items.empty() && items.front().statement) {
+        text = items.front().statement->text;
+    }
+    return text.substr(0, kept_statement_bytes);
+}
+
+}  // namespace pgtorii::core

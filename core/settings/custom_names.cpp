@@ -1,0 +1,189 @@
+#include "core/settings/custom_names.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+
+namespace pgtorii::core {
+
+namespace {
+
+using routing::statement_kind;
+
+/// One that has more of them is nobody else's.
+constexpr std::size_t name_count_max = 100;
+
+/// The others PostgreSQL refuses.
+bool is_plain(std::string_view name)
+{
+    return std::ranges::all_of(name, [](char c) {
+        return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
+               c == '$' || (c & 0x80) != 0;
+    });
+}
+
+bool is_custom(std::string_view name)
+{
+    return name.find('.') != std::string_view::npos;
+}
+
+/// Nobody has policies or views of his own there.
+bool is_of_system(std::string_view relation)
+{
+    return relation.starts_with("pg_catalog.") || relation.starts_with("information_schema.") ||
+           (relation.starts_with("pg_") && !is_custom(relation));
+}
+
+bool reads_nothing_of_users(const routing::statement_facts& facts)
+{
+    return facts.is_read && !facts.calls_unknown_function && !facts.runs_texts &&
+           std::ranges::all_of(facts.relations, is_of_system) &&
+           std::ranges::none_of(facts.functions, [](std::string_view name) {
+               return name.ends_with("current_setting");
+           });
+}
+
+bool is_blind(const routing::statement_facts& facts, bool has_begun)
+{
+    switch (facts.kind) {
+    case statement_kind::empty:
+    case statement_kind::begin:
+    case statement_kind::deallocate: return true;
+    // No BEGIN on another link makes a transaction whose characteristics last as a chained one's.
+    case statement_kind::commit:
+    case statement_kind::rollback: return !facts.chain || !has_begun;
+    case statement_kind::savepoint:
+    case statement_kind::release_savepoint:
+    case statement_kind::rollback_to_savepoint:
+    case statement_kind::discard: return !has_begun;
+    case statement_kind::set: return facts.change != routing::setting_change::none;
+    case statement_kind::show: return !is_custom(facts.name);
+    case statement_kind::select:
+        return facts.change != routing::setting_change::none ||
+               (!has_begun && reads_nothing_of_users(facts));
+    default: return false;
+    }
+}
+
+}  // namespace
+
+const custom_names::list& custom_names::names() const
+{
+    static const list none;
+    return names_ ? *names_ : none;
+}
+
+bool custom_names::add(const routing::statement_facts& told, session_key teller)
+{
+    bool tells_any = add(told.assignments, teller);
+    const auto add_one = [&](std::string_view name) {
+        if (!name.empty() && !is_custom(name)) return;
+        tells_any = true;
+        add(name, teller);
+    };
+    if (told.change != routing::setting_change::none && is_custom(told.name)) add_one(told.name);
+    for (const auto& name : told.told_settings) add_one(name);
+    if (told.keeps_custom_setting && told.told_settings.empty()) add_one({});
+    return tells_any;
+}
+
+bool custom_names::add(std::span<const routing::assignment> assignments, session_key teller)
+{
+    bool tells_any = false;
+    for (const auto& each : assignments) {
+        if (!is_custom(each.name)) continue;
+        tells_any = true;
+        add(each.name, teller);
+    }
+    return tells_any;
+}
+
+void custom_names::add(std::string_view name, session_key teller)
+{
+    if (!name.starts_with('*') && std::ranges::binary_search(names(), name)) return;
+    const bool is_known = !name.empty() && is_plain(name);
+    if (is_known && names().size() < name_count_max) return add(name);
+    if (is_known) names_ = nullptr;
+    add(fmt::format("*{}.{}", teller.worker, teller.session));
+}
+
+void custom_names::add(std::string_view name)
+{
+    const auto at = std::ranges::lower_bound(names(), name);
+    if (at != names().end() && *at == name) return;
+    auto more = names();
+    more.emplace(more.begin() + (at - names().begin()), name);
+    names_ = std::make_shared<const list>(std::move(more));
+}
+
+void custom_names::add(const list& more)
+{
+    list all;
+    std::ranges::set_union(names(), more, std::back_inserter(all));
+    if (all.size() != names().size()) names_ = std::make_shared<const list>(std::move(all));
+}
+
+void custom_names::add_all(const custom_names& others)
+{
+    add(others.names());
+}
+
+void custom_names::add_known(const custom_names& others)
+{
+    list more;
+    std::ranges::copy_if(others.names(), std::back_inserter(more), is_plain);
+    add(more);
+}
+
+void custom_names::doubt(const custom_names& before, const custom_names& confirmed)
+{
+    if (are_within(before) || are_within(confirmed)) return;
+    list now;
+    for (const auto& name : names()) {
+        const bool is_sure = !is_plain(name) || std::ranges::binary_search(before.names(), name) ||
+                             std::ranges::binary_search(confirmed.names(), name);
+        now.push_back(is_sure ? name : "*" + name);
+    }
+    std::ranges::sort(now);
+    const auto repeated = std::ranges::unique(now);
+    now.erase(repeated.begin(), repeated.end());
+    names_ = std::make_shared<const list>(std::move(now));
+}
+
+std::vector<std::string_view> custom_names::known() const
+{
+    std::vector<std::string_view> found;
+    std::ranges::copy_if(names(), std::back_inserter(found), is_plain);
+    return found;
+}
+
+bool custom_names::has_unknown() const
+{
+    return !std::ranges::all_of(names(), is_plain);
+}
+
+bool custom_names::are_within(const custom_names& others) const
+{
+    return names_ == others.names_ || std::ranges::includes(others.names(), names());
+}
+
+std::string custom_names::statement_for(const custom_names& wanted) const
+{
+    std::string sql;
+    if (wanted.are_within(*this)) return sql;
+    for (const auto& name : wanted.names()) {
+        if (!is_plain(name) || std::ranges::binary_search(names(), name)) continue;
+        sql += sql.empty() ? "SELECT " : ", ";
+        sql += "pg_catalog.set_config('" + name + "', '', true)";
+    }
+    return sql;
+}
+
+bool is_blind_to_custom_names(const routing::query_facts& facts, bool has_begun)
+{
+    return std::ranges::all_of(facts.statements,
+                               [has_begun](const auto& each) { return is_blind(each, has_begun); });
+}
+
+}  // namespace pgtorii::core

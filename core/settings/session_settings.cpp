@@ -1,0 +1,376 @@
+#include "core/settings/session_settings.hpp"
+
+#include "core/base/ascii.hpp"
+#include "core/settings/date_style.hpp"
+#include "core/settings/setting_kinds.hpp"
+#include "routing/sql/builtin_names.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/set_config.hpp"
+#include "routing/sql/text_outline.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::setting_change;
+using routing::statement_kind;
+
+namespace {
+
+/// Its bytes depend on the client's encoding.
+bool is_ascii(std::string_view text)
+{
+    return std::ranges::none_of(text, [](char each) { return (each & 0x80) != 0; });
+}
+
+/// Each part in quotes, since it may be a keyword: "app"."user".
+std::string reset_of(std::string_view name)
+{
+    std::string sql = "RESET \"";
+    for (const char each : name) {
+        if (each == '.') {
+            sql += "\".\"";
+        } else {
+            sql.push_back(each);
+        }
+    }
+    return sql + '"';
+}
+
+/// SET ... FROM CURRENT: the text doesn't tell the value.
+bool keeps_present_value(std::string_view set)
+{
+    constexpr std::string_view last = "current";
+    while (!set.empty() && (set.back() == ';' || routing::is_blank(set.back())))
+        set.remove_suffix(1);
+    if (set.size() < last.size() ||
+        !equals_ignoring_case(set.substr(set.size() - last.size()), last)) {
+        return false;
+    }
+    routing::lexer tokens{set};
+    std::string_view before;
+    for (auto each = tokens.next(); each.kind != routing::token_kind::end; each = tokens.next()) {
+        if (each.text.end() == set.end()) break;
+        before = each.text;
+    }
+    return equals_ignoring_case(before, "from");
+}
+
+}  // namespace
+
+void session_settings::completed(const routing::statement_facts& facts, std::string_view text,
+                                 bool in_transaction)
+{
+    switch (facts.kind) {
+    case statement_kind::savepoint: note_savepoint(facts.name); return;
+    case statement_kind::release_savepoint: leave_savepoint(facts.name, true); return;
+    case statement_kind::rollback_to_savepoint: leave_savepoint(facts.name, false); return;
+    default: break;
+    }
+    if (facts.change != setting_change::none && !routing::is_set_by_select(facts))
+        note_change(facts.change, facts.name, text, in_transaction);
+}
+
+void session_settings::assigned(const routing::assignment& made)
+{
+    const auto count_before = change_count_;
+    note_change(made.change, made.name, made.sql, true);
+    if (change_count_ != count_before)
+        record_->uncommitted.back().is_call = !is_of_texts(made.name);
+}
+
+void session_settings::note_change(setting_change kind, const std::string& name,
+                                   std::string_view text, bool in_transaction)
+{
+    // Servers report it, and it is brought by what they report.
+    if (name == "application_name") return;
+    // transaction_read_only and its like are over with the transaction, too.
+    const bool is_local = kind == setting_change::set_local ||
+                          (kind == setting_change::set && routing::is_transaction_setting(name));
+    if (is_local && !in_transaction) return;
+    if (text.size() > text_bytes_max || keeps_present_value(text)) {
+        if (is_local && name.find('.') != std::string::npos)
+            is_overfull_ = true;
+        else
+            is_certain_ = false;
+        return;
+    }
+    // A local setting is replayed only within its transaction, in order.
+    change made{is_local ? setting_change::set_local : kind, name, std::string{text},
+                is_local ? nullptr : origin_of(name)};
+    if (name == "datestyle" && kind != setting_change::reset) {
+        if (auto complete = complete_date_style(text, statement_now(name), is_local))
+            made.sql = std::move(*complete);
+        else
+            is_certain_ = false;
+    }
+    if (in_transaction && kind != setting_change::discard_all) {
+        if (kind == setting_change::reset_all || is_of_texts(name))
+            text_settings_are_known_ = false;
+        note_uncommitted(std::move(made));
+        return;
+    }
+    apply(made);
+}
+
+const session_settings::record& session_settings::kept() const
+{
+    static const record nothing;
+    return record_ ? *record_ : nothing;
+}
+
+session_settings::record& session_settings::changeable()
+{
+    if (!record_) record_ = std::make_unique<record>();
+    return *record_;
+}
+
+/// Programs set one for each of a million rows: only those between settings matter.
+void session_settings::note_savepoint(const std::string& name)
+{
+    has_savepoint_ = true;
+    if (kept().uncommitted.empty()) return;
+    auto& last = record_->uncommitted.back();
+    if (last.kind == setting_change::none && last.name == name) {
+        ++last.times;
+    } else {
+        note_uncommitted({setting_change::none, name, {}, {}});
+    }
+}
+
+void session_settings::note_uncommitted(change&& made)
+{
+    auto& changes = changeable().uncommitted;
+    if (moves_names(made)) namespace_.reset();
+    forget_earlier(made);
+    if (changes.size() >= entry_count_max) {
+        is_overfull_ = true;
+        const bool is_over = made.kind == setting_change::none ||
+                             (made.kind == setting_change::set_local && !is_of_texts(made.name) &&
+                              !routing::is_namespace_setting(made.name));
+        has_lost_any_ |= !is_over;
+        return;
+    }
+    made.number = ++change_count_;
+    changes.push_back(std::move(made));
+}
+
+/// A transaction may make the same setting for each of many tenants: the last one counts, unless a
+/// savepoint can bring the one before it back, or something was set where that had led.
+void session_settings::forget_earlier(const change& made)
+{
+    if (made.kind == setting_change::none || made.kind == setting_change::reset_all ||
+        is_of_identity(made.name) || made.name == characteristics) {
+        return;
+    }
+    auto& changes = record_->uncommitted;
+    for (auto at = changes.size(); at > 0; --at) {
+        const auto& each = changes[at - 1];
+        if (each.kind == setting_change::none || each.kind == setting_change::reset_all) return;
+        if (made.name == "search_path" && each.name == named_object) return;
+        if (made.name == "client_encoding" && !is_ascii(each.sql)) return;
+        if (each.name != made.name) continue;
+        const bool is_local = each.kind == setting_change::set_local;
+        if (made.kind == setting_change::set_local && !is_local) return;
+        changes.erase(changes.begin() + static_cast<std::ptrdiff_t>(at - 1));
+        if (!is_local) return;
+    }
+}
+
+bool session_settings::record_has_uncommitted() const
+{
+    return std::ranges::any_of(
+        kept().uncommitted, [](const change& each) { return each.kind != setting_change::none; });
+}
+
+std::vector<std::string> session_settings::transaction_statements(std::size_t from) const
+{
+    std::vector<std::string> statements;
+    bool follows_call = false;
+    for (const auto& each : kept().uncommitted) {
+        if (each.kind == setting_change::none || each.number <= from) continue;
+        if (!each.is_call)
+            statements.push_back(each.sql);
+        else if (follows_call)
+            statements.back().append(", ").append(routing::as_call(each.name, each.sql));
+        else
+            statements.push_back("SELECT " + routing::as_call(each.name, each.sql));
+        follows_call = each.is_call;
+    }
+    return statements;
+}
+
+bool session_settings::transaction_changes_parsing() const
+{
+    return std::ranges::any_of(kept().uncommitted, [](const change& each) {
+        return each.kind == setting_change::reset_all || is_of_texts(each.name);
+    });
+}
+
+bool session_settings::can_record(std::string_view sql) const
+{
+    return is_certain() && sql.size() <= text_bytes_max && !keeps_present_value(sql) &&
+           kept().uncommitted.size() + routing::assignment_count_max <= entry_count_max;
+}
+
+void session_settings::apply_uncommitted()
+{
+    const auto version_before = version_;
+    for (const auto& each : kept().uncommitted) {
+        if (each.kind != setting_change::set_local && each.kind != setting_change::none)
+            apply(each);
+    }
+    // What is not kept may have been taken back to a savepoint, or have lasted.
+    if (is_overfull_ && (has_lost_any_ || version_ != version_before)) is_certain_ = false;
+    end_transaction();
+}
+
+void session_settings::rolled_back()
+{
+    end_transaction();
+}
+
+void session_settings::end_transaction()
+{
+    if (!kept().uncommitted.empty()) {
+        if (text_settings_ || !record_->entries.empty()) text_settings_are_known_ = false;
+        if (std::ranges::any_of(record_->uncommitted, moves_names)) namespace_.reset();
+        record_->uncommitted.clear();
+    }
+    is_overfull_ = has_lost_any_ = has_savepoint_ = false;
+    change_count_ = 0;
+}
+
+/// RELEASE keeps what was set since the savepoint and forgets it and those inside it; ROLLBACK TO
+/// does the reverse.
+void session_settings::leave_savepoint(const std::string& name, bool keeps_changes)
+{
+    auto& changes = changeable().uncommitted;
+    auto at = changes.size();
+    while (at > 0 &&
+           !(changes[at - 1].kind == setting_change::none && changes[at - 1].name == name))
+        --at;
+    if (is_overfull_) return;  // it may be one that has no mark for that
+    text_settings_are_known_ = false;
+    // Without a mark: it stands in front of all settings.
+    const auto behind = changes.begin() + static_cast<std::ptrdiff_t>(at);
+    if (!keeps_changes) {
+        namespace_.reset();
+        changes.erase(behind, changes.end());
+        return;
+    }
+    // Another one of the name is left at this place.
+    const bool is_left = at > 0 && changes[at - 1].times > 1;
+    if (is_left) --changes[at - 1].times;
+    const auto first = at > 0 && !is_left ? behind - 1 : behind;
+    const auto left = std::remove_if(
+        first, changes.end(), [](const change& each) { return each.kind == setting_change::none; });
+    changes.erase(left, changes.end());
+}
+
+void session_settings::apply(const change& what)
+{
+    ++version_;
+    const bool names_one = what.kind == setting_change::set || what.kind == setting_change::reset;
+    if (!names_one || routing::is_namespace_setting(what.name)) namespace_.reset();
+    if (!names_one || is_of_texts(what.name)) text_settings_are_known_ = false;
+    auto& entries = changeable().entries;
+    if (!record_->observed.empty() && moves_names(what)) follow_observed(what);
+    switch (what.kind) {
+    case setting_change::none:
+    case setting_change::set_local: return;
+    case setting_change::discard_all:
+        entries.clear();
+        record_->observed.clear();
+        discarded_at_ = version_;
+        is_certain_ = true;
+        return;
+    case setting_change::reset_all: {
+        // RESET ALL leaves the role and the session user alone.
+        std::erase_if(entries, [](const auto& each) { return !is_of_identity(each.first); });
+        entries["reset all"] = {version_, what.sql, true, {}};
+        return;
+    }
+    case setting_change::set:
+    case setting_change::reset:
+        // What was set under another encoding would be read as something else.
+        if (what.name == "client_encoding" && std::ranges::any_of(entries, [](const auto& each) {
+                return !is_ascii(each.second.sql);
+            }))
+            is_certain_ = false;
+        // SET SESSION AUTHORIZATION also resets the role.
+        if (what.name == "session_authorization") entries.erase("role");
+        // Each SET SESSION CHARACTERISTICS names some of them only: all are kept.
+        entries[what.name == characteristics ? what.name + ' ' + what.sql : what.name] = {
+            version_, what.sql, what.kind == setting_change::reset, what.from};
+        if (entries.size() > entry_count_max) is_certain_ = false;
+        return;
+    }
+}
+
+std::vector<std::string> session_settings::give_up(std::string_view sql)
+{
+    std::vector<std::string> lost;
+    for (const auto& [name, each] : kept().entries) {
+        if (each.sql == sql && is_of_identity(name)) return {};
+        const bool is_made_there =
+            each.from && (each.from->session_user == sql || each.from->role == sql);
+        if (each.sql == sql || is_made_there) lost.push_back(name);
+    }
+    for (const auto& name : lost)
+        apply({setting_change::reset, name, reset_of(name), kept().entries.at(name).from});
+    return lost;
+}
+
+void session_settings::forget_identity()
+{
+    apply({setting_change::reset, "session_authorization", "RESET SESSION AUTHORIZATION", {}});
+}
+
+std::string session_settings::statement_now(const std::string& name) const
+{
+    std::string sql;
+    const auto found = kept().entries.find(name);
+    if (found != kept().entries.end() && !found->second.is_reset) sql = found->second.sql;
+    for (const auto& each : kept().uncommitted) {
+        if (each.kind == setting_change::reset_all && !is_of_identity(name)) sql.clear();
+        if (name == "role" && each.name == "session_authorization") sql.clear();
+        if (each.name == name) sql = each.kind == setting_change::reset ? "" : each.sql;
+    }
+    return sql;
+}
+
+bool session_settings::moves_names(const change& what)
+{
+    return what.kind == setting_change::reset_all ||
+           (what.kind != setting_change::none && routing::is_namespace_setting(what.name));
+}
+
+void session_settings::adopt(const found_setting& found)
+{
+    const bool is_reset = found.sql.empty();
+    apply({is_reset ? setting_change::reset : setting_change::set, found.name,
+           is_reset ? reset_of(found.name) : found.sql, origin_of(found.name)});
+}
+
+void session_settings::observe_namespace(std::vector<std::string> statements)
+{
+    if (statements.empty() && !record_) return;
+    std::vector<setting> observed;
+    observed.reserve(statements.size());
+    for (auto& each : statements) observed.push_back({{}, std::move(each)});
+    if (observed == kept().observed) return;
+    changeable().observed = std::move(observed);
+    namespace_.reset();
+}
+
+/// The last statement for each setting counts.
+void session_settings::follow_observed(const change& what)
+{
+    const std::string name = what.kind == setting_change::reset_all ? "reset all" : what.name;
+    std::erase_if(record_->observed, [&name](const setting& each) { return each.name == name; });
+    record_->observed.push_back({name, what.sql});
+}
+
+}  // namespace pgtorii::core

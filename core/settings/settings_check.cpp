@@ -1,0 +1,97 @@
+#include "core/settings/settings_check.hpp"
+
+#include "core/base/ascii.hpp"
+#include "core/base/sql_text.hpp"
+
+#include <algorithm>
+#include <map>
+
+namespace pgtorii::core {
+
+namespace {
+
+std::string_view take_part(std::string_view& rest)
+{
+    const auto part = rest.substr(0, rest.find_first_of("\x01\x02"));
+    rest.remove_prefix(std::min(part.size() + 1, rest.size()));
+    return part;
+}
+
+struct look {
+    std::string_view session_user;
+    std::string_view current_user;
+    std::map<std::string, std::string_view> values;
+
+    explicit look(std::string_view text)
+        : session_user(take_part(text)),
+          current_user(take_part(text))
+    {
+        while (!text.empty()) {
+            const auto part = take_part(text);
+            const auto sign = part.find('=');
+            if (sign == std::string_view::npos) continue;
+            values.emplace(lower_case(part.substr(0, sign)), part.substr(sign + 1));
+        }
+    }
+};
+
+/// Each part in quotes, since it may be a keyword: "app"."user".
+std::string quoted_setting(std::string_view name)
+{
+    std::string quoted = "\"";
+    for (const char each : name) {
+        if (each == '"') quoted.push_back(each);
+        if (each == '.')
+            quoted += "\".\"";
+        else
+            quoted.push_back(each);
+    }
+    return quoted + '"';
+}
+
+/// SET quotes each item of a list of names, so the list has to be taken apart for it.
+std::string list_constants(std::string_view value)
+{
+    std::string constants;
+    for (const auto& each : split_identifiers(value))
+        constants.append(constants.empty() ? "" : ", ").append(quote_literal(each));
+    return constants;
+}
+
+}  // namespace
+
+std::string statement_to_set(std::string_view name, std::string_view value)
+{
+    const bool is_list =
+        name == "search_path" || name == "temp_tablespaces" || name.ends_with("_preload_libraries");
+    return "SET " + quoted_setting(name) + " TO " +
+           (is_list ? list_constants(value) : quote_literal(value));
+}
+
+std::vector<found_setting> settings_between(std::string_view expected, std::string_view found)
+{
+    const look before{expected};
+    const look after{found};
+    std::vector<found_setting> changes;
+    for (const auto& [name, value] : before.values) {
+        if (!after.values.contains(name)) changes.push_back({name, {}});
+    }
+    // Before the user changes, who may be allowed to set less.
+    for (const auto& [name, value] : after.values) {
+        const auto there = before.values.find(name);
+        if (there == before.values.end() || there->second != value)
+            changes.push_back({name, statement_to_set(name, value)});
+    }
+    const bool is_other_user = after.session_user != before.session_user;
+    if (is_other_user) {
+        changes.push_back({"session_authorization",
+                           statement_to_set("session_authorization", after.session_user)});
+    }
+    if (after.current_user != (is_other_user ? after.session_user : before.current_user)) {
+        const bool is_own = after.current_user == after.session_user;
+        changes.push_back({"role", statement_to_set("role", is_own ? "none" : after.current_user)});
+    }
+    return changes;
+}
+
+}  // namespace pgtorii::core

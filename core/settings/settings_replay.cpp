@@ -1,0 +1,283 @@
+// How a server is brought to a record of settings, or from one to another.
+
+#include "core/settings/session_settings.hpp"
+
+#include "core/base/ascii.hpp"
+#include "core/settings/setting_kinds.hpp"
+#include "routing/sql/builtin_names.hpp"
+#include "routing/sql/lexer.hpp"
+#include "routing/sql/set_config.hpp"
+#include "routing/sql/text_outline.hpp"
+
+#include <algorithm>
+#include <array>
+#include <span>
+#include <utility>
+
+namespace pgtorii::core {
+
+using routing::as_lasting;
+using routing::setting_change;
+
+namespace {
+
+/// PostgreSQL lets everybody set these, wherever names lead: the ones that clients set most. Of any
+/// other it may ask who wants it (PGC_SUSET, and whatever an extension brings).
+constexpr auto everybodys = std::to_array<std::string_view>({"bytea_output",
+                                                             "check_function_bodies",
+                                                             "client_encoding",
+                                                             "client_min_messages",
+                                                             "datestyle",
+                                                             "default_transaction_deferrable",
+                                                             "default_transaction_isolation",
+                                                             "default_transaction_read_only",
+                                                             "extra_float_digits",
+                                                             "idle_in_transaction_session_timeout",
+                                                             "idle_session_timeout",
+                                                             "intervalstyle",
+                                                             "jit",
+                                                             "lock_timeout",
+                                                             "maintenance_work_mem",
+                                                             "plan_cache_mode",
+                                                             "role",
+                                                             "row_security",
+                                                             "search_path",
+                                                             "session characteristics",
+                                                             "session_authorization",
+                                                             "standard_conforming_strings",
+                                                             "statement_timeout",
+                                                             "synchronous_commit",
+                                                             "timezone",
+                                                             "transaction_timeout",
+                                                             "work_mem"});
+static_assert(std::ranges::is_sorted(everybodys));
+
+/// SET [SESSION | LOCAL] ... as SET LOCAL ...
+std::string as_local(std::string_view set)
+{
+    routing::lexer tokens{set};
+    auto rest = set;
+    const auto skip = [&rest](const routing::token& word) {
+        rest.remove_prefix(static_cast<std::size_t>(word.text.end() - rest.begin()));
+    };
+    skip(tokens.next());
+    const auto second = tokens.next();
+    if (equals_ignoring_case(second.text, "session") ||
+        equals_ignoring_case(second.text, "local")) {
+        skip(second);
+    }
+    return "SET LOCAL" + std::string{rest};
+}
+
+/// Whether any may become a constant in the cached plans of prepared statements and functions:
+/// one of users' own ("app.user") by an IMMUTABLE function that reads it all the same, the time
+/// zone and the date style by a literal.
+bool may_be_in_plans(std::span<const session_settings::setting> settings)
+{
+    return std::ranges::any_of(settings, [](const session_settings::setting& each) {
+        return each.name.find('.') != std::string::npos || each.name == "timezone" ||
+               each.name == "datestyle";
+    });
+}
+
+}  // namespace
+
+std::vector<std::string> session_settings::statements_after(std::uint64_t version) const
+{
+    std::vector<const entry*> missing;
+    for (const auto& [name, each] : kept().entries) {
+        if (each.version > version) missing.push_back(&each);
+    }
+    std::ranges::sort(missing, {}, [](const entry* each) { return each->version; });
+    std::vector<std::string> statements;
+    if (discarded_at_ > version) statements.emplace_back("DISCARD ALL");
+    for (const auto* each : missing) statements.push_back(each->sql);
+    return statements;
+}
+
+std::vector<std::string> session_settings::recorded_namespace() const
+{
+    // RESET needs no statement: a fresh link is as it leaves things, and what came before it is
+    // forgotten here.
+    std::vector<const entry*> deciding;
+    for (const auto& [name, each] : kept().entries) {
+        if (routing::is_namespace_setting(name) && !each.is_reset) deciding.push_back(&each);
+    }
+    std::ranges::sort(deciding, {}, [](const entry* each) { return each->version; });
+    std::vector<std::string> statements;
+    for (const auto* each : deciding) statements.push_back(each->sql);
+    return statements;
+}
+
+std::vector<std::string> session_settings::namespace_statements() const
+{
+    std::vector<std::string> statements;
+    if (kept().observed.empty()) statements = recorded_namespace();
+    for (const auto& each : kept().observed) statements.push_back(each.sql);
+    for (const auto& each : kept().uncommitted) {
+        if (moves_names(each)) statements.push_back(as_lasting(each.sql));
+    }
+    return statements;
+}
+
+/// Where the session stands as it makes a setting; null: that is of no matter to it.
+session_settings::origin_ptr session_settings::origin_of(std::string_view name) const
+{
+    if (std::ranges::binary_search(everybodys, name)) return nullptr;
+    const auto path = name == named_object ? statement_now("search_path") : std::string{};
+    origin here{.session_user = as_lasting(statement_now("session_authorization")),
+                .role = as_lasting(statement_now("role")),
+                .search_path = as_lasting(path)};
+    static const auto start = std::make_shared<const origin>();
+    return here == *start ? start : std::make_shared<const origin>(std::move(here));
+}
+
+/// Adds what leads from one place to another.
+void session_settings::go(std::vector<setting>& way, origin& at, const origin& to)
+{
+    const auto lead = [&way](std::string name, std::string& there, const std::string& wanted,
+                             std::string_view reset) {
+        if (there == wanted) return false;
+        there = wanted;
+        way.push_back({std::move(name), wanted.empty() ? std::string{reset} : wanted});
+        return true;
+    };
+    // It resets the role, too.
+    if (lead("session_authorization", at.session_user, to.session_user,
+             "RESET SESSION AUTHORIZATION")) {
+        at.role.clear();
+    }
+    lead("role", at.role, to.role, "RESET ROLE");
+    lead("search_path", at.search_path, to.search_path, "RESET search_path");
+}
+
+const session_settings::link_settings_ptr& session_settings::link_settings()
+{
+    if (link_settings_version_ == version_) return link_settings_;
+    link_settings_version_ = version_;
+    link_settings_.reset();
+    is_in_order_ = true;
+    std::vector<std::pair<const std::string*, const entry*>> found;
+    for (const auto& [name, each] : kept().entries) found.emplace_back(&name, &each);
+    std::ranges::sort(found, {}, [](const auto& each) { return each.second->version; });
+    auto made = std::make_shared<std::vector<setting>>();
+    origin at;
+    origin last;  // as the entries so far would have it, one after the other
+    for (const auto& [name, each] : found) {
+        const std::string sql = each->is_reset ? "" : each->sql;
+        if (*name == "session_authorization") {
+            last = {.session_user = sql, .role = {}, .search_path = last.search_path};
+            go(*made, at, last);
+        } else if (*name == "role") {
+            last.role = sql;
+            go(*made, at, last);
+        } else if (*name == "search_path") {
+            last.search_path = sql;
+            go(*made, at, last);
+        } else {
+            // SET SESSION CHARACTERISTICS makes these, too.
+            const bool ends_characteristics =
+                each->is_reset && name->starts_with("default_transaction_") &&
+                std::ranges::any_of(*made, [](const setting& earlier) {
+                    return earlier.name.starts_with(characteristics);
+                });
+            if (ends_characteristics) made->push_back({*name, each->sql});
+            if (each->from) {
+                auto wanted = *each->from;
+                if (*name != named_object) wanted.search_path = at.search_path;
+                is_in_order_ = is_in_order_ && wanted == last;
+                if (!each->is_reset) go(*made, at, wanted);
+            }
+            if (!each->is_reset) made->push_back({*name, sql});
+        }
+    }
+    go(*made, at, last);
+    if (!made->empty()) link_settings_ = std::move(made);
+    return link_settings_;
+}
+
+session_settings::link_settings_ptr session_settings::with_unknown(const link_settings_ptr& known)
+{
+    if (known && !known->empty() && known->back().name == "*") return known;
+    auto more = known ? *known : std::vector<setting>{};
+    more.push_back({"*", {}});
+    return std::make_shared<const std::vector<setting>>(std::move(more));
+}
+
+bool session_settings::is_in_order()
+{
+    (void)link_settings();
+    return is_in_order_;
+}
+
+std::vector<std::string> session_settings::statements_between(const link_settings_ptr& from,
+                                                              const link_settings_ptr& to)
+{
+    std::vector<std::string> statements;
+    static const std::vector<setting> none;
+    const auto& there = from ? *from : none;
+    const auto& wanted = to ? *to : none;
+    if (from == to || there == wanted) return statements;
+    // What was set in the same order is there; anything else may depend on what has to go.
+    const bool is_start =
+        there.size() <= wanted.size() && std::equal(there.begin(), there.end(), wanted.begin());
+    if (!is_start) {
+        // RESET ALL leaves the identity alone; and another one may not be allowed what follows.
+        const auto may_be_identity = [](const setting& each) {
+            return is_of_identity(each.name) || each.name == "*";
+        };
+        if (std::ranges::any_of(there, may_be_identity)) {
+            statements.emplace_back("RESET SESSION AUTHORIZATION");
+            statements.emplace_back("RESET ROLE");
+        }
+        statements.emplace_back("RESET ALL");
+    }
+    const auto added = std::span{wanted}.subspan(is_start ? there.size() : 0);
+    for (const auto& each : added) statements.push_back(each.sql);
+    if (may_be_in_plans(added) || (!is_start && may_be_in_plans(there)))
+        statements.emplace_back("DISCARD PLANS");
+    return statements;
+}
+
+const session_settings::text_settings_ptr& session_settings::text_settings_now()
+{
+    if (std::exchange(text_settings_are_known_, true)) return text_settings_;
+    text_settings found;
+    for (const auto& [name, each] : kept().entries) {
+        if (is_of_texts(name) && !each.is_reset) found.emplace(name, each.sql);
+    }
+    for (const auto& each : kept().uncommitted) {
+        if (each.kind == setting_change::reset_all) found.clear();
+        if (!is_of_texts(each.name)) continue;
+        if (each.kind == setting_change::reset)
+            found.erase(each.name);
+        else
+            found.insert_or_assign(each.name, each.sql);
+    }
+    text_settings_ = found.empty() ? nullptr : std::make_shared<text_settings>(std::move(found));
+    return text_settings_;
+}
+
+std::vector<std::string> session_settings::statements_between(const text_settings_ptr& from,
+                                                              const text_settings_ptr& to,
+                                                              reach until)
+{
+    std::vector<std::string> statements;
+    if (from == to) return statements;
+    const bool is_local = until == reach::transaction;
+    static const text_settings none;
+    const auto& left = from ? *from : none;
+    const auto& wanted = to ? *to : none;
+    for (const auto& [name, sql] : left) {
+        if (wanted.contains(name)) continue;
+        statements.push_back(is_local ? "SET LOCAL " + name + " TO DEFAULT" : "RESET " + name);
+    }
+    for (const auto& [name, sql] : wanted) {
+        const auto before = left.find(name);
+        if (before == left.end() || before->second != sql)
+            statements.push_back(is_local ? as_local(sql) : sql);
+    }
+    return statements;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,130 @@
+#pragma once
+
+#include "core/base/tally.hpp"
+#include "core/commit/commit_rule.hpp"
+#include "core/statistics/census.hpp"
+#include "core/statistics/node_counters.hpp"
+#include "routing/rules/decision.hpp"
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::core {
+
+using activity_tallies = std::array<tally, 5>;  ///< By session_activity.
+
+/// What the sessions of one worker do and have done. The worker writes, any thread reads.
+struct alignas(64) worker_figures {
+    activity_tallies sessions;  ///< Those that have not logged in; see pool_figures.
+    duration_tally turn_waits;  ///< How long sessions have stood in the queue for a turn.
+    /// How long servers have worked at units, by node and routing::target.
+    std::array<std::array<duration_tally, 2>, node_counters::node_count_max> units;
+    std::array<tally, node_counters::node_count_max> busy;  ///< Units under way, by node.
+    /// Units by the reason for their way. The last reason counts in the array's size.
+    std::array<tally, static_cast<std::size_t>(routing::reason::local_command) + 1> reasons;
+    std::array<tally, 3> interrupted_commits;  ///< By commit_outcome.
+
+    tally& of(session_activity what) { return sessions[static_cast<std::size_t>(what)]; }
+};
+
+/// Measures one unit, for as long as this object lives, as work of the server that it began at.
+class unit_watch {
+public:
+    unit_watch(worker_figures& figures, int node, routing::decision why, clock::time_point now)
+        : busy_(figures.busy.at(static_cast<std::size_t>(node))),
+          lengths_(figures.units[static_cast<std::size_t>(node)].at(
+              static_cast<std::size_t>(why.target))),
+          began_(now)
+    {
+        busy_.add();
+        figures.reasons[static_cast<std::size_t>(why.reason)].add();
+    }
+    ~unit_watch() { busy_.take(); }
+    unit_watch(const unit_watch&) = delete;
+    unit_watch& operator=(const unit_watch&) = delete;
+
+    /// The unit was answered.
+    void finish(clock::time_point now) { lengths_.add(now - began_); }
+    clock::time_point began() const { return began_; }
+
+private:
+    tally& busy_;
+    duration_tally& lengths_;
+    clock::time_point began_;
+};
+
+/// What the sessions of one database and user have done on one worker, as PgBouncer's SHOW STATS
+/// counts it: a query is what ends with a ReadyForQuery.
+struct alignas(64) pool_figures {
+    activity_tallies sessions;
+    tally transactions;
+    tally queries;
+    tally received_bytes;  ///< From clients.
+    tally sent_bytes;
+    tally transaction_time;  ///< In microseconds, as the two below.
+    tally query_time;
+    tally wait_time;
+};
+
+/// The same of all workers and users, at a moment.
+struct database_counts {
+    std::string name;
+    std::uint64_t transactions = 0;
+    std::uint64_t queries = 0;
+    std::uint64_t received_bytes = 0;
+    std::uint64_t sent_bytes = 0;
+    std::chrono::microseconds transaction_time{};
+    std::chrono::microseconds query_time{};
+    std::chrono::microseconds wait_time{};
+};
+
+/// The same of one user.
+struct pool_counts {
+    std::string user;
+    database_counts totals;
+    std::array<std::uint64_t, 5> sessions{};  ///< By session_activity.
+};
+
+/// The figures of all sessions since the start. Any thread.
+class figures_board {
+public:
+    explicit figures_board(int worker_count);
+
+    worker_figures& of_worker(int worker) { return *workers_[static_cast<std::size_t>(worker)]; }
+    /// For a session that has logged in. Valid as long as this object. Databases that come when
+    /// there are database_count_max share those of the name "". Likewise the users of a database
+    /// when there are pool_count_max pools.
+    pool_figures& of_pool(std::string_view database, std::string_view user, int worker);
+    static constexpr std::size_t database_count_max = 1'000;
+    static constexpr std::size_t pool_count_max = 1'000;
+
+    std::uint64_t session_count(session_activity what) const;
+    duration_counts turn_waits() const;
+    /// Of the targets primary and balanced.
+    duration_counts units(int node, routing::target where) const;
+    std::uint64_t busy_count(int node) const;
+    /// How many units went their way for this reason.
+    std::uint64_t reason_count(routing::reason why) const;
+    /// Returns how many interrupted commits resolve_commits has given this final outcome.
+    std::uint64_t commit_count(commit_outcome outcome) const;
+    /// By name.
+    std::vector<database_counts> databases() const;
+    /// By database and user.
+    std::vector<pool_counts> pools() const;
+
+private:
+    std::vector<std::unique_ptr<worker_figures>> workers_;
+    mutable std::mutex mutex_;  // for the map; what stands in it never moves
+    using by_user = std::map<std::string, std::unique_ptr<pool_figures[]>, std::less<>>;
+    std::map<std::string, by_user, std::less<>> databases_;  // each array is by worker
+    std::size_t pool_count_ = 0;
+};
+
+}  // namespace pgtorii::core

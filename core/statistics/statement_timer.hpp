@@ -1,0 +1,145 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+#include "core/prepared/prepared_statements.hpp"
+#include "core/statistics/query_table.hpp"
+#include "routing/sql/statement_facts.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Matches the statements of a request with their completions, and divides the time among them.
+///
+/// A server buffers its replies, so the completions of several statements often arrive together.
+/// Such statements form a batch and share its time equally; those that cannot be slow, such as
+/// BEGIN, get none. A batch begins when it is sent, or when the batch before it is answered.
+class statement_timer {
+public:
+    /// Tells which part of an execution a message asks for.
+    enum class part : std::uint8_t {
+        whole,
+        first_fetch,  ///< An Execute with a row limit.
+        later_fetch,  ///< A further Execute of that portal.
+        prepare,      ///< SQL's PREPARE.
+        parse,        ///< Without an Execute after it, as is `bind`.
+        bind,
+    };
+    struct statement {
+        query_table::handle entry;  ///< Null if it is not counted.
+        std::uint64_t rows = 0;     ///< Until the completion: the row limit of the Execute.
+        routing::statement_kind kind = routing::statement_kind::unparsed;
+        execution_kind counts_as = execution_kind::local;
+        statement_timer::part part = part::whole;
+        std::int16_t node = -1;
+        std::uint32_t portal = 0;  ///< Of a fetch: the hash of the portal's name.
+        prepared_ptr prepared{};   ///< Null in a Query, and for an unknown portal.
+
+        bool may_be_slow() const;
+    };
+
+    /// The time for which the next batch has waited before it was sent.
+    clock::duration wait_time{};
+    /// The text of the Query, if it may be logged.
+    std::string query_text;
+
+    // A shortcut for the usual request, which has one statement and is not logged. The functions
+    // after leave_shortcut(), except retry() and discard(), require that there is no sole
+    // statement.
+    void add_sole(query_table::handle entry, execution_kind counts_as, clock::time_point now)
+    {
+        sole_ = std::move(entry);
+        sole_kind_ = counts_as;
+        sole_rows_ = unanswered;
+        began_at_ = now;
+    }
+    bool has_sole() const { return sole_ != nullptr; }
+    void complete_sole(std::uint64_t rows) { sole_rows_ = rows; }
+    void record_sole(clock::time_point now)
+    {
+        const auto done = std::move(sole_);
+        if (sole_rows_ == unanswered) return;
+        done->row.counts.add(sole_kind_, sole_rows_, now - began_at_);
+        done->row.counts.wait_time += wait_time;
+    }
+    /// Makes the sole statement, if there is one, an ordinary one.
+    void leave_shortcut(clock::time_point now);
+
+    void add(statement sent, clock::time_point now)
+    {
+        if (statements_.empty()) began_at_ = now;
+        statements_.push_back(std::move(sent));
+    }
+    /// Call it after adding an Execute, which takes over the time of the unanswered Parses and
+    /// Binds right before it.
+    void absorb_preparations();
+    /// Returns the part that an Execute of this portal asks for, and remembers a first fetch.
+    part part_of_execute(std::uint32_t portal, bool has_row_limit);
+    /// A Bind replaces the portal.
+    void forget_portal(std::uint32_t portal);
+
+    bool is_empty() const { return statements_.empty(); }
+    /// Returns the oldest unanswered statement, or null.
+    const statement* next() const
+    {
+        return answered_count_ < statements_.size() ? &statements_[answered_count_] : nullptr;
+    }
+    std::span<const statement> pending() const
+    {
+        return std::span{statements_}.subspan(answered_count_);
+    }
+    /// Returns true if a completion at `now` would not belong to the answered batch.
+    bool is_batch_over(clock::time_point now) const;
+    /// Takes a completion. An unparsed text may have more of them than it has statements here.
+    void complete(std::uint64_t rows, clock::time_point now);
+    /// Takes an error. It belongs to the oldest unanswered statement, or else to the commit of the
+    /// last one. The server skips the others.
+    void fail(clock::time_point now);
+    /// Works like fail() for an error that is not the server's. Any of the unanswered statements
+    /// may have been running, so all of them fail.
+    void abandon(clock::time_point now);
+    /// Takes the end of the request. The implicit commit counts for the last batch.
+    void finish(clock::time_point now) { answered_at_ = now; }
+    /// Forgets the unanswered statements, which will be sent again. Their time counts as waiting.
+    void retry(clock::time_point now);
+
+    /// Returns the statements that are answered and not recorded.
+    std::span<const statement> batch() const
+    {
+        return std::span{statements_}.subspan(recorded_count_, answered_count_ - recorded_count_);
+    }
+    clock::duration batch_time() const { return answered_at_ - began_at_; }
+    /// Adds the batch to the statistics.
+    void record();
+    /// Forgets all statements without recording them.
+    void discard();
+    /// Also forgets the portals, for another session.
+    void clear();
+
+private:
+    /// A portal that has been executed with a row limit since its Bind.
+    struct fetched_portal {
+        std::uint32_t name = 0;
+        execution_kind counted_as = execution_kind::local;
+        clock::duration time{};
+    };
+    static constexpr std::uint64_t unanswered = ~std::uint64_t{0};
+
+    void record_one(const statement& done, clock::duration time, clock::duration wait);
+
+    query_table::handle sole_;
+    std::uint64_t sole_rows_ = unanswered;
+    execution_kind sole_kind_ = execution_kind::local;
+    clock::time_point began_at_{};
+    clock::time_point answered_at_{};
+    std::vector<statement> statements_;  // the recorded, the answered, then the unanswered ones
+    std::size_t recorded_count_ = 0;
+    std::size_t answered_count_ = 0;  // includes the recorded ones
+    std::vector<fetched_portal> fetched_portals_;
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,33 @@
+#include "core/commit/commit_wait.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace pgtorii::core {
+
+TEST_CASE("After a cancel request, only a reply that may report a commit is held")
+{
+    using enum commit_wait::action;
+    commit_wait wait;
+    wait.note(commit_wait::sign::cancel_sent);
+    CHECK(wait.on({.type = 'C', .text = "INSERT 0 1"}) == pass);
+    CHECK(wait.on({.type = 'Z', .text = "I", .is_of_sync = true, .has_failed = true}) == pass);
+    CHECK(wait.on({.type = 'Z', .text = "I", .is_of_sync = true}) == hold);
+    CHECK_FALSE(wait.has_later_replies());
+}
+
+TEST_CASE("A canceled statement explains a cancel request, but not the warning")
+{
+    using enum commit_wait::action;
+    using sign = commit_wait::sign;
+    for (const auto seen : {sign::slow, sign::cancel_sent, sign::warning}) {
+        commit_wait wait;
+        wait.note(seen);
+        wait.note(sign::slow);
+        CHECK(wait.on({.type = 'C', .text = "COMMIT"}) == hold);
+        CHECK(wait.on({.type = 'E', .text = "57014"}) == (seen == sign::slow ? pass : hold));
+        CHECK(wait.on({.type = 'Z', .text = "E", .has_failed = true}) ==
+              (seen == sign::warning ? give_up : pass));
+    }
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,56 @@
+#include "core/runtime/frame_store.hpp"
+#include "core/session/request/unit_at_work.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+using namespace pgtorii::core;
+using pgtorii::runtime::frame_store;
+
+TEST_CASE("What an idle session has left is known until it wakes up or ends")
+{
+    std::unique_ptr<unit_at_work>* place = nullptr;
+    auto owner = std::make_unique<unit_at_work>();
+    auto* const work = owner.get();
+    work->rest_at(place, owner);
+    REQUIRE(place == &owner);
+    SECTION("it wakes up")
+    {
+        work->stop_resting();
+        CHECK(place == nullptr);
+        CHECK(owner.get() == work);
+    }
+    SECTION("it ends")
+    {
+        owner = nullptr;
+        CHECK(place == nullptr);
+    }
+    SECTION("others take it away")
+    {
+        const auto taken = std::move(*place);
+        taken->stop_resting();
+        CHECK(place == nullptr);
+        CHECK(owner == nullptr);
+    }
+}
+
+TEST_CASE("Frames of all sizes can be written to their end, again and again")
+{
+    for (int round = 0; round < 3; ++round) {
+        std::vector<std::pair<unsigned char*, std::size_t>> frames;
+        for (std::size_t size = 1; size < 2000; size += 7) {
+            auto* const made = static_cast<unsigned char*>(frame_store::take(size));
+            std::fill_n(made, size, static_cast<unsigned char>(size));
+            frames.emplace_back(made, size);
+        }
+        for (const auto& [frame, size] : frames) {
+            CHECK(frame[0] == static_cast<unsigned char>(size));
+            CHECK(frame[size - 1] == static_cast<unsigned char>(size));
+            frame_store::give(frame, size);
+        }
+    }
+}

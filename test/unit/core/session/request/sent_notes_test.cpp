@@ -1,0 +1,85 @@
+#include "core/session/request/sent_notes.hpp"
+
+#include "test/unit/rounds.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <cstdint>
+#include <deque>
+#include <random>
+#include <string>
+#include <vector>
+
+using pgtorii::core::sent_notes;
+
+TEST_CASE("A note is found by its number until it is answered")
+{
+    sent_notes<std::string> notes;
+    const auto first = notes.add("first");
+    const auto second = notes.add("second");
+    REQUIRE(first != 0);
+    REQUIRE(first != second);
+    CHECK(*notes.find(first) == "first");
+    CHECK(*notes.find(second) == "second");
+
+    notes.answered(first);
+    CHECK(notes.find(first) == nullptr);
+    CHECK(*notes.find(second) == "second");
+
+    notes.answered(second);
+    CHECK(notes.size() == 0);
+    const auto third = notes.add("third");
+    CHECK(notes.find(second) == nullptr);
+    CHECK(*notes.find(third) == "third");
+}
+
+TEST_CASE("Numbers that no note has, and tags of the session's own, find nothing")
+{
+    sent_notes<std::string> notes;
+    notes.add("only");
+    for (const std::uint32_t number :
+         {0U, 2U, 0x7fff'ffffU, 0x8000'0000U, 0xffff'fffeU, 0xffff'ffffU}) {
+        CHECK(notes.find(number) == nullptr);
+        notes.answered(number);
+    }
+    CHECK(notes.size() == 1);
+}
+
+TEST_CASE("Notes agree with a list of all that was ever sent")
+{
+    std::mt19937 random{7};  // NOLINT: a failure must come again
+    for (int round = 0; round < pgtorii::test::rounds(200); ++round) {
+        sent_notes<int> notes;
+        std::deque<std::pair<std::uint32_t, int>> wanted;
+        int next = 0;
+        for (int step = 0; step < 5000; ++step) {
+            if (random() % 100 < 51) {
+                ++next;
+                wanted.emplace_back(notes.add(next), next);
+            } else if (!wanted.empty()) {
+                notes.answered(wanted.front().first);
+                wanted.pop_front();
+            }
+            if (!wanted.empty()) {
+                REQUIRE(*notes.find(wanted.front().first) == wanted.front().second);
+                REQUIRE(*notes.find(wanted.back().first) == wanted.back().second);
+            }
+        }
+        std::vector<int> left;
+        notes.for_each([&left](int each) { left.push_back(each); });
+        REQUIRE(left.size() == wanted.size());
+        for (std::size_t at = 0; at < left.size(); ++at) REQUIRE(left[at] == wanted[at].second);
+    }
+}
+
+TEST_CASE("A client that never pauses costs no more than what is under way")
+{
+    sent_notes<int> notes;
+    constexpr std::uint32_t behind = 5000;
+    for (std::uint32_t count = 1; count <= 3'000'000; ++count) {
+        const auto number = notes.add(1);
+        if (number > behind) notes.answered(number - behind);
+    }
+    CHECK(notes.size() == behind);
+    CHECK(notes.capacity() < 8 * behind);
+}

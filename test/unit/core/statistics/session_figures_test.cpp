@@ -1,0 +1,68 @@
+#include "core/statistics/session_figures.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <fmt/format.h>
+
+using namespace pgtorii;
+using namespace pgtorii::core;
+using namespace std::chrono_literals;
+
+TEST_CASE("The figures of all workers are summed up")
+{
+    figures_board board{2};
+    board.of_worker(0).of(session_activity::idle).add();
+    board.of_worker(1).of(session_activity::idle).add();
+    board.of_worker(1).turn_waits.add(5ms);
+    board.of_pool("app", "ann", 0).queries.add(3);
+    board.of_pool("app", "bob", 1).queries.add(4);
+    CHECK(board.session_count(session_activity::idle) == 2);
+    CHECK(board.turn_waits().total() == 1);
+    REQUIRE(board.databases().size() == 1);
+    CHECK(board.databases().front().queries == 7);
+}
+
+TEST_CASE(
+    "A unit counts as work of its server while it is under way, and its length once it is answered")
+{
+    figures_board board{1};
+    const routing::decision why{routing::target::balanced, routing::reason::read_balanced};
+    const auto began = clock::now();
+    {
+        unit_watch answered{board.of_worker(0), 1, why, began};
+        const unit_watch lost{board.of_worker(0), 1, why, began};
+        CHECK(board.busy_count(1) == 2);
+        answered.finish(began + 2ms);
+    }
+    CHECK(board.busy_count(1) == 0);
+    CHECK(board.units(1, routing::target::balanced).total() == 1);
+    CHECK(board.units(1, routing::target::primary).total() == 0);
+    CHECK(board.reason_count(routing::reason::read_balanced) == 2);
+}
+
+TEST_CASE("However many databases there are, the figures are bounded")
+{
+    figures_board board{1};
+    for (std::size_t i = 0; i < figures_board::database_count_max + 10; ++i)
+        board.of_pool(fmt::format("db{}", i), "ann", 0).queries.add();
+    const auto all = board.databases();
+    CHECK(all.size() == figures_board::database_count_max + 1);
+    CHECK(all.front().name.empty());
+    CHECK(all.front().queries == 10);
+}
+
+TEST_CASE("Users beyond the limit of pools are counted together, and for their database")
+{
+    figures_board board{1};
+    for (std::size_t i = 0; i < figures_board::pool_count_max + 10; ++i) {
+        auto& figures = board.of_pool("app", fmt::format("user{}", i), 0);
+        figures.queries.add();
+        figures.sessions[static_cast<std::size_t>(session_activity::idle)].add();
+    }
+    const auto all = board.pools();
+    CHECK(all.size() == figures_board::pool_count_max + 1);
+    CHECK(all.front().user.empty());
+    CHECK(all.front().totals.queries == 10);
+    CHECK(board.databases().front().queries == figures_board::pool_count_max + 10);
+    CHECK(board.session_count(session_activity::idle) == figures_board::pool_count_max + 10);
+}
