@@ -109,7 +109,7 @@ bool add_path_query(internal_connection& connection, const routing::catalog_name
     add_query(connection, entry_kind::search_path, {catalog_encoding(link)});
     connection.sync();
     connection.query("ROLLBACK TO pgtorii; " + (changes_user ? "COMMIT" : name_settings(link)));
-    if (changes_user && !link.has_login_trigger) reset_user(connection);
+    if (changes_user && !link.residue.has(residue::login_trigger)) reset_user(connection);
     return !changes_user;
 }
 

@@ -162,7 +162,7 @@ link_login::step link_login::on_ready()
             is_trigger_told_ = true;  // unless an error comes
             return step::answer;
         }
-        link_.has_login_trigger = true;  // the server does not say that there is none
+        link_.residue.add(residue::login_trigger);  // the server does not say that there is none
     }
     if (const int major = link_.major_version; major > 0 && major < 14 && question_count_ == 0) {
         ++question_count_;
@@ -170,7 +170,7 @@ link_login::step link_login::on_ready()
         return step::answer;
     }
     link_.status = 'I';
-    link_.is_message_cut = false;
+    link_.residue.remove(residue::unfinished_login);
     outcome_.what = opening::outcome::ready;
     return step::ready;
 }
@@ -179,7 +179,10 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
 {
     switch (type) {
     case 'D':
-        (may_have_login_trigger(link_) ? link_.has_login_trigger : link_.began_in_recovery) = true;
+        if (may_have_login_trigger(link_))
+            link_.residue.add(residue::login_trigger);
+        else
+            link_.began_in_recovery = true;
         return step::need_more;
     case 'E': {
         const auto said = protocol::read_error(body);
@@ -219,7 +222,7 @@ link_login::step link_login::on_challenge(std::span<const std::byte> body)
     const bool is_relayed = asked->is(code::md5_password) || asked->is(code::sasl) ||
                             asked->is(code::sasl_continue) || asked->is(code::sasl_final);
     if (!relays_ || !is_relayed) return on_unprovable(*asked);
-    link_.was_challenged = true;
+    link_.residue.add(residue::client_secret);
     return asked->is(code::sasl_final) ? step::tell : step::ask;
 }
 

@@ -213,7 +213,7 @@ bool link_pool::note_login(server_link& link, bool is_primary)
     const auto reported = hash_of_reported(link);
     link_list dropped;
     const std::lock_guard guard{mutex_};
-    if (!link.has_login_trigger) {
+    if (!link.residue.has(residue::login_trigger)) {
         auto& known = home.reported.try_emplace(link.node(), reported).first->second;
         if (std::exchange(known, reported) != reported) {
             // A link that was outdated during its login stays so.

@@ -21,7 +21,8 @@ server_link::~server_link()
     // Terminate, if the server is waiting for a message: it logs a connection that just ends in a
     // transaction.
     constexpr std::array<unsigned char, 5> terminate{'X', 0, 0, 0, 4};
-    if (transport.is_open() && ledger.is_idle() && output.is_empty() && !is_message_cut) {
+    if (transport.is_open() && ledger.is_idle() && output.is_empty() &&
+        residue.accepts_messages()) {
         [[maybe_unused]] const auto sent = transport.write(std::as_bytes(std::span{terminate}));
     }
     transport.close();
@@ -52,7 +53,8 @@ void server_link::settle_unit(bool has_failed)
     if (has_unsettled_) return;
     has_failed = std::exchange(has_failed_, false);
     // The server may have skipped it.
-    if (std::exchange(sequences_are_new_, false) && has_failed) has_foreign_numbers = true;
+    if (std::exchange(sequences_are_new_, false) && has_failed)
+        residue.add(residue::foreign_sequences);
     if (!brought_names_.empty()) {
         for (const auto& name : std::exchange(brought_names_, {})) {
             const auto found = statements.find(name);
@@ -73,7 +75,8 @@ void server_link::settle_unit(bool has_failed)
 
 void server_link::note_plans_discarded()
 {
-    has_foreign_plans = has_private_plans = false;
+    residue.remove(residue::foreign_plans);
+    residue.remove(residue::private_plans);
     for (auto& [name, there] : statements) there.is_unread = true;
 }
 
@@ -86,8 +89,7 @@ void server_link::note_discard_all()
     names_to_close.clear();
     last_holder = {};
     catalog_ = nullptr;
-    has_foreign_numbers = has_taken_numbers = may_hide_settings = false;
-    has_foreign_plans = has_private_plans = false;
+    residue.note_discard_all();
     const auto reported = std::ranges::find(parameters, "application_name",
                                             &std::pair<std::string, std::string>::first);
     if (reported != parameters.end()) application_name = reported->second;

@@ -5,6 +5,7 @@
 #include "core/commit/commit_rule.hpp"
 #include "core/links/catalog_counters.hpp"
 #include "core/links/catalog_signs.hpp"
+#include "core/links/connection_residue.hpp"
 #include "core/links/message_run.hpp"
 #include "core/links/pending_output.hpp"
 #include "core/prepared/plan_age.hpp"
@@ -16,7 +17,6 @@
 #include "core/statistics/census.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "protocol/reply_ledger.hpp"
-#include "routing/effects/verdict.hpp"
 
 #include <algorithm>
 #include <cstdint>
@@ -71,13 +71,9 @@ public:
     char status = 'I';                     ///< Of the last ReadyForQuery.
     message_run logged_replies;            ///< As log_backend_messages has told them.
     bool is_authenticated = false;         ///< The server has said AuthenticationOk.
-    bool was_challenged = false;  ///< The server asked the client for a secret: never shared.
-    bool is_message_cut =
-        true;  ///< A message to the server was begun and not ended (or the login is not over).
-    bool is_lost = false;     ///< The connection has failed: nothing more can be moved.
-    bool is_spoiled = false;  ///< Something on it can't be reset: to be closed, not pooled.
-    bool in_shared_transaction = false;    ///< Joined the session's transaction as a reader.
-    std::size_t transaction_settings = 0;  ///< So many SETs of that transaction were brought here.
+    connection_residue residue;
+    bool is_broken() const { return residue.has(residue::broken); }
+    std::size_t transaction_settings = 0;  ///< So many SETs of the transaction were brought here.
     link_isolation isolation = link_isolation::unknown;  ///< Of the transactions to come here.
 
     /// Stands for the settings that its server gives it by user and database. They stay as they
@@ -94,16 +90,6 @@ public:
     core::custom_names custom_names;       ///< That the server knows, until the connection ends.
     core::custom_names names_before;       ///< The unit at hand.
     core::custom_names unconfirmed_names;  ///< That the session may have defined: confirm_names().
-    /// Of users, which may have told it more, and set more, since it was last asked.
-    bool has_run_code = false;
-    /// Why it may have state that no record holds, until its server is asked.
-    routing::doubt doubt = routing::doubt::none;
-    /// A statement may have left state here since a state check last found none.
-    bool may_hold_state = false;
-    bool is_doubt_of_standby = false;  ///< Its server was one when the doubt began.
-    /// No audit finds a custom setting whose name it can't guess: another session gets a reset.
-    bool may_hide_settings = false;
-    bool has_written_rows = false;  ///< Likewise: triggers may have told it names.
     core::catalog_counters catalog_counters;
     core::listed_settings listed_settings;
 
@@ -125,10 +111,6 @@ public:
 
     core::judged_names judged_names;
 
-    /// Its cached plans may hold what another session has set, if only for one transaction.
-    bool has_foreign_plans = false;
-    /// Its cached plans are not fit for another session than the last holder: doubts::of_literals.
-    bool has_private_plans = false;
     core::plan_age plan_age;
     std::unordered_map<std::string, placed_statement> statements;  ///< By their names here.
     /// A Close of a name goes to the server: unless the unit fails before it, nothing is left
@@ -149,25 +131,14 @@ public:
     }
     /// The session that has shared it last; nobody: it is fresh.
     session_key last_holder{};
-    /// currval() and lastval() may tell numbers that others have taken from sequences.
-    bool has_foreign_numbers = false;
-    bool has_taken_numbers = false;     ///< Its session has, since it got this link.
-    std::uint16_t numbers_version = 0;  ///< Its session's, when that last obtained values here.
+    std::uint16_t numbers_version = 0;  ///< Its session's at its last nextval() here.
     clock::time_point previous_holder_left{};
-    /// It has what outlives DISCARD ALL, such as dblink connections: nobody else may get it.
-    bool is_for_one = false;
-    /// A login event trigger may have run on it. No reset leads back to what the trigger has left,
-    /// so the link stays with its first user and is closed then.
-    bool has_login_trigger = false;
     bool began_in_recovery = false;  ///< As a server has told that does not report in_hot_standby.
     /// DISCARD SEQUENCES goes to the server inside a unit, which may skip it.
     void note_sequences_discarded() { sequences_are_new_ = has_unsettled_ = true; }
     std::vector<std::string> names_to_close;  ///< Of those, what the session may have forgotten.
     std::uint32_t cancels_under_way =
         0;  ///< While not zero, nothing new is sent and it is not handed on.
-    /// The server has a cancel request and may act on it at any time: no other session gets this
-    /// link, and its own exchanges it if it can.
-    bool may_be_struck = false;
 
     /// Causal reads: the newest ticket whose floor this server is known to have replayed, and the
     /// floor's timeline.

@@ -94,7 +94,7 @@ void client_session::break_off(const std::exception& failure)
 {
     auto& client = session_.client;
     client.log(config::message_level::error, "session ended by an internal error", failure.what());
-    for (auto& link : session_.lease.links) link->is_spoiled = true;
+    for (auto& link : session_.lease.links) link->residue.add(residue::broken);
     session_.home().replies.clear();  // half an answer in it must never reach another client
     client.is_gone = true;
 }

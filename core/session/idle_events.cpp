@@ -36,7 +36,7 @@ bool lose_idle_link(connection_parts session, server_link& link)
     const bool is_main =
         &link == session.lease().main_link() || link.node() == session.pinning().state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
-        link.is_spoiled = true;
+        link.residue.add(residue::broken);
         return false;  // in the middle of a message nothing else can be said
     }
     const int node = link.node();
@@ -53,7 +53,7 @@ bool lose_idle_link(connection_parts session, server_link& link)
             session.client().send_fatal(
                 work.lost_error ? *work.lost_error
                                 : state_lost_error(session.lease(), session.pinning(), node));
-        link.is_spoiled = true;
+        link.residue.add(residue::broken);
         return false;
     }
     // Nothing was under way: the next statement gets a new one.

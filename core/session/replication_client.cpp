@@ -84,8 +84,8 @@ task<> serve_replication(client& who, lease& links)
 {
     auto& link = *links.links.front();
     command_watch commands{who};
-    link.is_spoiled = true;
-    link.is_message_cut = true;  // the last word, if there is one, is the client's
+    link.residue.add(residue::broken);
+    link.residue.add(residue::closing);  // the last word, if there is one, is the client's
     while (!who.is_over() && !who.is_finishing && !links.is_dead(link)) {
         if (std::exchange(who.wants_cancel, false) && link.cancels_under_way == 0)
             links.cancel_now(link);

@@ -47,7 +47,7 @@ task<bool> serve_request(session_state& session, unit what)
         work.commit.begin_transaction(client.settings->resolve_commits);
         work.reads.begin_transaction();
     }
-    if (!session.transaction.is_deferred) work.deferral_limit.reset();
+    if (!session.transaction.is_deferred()) work.deferral_limit.reset();
     if (must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));
 
@@ -79,7 +79,7 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(co_await wait_to_record(session, what));
     }
 
-    if (result.is_pending() && session.transaction.is_deferred) {
+    if (result.is_pending() && session.transaction.is_deferred()) {
         if (end_deferred(session, what))
             result.take(request_outcome::answered_locally);
         else
@@ -182,7 +182,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
     is_over =
         is_session_over(session) || session.idle_time.is_too_long(session.transaction.is_open());
     if (is_over) return {};
-    const bool keeps_links = session.doubts.ddl_series.is_under_way() &&
+    const bool keeps_links = session.effects.ddl_series.is_under_way() &&
                              session.lease.shares_links() && !session.lease.links.empty() &&
                              !session.transaction.is_open() &&
                              expects_more_ddl(client, *session.work);
@@ -190,9 +190,10 @@ task<bool> go_idle(session_state& session, bool& is_over)
         return check_state(session);
     // Read now what a function may have set on a standby, which could be lost while the client is
     // idle.
-    if (session.doubts.of_links && has_standby_to_check(session.transaction, session.lease))
+    if (session.effects.may_have_unknown_state() &&
+        has_standby_to_check(session.transaction, session.lease))
         return check_standbys(session);
-    if (session.transaction.is_deferred &&
+    if (session.transaction.is_deferred() &&
         has_deferral_expired(client, session.transaction, *session.work))
         return begin_between_requests(session);
     session.idle_time.begin(session.transaction.is_open());
@@ -212,7 +213,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
     auto& client = session.client;
     is_over = session.lease.has_news() && !handle_idle_events(session);
     if (is_over) return {};
-    if (session.doubts.of_names && !session.transaction.is_open() && !client.is_over()) [[unlikely]]
+    if (session.effects.has_unconfirmed_names() && !session.transaction.is_open() &&
+        !client.is_over()) [[unlikely]]
         return confirm_names(session);
     if (session.record.prepared.has_undescribed() && !session.transaction.is_open() &&
         !client.is_over()) [[unlikely]]
@@ -224,8 +226,9 @@ task<bool> begin_work(session_state& session, bool& is_over)
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
     }
     // Its answer has come with that of the effect check.
-    if (session.doubts.of_links && !session.work->own.prefetched.empty() && !client.is_over() &&
-        !session.doubts.ddl_series.is_under_way() && is_state_check_due(session)) [[unlikely]]
+    if (session.effects.may_have_unknown_state() && !session.work->own.prefetched.empty() &&
+        !client.is_over() && !session.effects.ddl_series.is_under_way() &&
+        is_state_check_due(session)) [[unlikely]]
         return check_state(session);
     if (is_finished(session)) [[unlikely]] {
         client.is_ending = true;

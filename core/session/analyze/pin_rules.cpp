@@ -79,29 +79,31 @@ void pin_for_doubt(pin_parts session, doubt why)
 }
 
 /// `why`: the link may have settings that the record does not hold.
-void put_in_doubt(const lease& lease, doubts& doubts, server_link& link, doubt why)
+void put_in_doubt(const lease& lease, pending_effects& effects, server_link& link, doubt why)
 {
-    link.doubt = std::max(link.doubt, why);
-    link.is_doubt_of_standby = link.node() != lease.main_node();
-    doubts.of_links = true;
+    link.residue.add_unknown_state(why, link.node() != lease.main_node());
+    effects.note_unknown_state();
 }
 
 void note_unknown_state(pin_parts session, server_link& link, doubt why)
 {
     link.doubt_mark_statement();
     if (routing::is_unlikely(why) && !needs_verdicts(session.client(), session.lease())) return;
-    (routing::is_unlikely(why) ? link.has_written_rows : link.has_run_code) = true;
+    link.residue.add(routing::is_unlikely(why) ? residue::names_by_triggers
+                                               : residue::names_by_code);
     if (is_trusted(session.client(), why)) return;
     session.work().now.has_only_doubt = !session.pinning().is_pinned() &&
-                                        !session.doubts().of_namespace &&
-                                        !is_in_doubt(session.lease(), session.doubts());
-    put_in_doubt(session.lease(), session.doubts(), link, why);
-    link.may_hide_settings = true;
-    session.doubts().of_literals |= !routing::is_unlikely(why) || why == doubt::no_facts;
+                                        !session.effects().search_path_may_differ() &&
+                                        !is_in_doubt(session.lease(), session.effects());
+    put_in_doubt(session.lease(), session.effects(), link, why);
+    link.residue.add(residue::hidden_settings);
+    if (!routing::is_unlikely(why) || why == doubt::no_facts)
+        session.effects().note_private_plans();
     pin_for_doubt(session, why);
     if (!needs_verdicts(session.client(), session.lease())) return;
-    session.doubts().of_namespace = true;
-    session.doubts().of_end |= link.node() == session.lease().main_node();
+    session.effects().note_search_path_change();
+    if (link.node() == session.lease().main_node())
+        session.effects().note_unknown_code_on_primary();
 }
 
 /// A statement is about to be sent that may tell a name. The session has told it when the server
@@ -125,14 +127,14 @@ void doubt_reads_pin(pin_parts session, server_link& link, const routing::statem
                             (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
     if (!may_change || link.node() != session.lease().main_node()) return;
     tracker.doubt_pin();
-    put_in_doubt(session.lease(), session.doubts(), link, doubt::no_facts);
+    put_in_doubt(session.lease(), session.effects(), link, doubt::no_facts);
 }
 
 void note_temporary(pin_parts session, const verdict& found)
 {
     auto& tables = session.record().temporary;
-    auto& doubts = session.doubts();
-    if (!std::exchange(doubts.has_temporary, true) && !doubts.of_catalog) tables.reset();
+    auto& effects = session.effects();
+    if (effects.note_temporary_object() && !effects.catalog.has_unknown_change()) tables.reset();
     using kind = temporary_tables::kind;
     tables.add(found.temporary, found.creates_temporary_code ? kind::unknown : kind::plain);
     session.record().tracker.note_temporary_table();
@@ -213,13 +215,13 @@ void list_reads_pin(const client& client, const session_record& record, pinning&
 
 void note_verdict(pin_parts session, server_link& link, const verdict& found)
 {
-    auto& doubts = session.doubts();
+    auto& effects = session.effects();
     auto& pinning = session.pinning();
     const bool is_main = link.node() == session.lease().main_node();
     const bool is_main_free = !pinning.is_pinned() || pinning.is_pinned_by_standbys_only();
     if (found.state != 0) {
-        link.may_hold_state |= found.state != verdict::recorded_settings;
-        link.is_for_one |= found.leaves(verdict::connections);
+        if (found.state != verdict::recorded_settings) link.residue.add(residue::pinning_state);
+        if (found.leaves(verdict::connections)) link.residue.add(residue::permanent_state);
         if (found.leaves(verdict::temporary_tables)) {
             note_temporary(session, found);
             link.catalog_counters.note_known_write(session.home().loop.now());
@@ -229,9 +231,10 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
             found.doubt >= doubt::unparsed)
             link.listed_settings.expect_change();
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
-            link.has_run_code = true;
-            doubts.of_literals |= found.leaves(verdict::namespace_);  // set by an unknown name, too
-            put_in_doubt(session.lease(), doubts, link, doubt::function);
+            link.residue.add(residue::names_by_code);
+            if (found.leaves(verdict::namespace_))
+                effects.note_private_plans();  // set by an unknown name, too
+            put_in_doubt(session.lease(), effects, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
             session.record().tracker.pin(routing::session_tracker::pin_cause::custom_setting);
@@ -242,20 +245,21 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
     if (!is_main && is_main_free) pinning.attribute_to_standbys();
     link.judged_names.add(found.doubt == doubt::none ? found.used_names : routing::all_names);
-    doubts.of_literals |= found.folds_settings;
-    doubts.ddl = std::max(doubts.ddl, found.ddl);
-    doubts.changed_names |= found.changed_names;
+    if (found.folds_settings) effects.note_private_plans();
+    effects.catalog.add_ddl(found.ddl, found.changed_names);
     if (!is_main || !needs_verdicts(session.client(), session.lease())) return;
     // RESET undoes what a login trigger has set, which the catalog's own link still has.
-    doubts.of_namespace |= found.leaves(verdict::namespace_) ||
-                           (link.has_login_trigger && found.leaves(verdict::recorded_settings));
-    doubts.of_catalog |=
-        found.catalog == routing::catalog_effect::unknown ||
-        (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none);
+    if (found.leaves(verdict::namespace_) ||
+        (link.residue.has(residue::login_trigger) && found.leaves(verdict::recorded_settings)))
+        effects.note_search_path_change();
+    if (found.catalog == routing::catalog_effect::unknown ||
+        (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none))
+        effects.catalog.note_unknown_change();
     const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
-    if (is_by_facts) doubts.used_names |= found.used_names & ~routing::dependent_objects;
-    if ((is_by_facts || found.changed_names != 0) && doubts.revision == 0)
-        doubts.revision = session.client().catalog().floor_for(session.work().way.catalog_revision);
+    if (is_by_facts) effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
+    if ((is_by_facts || found.changed_names != 0) && !effects.catalog.has_reliance())
+        effects.catalog.rely_on_revision(
+            session.client().catalog().floor_for(session.work().way.catalog_revision));
 }
 
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts)
@@ -264,11 +268,11 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
                   [&](const routing::statement_facts& each) {
                       if (each.told_settings.empty())
                           note_custom_names(session, link, each);
-                      else
-                          session.doubts().of_names |=
-                              link.unconfirmed_names.add(each, session.client().identity());
-                      session.doubts().of_literals |= may_change_literals(session.record(), each);
-                      session.doubts().of_setting_names |= each.names_settings;
+                      else if (link.unconfirmed_names.add(each, session.client().identity()))
+                          session.effects().note_unconfirmed_names();
+                      if (may_change_literals(session.record(), each))
+                          session.effects().note_private_plans();
+                      if (each.names_settings) session.effects().catalog.note_setting_names();
 
                       if (session.pinning().is_pinned() && may_end_pin(each))
                           session.pinning().note_doubt();
@@ -288,85 +292,85 @@ void note_bound_settings(pin_parts session, server_link& link, const prepared_st
         link.unconfirmed_names.add(name, session.client().identity());
     const std::span<const routing::assignment> assignments = run.bound_assignments;
     note_custom_names(session, link, assignments);
-    session.doubts().of_literals |=
-        std::ranges::any_of(assignments, is_of_texts, &routing::assignment::name);
+    if (std::ranges::any_of(assignments, is_of_texts, &routing::assignment::name))
+        session.effects().note_private_plans();
 }
 
 bool close_verdicts(pin_parts session, server_link& link, char status)
 {
-    auto& doubts = session.doubts();
+    auto& effects = session.effects();
     auto& now = session.work().now;
     auto& catalog = session.client().catalog();
+    // What a statement has run may be newer than the facts that it was judged by.
+    const auto [relied_on, used] = effects.catalog.take_reliance();
     // A deferred trigger runs after the transaction's own DDL.
-    const bool precedes_own_ddl = routing::overlap(doubts.used_names, doubts.changed_names);
-    if (doubts.ddl != routing::ddl_scope::none && is_rollback(session)) {
+    const bool precedes_own_ddl = routing::overlap(used, effects.catalog.changed_names());
+    if (effects.catalog.has_ddl() && is_rollback(session)) {
         withdraw_ddl(session);
-        if (std::exchange(doubts.of_catalog, false)) session.record().temporary.forget();
+        if (effects.catalog.take_unknown_change()) session.record().temporary.forget();
         ++catalog.generation;  // for the statements that it has prepared
     }
-    const bool has_ddl = doubts.ddl != routing::ddl_scope::none;
-    if (std::exchange(doubts.of_setting_names, false)) catalog.settings.expire({});
-    // What a statement has run may be newer than the facts that it was judged by.
-    const auto relied_on = std::exchange(doubts.revision, 0);
-    const auto used = std::exchange(doubts.used_names, 0);
+    const bool has_ddl = effects.catalog.has_ddl();
+    if (effects.catalog.take_setting_names()) catalog.settings.expire({});
     if (auto* const cache = session.cluster().cache;
         cache && used != 0 &&
         !table_version::is_quiet(cache->tables.of(session.client().database(), {})->now()))
         catalog.note_concurrent_write(used);
     // The tables of the DDL may have got a parent or a child since their lookup.
-    if (has_ddl && (doubts.changed_names & routing::dependent_objects) != 0 &&
-        catalog.has_changed_since(relied_on, doubts.changed_names & ~routing::dependent_objects))
-        doubts.changed_names |= routing::tree_members;
+    if (has_ddl && (effects.catalog.changed_names() & routing::dependent_objects) != 0 &&
+        catalog.has_changed_since(relied_on,
+                                  effects.catalog.changed_names() & ~routing::dependent_objects))
+        effects.catalog.add_ddl(effects.catalog.scope(), routing::tree_members);
     const bool is_overtaken =
         used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used) ||
                       !link.plan_age.is_current(catalog.name_hidden_at(), false));
     if (is_overtaken) {
         session.cluster().invalidate_results(session.client().database());
-        doubts.is_overtaken = true;
+        effects.catalog.note_concurrent_ddl();
     }
-    if (is_overtaken || (doubts.of_end && link.doubt == doubt::none))
+    if (is_overtaken ||
+        (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
         note_unknown_state(session, link, doubt::no_facts);
-    doubts.of_end = doubts.of_end && status != 'I';
+    if (status == 'I') effects.end_transaction();
     // A check could only confirm that the catalog has changed.
-    if (has_ddl && status == 'I' && std::exchange(doubts.of_catalog, false)) {
-        doubts.ddl = routing::ddl_scope::cluster;
-        doubts.changed_names = routing::all_names;
+    if (has_ddl && status == 'I' && effects.catalog.take_unknown_change()) {
+        effects.catalog.add_ddl(routing::ddl_scope::cluster, routing::all_names);
         session.record().temporary.forget();
     }
-    if (!doubts.void_facts()) return false;
+    if (!effects.invalidate_facts()) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
                            !session.client().is_over() && !session.work().own.is_at_work;
     if (can_check)
         now.hold_ready_for_catalog_check();
-    else if (doubts.of_catalog)
+    else if (effects.catalog.has_unknown_change())
         session.cluster().suspect_catalog(catalog);
     return can_check;
 }
 
 void withdraw_ddl(pin_parts session)
 {
-    auto& doubts = session.doubts();
-    doubts.ddl = routing::ddl_scope::none;
-    doubts.changed_names = 0;
-    if (session.work().now.has_only_doubt) doubts.of_catalog = false;
+    auto& effects = session.effects();
+    effects.catalog.forget_ddl();
+    if (session.work().now.has_only_doubt) (void)effects.catalog.take_unknown_change();
 }
 
 void withdraw_verdict(pin_parts session, server_link& link)
 {
     withdraw_ddl(session);
-    auto& doubts = session.doubts();
-    doubts.revision = doubts.used_names = 0;
+    auto& effects = session.effects();
+    (void)effects.catalog.take_reliance();
     if (!session.work().now.has_only_doubt ||
         (session.pinning().traces() & pinning::long_statement) != 0)
         return;
-    link.doubt = doubt::none;
-    doubts.of_namespace = doubts.of_end = doubts.of_links = false;
+    link.residue.remove(residue::unknown_state);
+    effects.confirm_state();
+    effects.end_transaction();
     session.pinning().unpin();
 }
 
 void publish_ddl(pin_parts session, bool has_ended, char status)
 {
-    auto& doubts = session.doubts();
+    auto& effects = session.effects();
     session.lease().prefer_last_links();
     auto& catalog = session.client().catalog();
     // What the transaction prepares from now on may have another result type.
@@ -374,24 +378,23 @@ void publish_ddl(pin_parts session, bool has_ended, char status)
         if (session.record().tracker.unit_changes_schema()) ++catalog.generation;
         return;
     }
-    doubts.ddl_series.note_ddl();
+    effects.ddl_series.note_ddl();
     session.cluster().require_replay();
-    catalog.changed(doubts.ddl, doubts.changed_names);
-    if (catalog.take_concurrent_writes(doubts.changed_names))
+    catalog.changed(effects.catalog.scope(), effects.catalog.changed_names());
+    if (catalog.take_concurrent_writes(effects.catalog.changed_names()))
         session.cluster().invalidate_results(session.client().database());
-    if (doubts.ddl == routing::ddl_scope::cluster) session.cluster().generations.reread_roles();
-    if (std::exchange(doubts.of_defaults, false)) session.cluster().links.forget_welcomes();
+    if (effects.catalog.scope() == routing::ddl_scope::cluster)
+        session.cluster().generations.reread_roles();
+    if (effects.catalog.take_new_defaults()) session.cluster().links.forget_welcomes();
     // Behind AND CHAIN, the request's DDL may be in the new transaction.
-    if (status == 'I' || session.record().tracker.unit_is_single()) {
-        doubts.ddl = routing::ddl_scope::none;
-        doubts.changed_names = 0;
-    }
+    if (status == 'I' || session.record().tracker.unit_is_single()) effects.catalog.forget_ddl();
 }
 
-bool is_in_doubt(const lease& lease, const doubts& doubts)
+bool is_in_doubt(const lease& lease, const pending_effects& effects)
 {
-    return doubts.of_links && std::ranges::any_of(lease.links, [](const auto& link) {
-               return link->doubt != doubt::none;
+    return effects.may_have_unknown_state() &&
+           std::ranges::any_of(lease.links, [](const auto& link) {
+               return link->residue.has(residue::unknown_state);
            });
 }
 

@@ -41,7 +41,7 @@ void withdraw_verdict(pin_parts session, server_link& link);
 /// Reports the DDL of a transaction to the catalog cache, before the client gets ReadyForQuery.
 void publish_ddl(pin_parts session, bool has_ended, char status);
 /// Returns true if one of the session's servers may have unrecorded settings.
-bool is_in_doubt(const lease& lease, const doubts& doubts);
+bool is_in_doubt(const lease& lease, const pending_effects& effects);
 /// Returns true if a request may start a state check on the primary. With shared connections that
 /// is only inside a transaction: between transactions the check runs as soon as the client pauses.
 bool may_check_primary(const session_record& record, const transaction& transaction,

@@ -17,8 +17,8 @@ namespace {
 catalog_service::asker asker_of(analysis_parts session)
 {
     // What code has made of search_path is gone with the link that had it.
-    if (session.doubts().of_links && !is_primary_in_doubt(session.lease(), session.doubts()))
-        [[unlikely]]
+    if (session.effects().may_have_unknown_state() &&
+        !is_primary_in_doubt(session.lease(), session.effects())) [[unlikely]]
         session.record().settings.observe_namespace({});
     return {.pool = session.client().pool,
             .settings = session.record().settings,
@@ -29,20 +29,22 @@ catalog_service::asker asker_of(analysis_parts session)
 
 /// Returns false if no lookup could describe a text. Its connection sees neither what this
 /// transaction has changed nor the session's temporary objects. Nor does a standby.
-bool do_facts_hold(const session_record& record, const doubts& doubts,
+bool do_facts_hold(const session_record& record, const pending_effects& effects,
                    const routing::query_facts& text, bool is_on_primary)
 {
-    if (!is_on_primary) return !doubts.of_namespace;
-    if (doubts.void_facts() || doubts.ddl > routing::ddl_scope::functions) return false;
+    if (!is_on_primary) return !effects.search_path_may_differ();
+    if (effects.invalidate_facts() || effects.catalog.scope() > routing::ddl_scope::functions)
+        return false;
     const auto& first = text.first();
-    if ((doubts.changed_names == 0 && !doubts.has_temporary) ||
+    if ((effects.catalog.changed_names() == 0 && !effects.may_have_temporary()) ||
         first.utility == routing::utility_kind::defines)
         return true;
     return std::ranges::none_of(first.relations, [&](const std::string& name) {
-        const bool is_unknown = doubts.has_temporary &&
+        const bool is_unknown = effects.may_have_temporary() &&
                                 record.temporary.kind_of(name) == temporary_tables::kind::unknown;
         return name != first.created &&
-               (is_unknown || routing::overlap(routing::mask_of(name), doubts.changed_names));
+               (is_unknown ||
+                routing::overlap(routing::mask_of(name), effects.catalog.changed_names()));
     });
 }
 
@@ -108,15 +110,16 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     const bool asks = has_names && needs_verdicts(session.client(), session.lease());
     const routing::catalog_facts* known = nullptr;
     const bool do_hold =
-        has_names && do_facts_hold(session.record(), session.doubts(), *text, is_on_primary);
+        has_names && do_facts_hold(session.record(), session.effects(), *text, is_on_primary);
     if (has_names)
         known = asks && do_hold && !resembles_dump(session, *text)
                     ? find_or_request_facts(session, text)
                     : facts_of(session, text);
-    if (!do_hold || (known && routing::overlap(known->names, session.doubts().changed_names)))
+    if (!do_hold ||
+        (known && routing::overlap(known->names, session.effects().catalog.changed_names())))
         known = nullptr;
     std::unique_ptr<routing::catalog_facts> own_facts;
-    if (known && is_on_primary && session.doubts().has_temporary) {
+    if (known && is_on_primary && session.effects().may_have_temporary()) {
         own_facts = with_temporary(session.record().temporary, *known);
         known = own_facts.get();
     }
@@ -190,7 +193,7 @@ bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
     return (needs_verdicts(session.client(), session.lease()) || may_move) &&
            gains_from_facts(session.cluster(), *text) && !tells_numbers &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
-           do_facts_hold(session.record(), session.doubts(), *text, true) &&
+           do_facts_hold(session.record(), session.effects(), *text, true) &&
            !facts_of(session, text) && !resembles_dump(session, *text);
 }
 

@@ -10,11 +10,11 @@ namespace pgtorii::core {
 // Finds the verdict of a statement in a session, and the catalog facts that the verdict needs.
 
 /// Returns true if the primary may have unrecorded settings, which a read on a standby would miss.
-inline bool is_primary_in_doubt(const lease& lease, const doubts& doubts)
+inline bool is_primary_in_doubt(const lease& lease, const pending_effects& effects)
 {
-    if (!doubts.of_links) return false;
+    if (!effects.may_have_unknown_state()) return false;
     const auto* const primary = lease.main_link();
-    return primary && primary->doubt != routing::doubt::none;
+    return primary && primary->residue.has(residue::unknown_state);
 }
 
 /// Returns the catalog facts of the names in a text, resolved by the session's record, or null if

@@ -135,10 +135,10 @@ task<> announce(client& client, cache_state& caching, const routing::verdict& fo
 }
 
 /// DDL through another pgtorii may have come between a write's verdict and its commit.
-void watch_for_overtaking_ddl(const client& client, const doubts& doubts, shared_results& shared)
+void watch_for_overtaking_ddl(const client& client, std::uint32_t version, shared_results& shared)
 {
     shared.look({table_versions::name_of({}, {})}, short_name({}),
-                [&shared, version = doubts.shared_version,
+                [&shared, version,
                  database = std::string{client.database()}](const shared_results::sight& seen) {
                     if (seen.what != shared_results::sight::kind::unreachable &&
                         shared_version_in(seen) != version)
@@ -159,7 +159,8 @@ void note_written(cache_parts session, const routing::verdict& found)
     const bool is_ddl = found.ddl != routing::ddl_scope::none;
     if (is_ddl)
         writes_of(session.caching()).suspend(cache->tables.of(session.client().database(), {}));
-    session.doubts().has_written_cluster |= is_ddl || found.writes == extent::cluster;
+    if (is_ddl || found.writes == extent::cluster)
+        session.effects().shared_cache.note_cluster_write();
     // Outside of a transaction everything commits, also what the administrator has called a read.
     const auto& tracker = session.record().tracker;
     if (session.caching().writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
@@ -175,15 +176,15 @@ task<> note_catalog_written(cache_parts session)
     co_await announce(session.client(), session.caching(), everything);
 }
 
-void end_writes(const client& client, doubts& doubts, cache_state& caching)
+void end_writes(const client& client, pending_effects& effects, cache_state& caching)
 {
-    const bool has_looked = std::exchange(doubts.has_shared_version, false);
+    const auto version = effects.shared_cache.take_version();
     if (!caching.writes || caching.writes->is_empty()) return;
     auto* const shared = client.cluster().cache->shared.get();
-    const bool is_untold = std::exchange(doubts.has_written_cluster, false) && shared &&
+    const bool is_untold = effects.shared_cache.take_cluster_write() && shared &&
                            !caching.writes->is_announced(table_versions::name_of({}, {}));
     if (is_untold) invalidate_shared(*shared, {});
-    if (has_looked && shared) watch_for_overtaking_ddl(client, doubts, *shared);
+    if (version && shared) watch_for_overtaking_ddl(client, *version, *shared);
     caching.writes->end(client.cluster().causal.request());
 }
 
@@ -191,7 +192,7 @@ void leave_writes(cache_parts session, const server_link& link)
 {
     const bool is_writer =
         session.lease().is_exclusive || link.node() == session.transaction().writing_node();
-    if (is_writer && session.doubts().may_have_changed_catalog()) {
+    if (is_writer && session.effects().catalog.may_have_changed()) {
         session.cluster().suspect_catalog(session.client().catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
         if (auto& writes = session.caching().writes)
@@ -223,10 +224,8 @@ task<shared_results::sight> look_up_in_memcached(cache_parts session,
     if (found.what != shared_results::sight::kind::known) co_return found;
     session.client().catalog().note_shared_version(found.versions.front());
     session.work().way.has_looked_at_shared = true;
-    auto& doubts = session.doubts();
-    if (session.transaction().status() == 'I' || !doubts.has_shared_version)
-        doubts.shared_version = shared_version_in(found);
-    doubts.has_shared_version = true;
+    session.effects().shared_cache.note_version(shared_version_in(found),
+                                                session.transaction().status() == 'I');
     co_return found;
 }
 

@@ -14,7 +14,7 @@ void note_written(cache_parts session, const routing::verdict& found);
 /// Tells the instances that share a memcached that the transaction just ended may have run DDL.
 runtime::task<> note_catalog_written(cache_parts session);
 /// Ends the writes of a finished or lost transaction. Must run before the client gets the result.
-void end_writes(const client& client, doubts& doubts, cache_state& caching);
+void end_writes(const client& client, pending_effects& effects, cache_state& caching);
 
 /// Keeps the writes of an abandoned connection open until its server process exits, because the
 /// server may still commit them.

@@ -24,7 +24,7 @@ bool is_as_left(const session_record& record, const transaction& transaction, co
 {
     const bool is_free = transaction.status() == 'I' && link.status == 'I' &&
                          link.ledger.is_idle() && link.cancels_under_way == 0 &&
-                         !link.may_be_struck;
+                         !link.residue.has(residue::late_cancel);
     const bool is_brought = link.settings_version == record.settings.version() &&
                             link.custom_names == record.custom_names;
     return is_free && is_brought &&
@@ -58,9 +58,9 @@ task<request_outcome> hold_request(connection_parts session, unit& what)
         const auto outcome = refuse_if_canceled(session, what);
         if (outcome != request_outcome::pending) co_return outcome;
     }
-    if (session.transaction().is_displaced && !co_await move_before_request(session, what))
+    if (session.transaction().is_displaced() && !co_await move_before_request(session, what))
         co_return unless_over(session, request_outcome::refused);
-    if (!session.transaction().is_gone() || co_await replace_lost_transaction(session, what))
+    if (!session.transaction().is_lost() || co_await replace_lost_transaction(session, what))
         co_return request_outcome::pending;
     co_return unless_over(session, request_outcome::refused);
 }
@@ -120,7 +120,7 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
         }
         if (!must_check_result_type(session, what, *link)) co_return link;
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
-        if (link->is_spoiled) {
+        if (link->is_broken()) {
             // The second loss may be the statement's own doing.
             if (std::exchange(has_lost_link, true) ||
                 is_bound(session.lease(), session.pinning()) ||

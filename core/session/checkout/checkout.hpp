@@ -11,8 +11,8 @@ namespace pgtorii::core {
 /// Returns true if PAUSE holds the request back, or its transaction was lost with a server.
 inline bool must_hold(const transaction& transaction, const lease& lease)
 {
-    return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_gone() ||
-           transaction.is_displaced;
+    return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_lost() ||
+           transaction.is_displaced();
 }
 /// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.
 runtime::task<request_outcome> hold_request(connection_parts session, unit& what);

@@ -32,7 +32,7 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
     (void)co_await run_internal(
         session, link,
         "ROLLBACK TO SAVEPOINT \"pgtorii: this transaction has failed on another connection\"");
-    co_return !link.is_spoiled && link.status == 'E';
+    co_return !link.is_broken() && link.status == 'E';
 }
 
 }  // namespace
@@ -59,7 +59,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
     }
     lease.log_foreign_names();
     drop_link_at_checkout(session, link);
-    session.transaction().is_fixed = false;
+    session.transaction().change_connection();
     const auto outcome = co_await lease.obtain(node, false, false);
     auto* const other = lease.link_to(node);
     const bool is_open = outcome.what == opening::outcome::ready && other;

@@ -82,7 +82,7 @@ task<bool> begin_on_next_primary(connection_parts session)
         if (co_await begin_again(session, *link)) co_return true;
         // The view may still show the lost server as the primary.
         const int node = link->node();
-        const bool is_lost = link->is_spoiled || !may_begin_on(session.cluster(), *link);
+        const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
         drop_link(client, session.lease(), session.work(), *link);
         if (!is_lost || session.home().loop.now() >= until) break;
         (void)co_await is_gone(client, session.lease(), node);
@@ -186,7 +186,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             drop_link_at_checkout(session, *link);
             continue;
         }
-        if (link->may_be_struck && is_exchangeable(session, *link) && !client.is_over()) {
+        if (link->residue.has(residue::late_cancel) && is_exchangeable(session, *link) &&
+            !client.is_over()) {
             drop_link(client, lease, session.work(), *link);
             continue;
         }
@@ -199,7 +200,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         if (state == readiness_of_link::ready) {
             const bool is_served = co_await replay_statements(session, *link);
             if (client.is_over() || !is_served) co_return nullptr;
-            if (!link->is_spoiled) co_return link;
+            if (!link->is_broken()) co_return link;
         }
         if (client.is_over() || !leave_unfit(session, route, *link, state, search.must_be_unused))
             co_return nullptr;
@@ -222,8 +223,7 @@ task<server_link*> check_out_link(connection_parts session, unit_route& route)
 task<server_link*> move_to_next_primary(connection_parts session)
 {
     auto& transaction = session.transaction();
-    transaction.is_deferred = false;
-    transaction.move_unit(-1);
+    transaction.begin_move();
     session.record().tracker.suspend_transaction();
     auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
     auto* const link = co_await check_out_link(session, route);
@@ -242,8 +242,7 @@ task<server_link*> move_to_next_primary(connection_parts session)
         co_return nullptr;
     }
     reads.before_read(session.cluster().view->loss_count);
-    transaction.is_at(link->node());
-    transaction.is_deferred = true;
+    transaction.finish_move(link->node());
     co_return link;
 }
 
@@ -251,12 +250,11 @@ task<bool> move_transaction(connection_parts session)
 {
     auto& work = session.work();
     auto& transaction = session.transaction();
-    transaction.is_displaced = false;
     // They must be prepared under the settings of the transaction.
     auto needed = std::exchange(work.needed_statements, {});
     const bool is_moved = co_await begin_on_next_primary(session);
     work.needed_statements = std::move(needed);
-    if (!is_moved && sole_end(work)) transaction.end_gone();
+    if (!is_moved && sole_end(work)) transaction.end_lost();
     co_return is_moved;
 }
 

@@ -139,7 +139,7 @@ bool may_have_state(const session_record& record, const lease& lease, const pinn
 {
     if (pinning.has_state() || record.tracker.is_pinned() || !record.settings.is_certain())
         return true;
-    if (!lease.shares_links() && link.has_run_code) return true;
+    if (!lease.shares_links() && link.residue.has(residue::names_by_code)) return true;
     return pinning.is_pinned() && !pinning.is_pinned_by_standbys_only();
 }
 
@@ -149,7 +149,7 @@ bool is_bare_transaction(inspect_parts session, const server_link& link)
     return session.transaction().status() != 'I' && link.node() == session.lease().main_node() &&
            link.node() == session.cluster().view->primary &&
            !may_have_state(record, session.lease(), session.pinning(), link) &&
-           !session.transaction().touches_data && !needs_portal_of_before(session.work()) &&
+           !session.transaction().may_have_written() && !needs_portal_of_before(session.work()) &&
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
@@ -204,13 +204,13 @@ task<custom_settings::known_ptr> ask_custom_settings(query_parts session, server
 
 bool may_hide_names(const custom_settings::known& names, const server_link& link)
 {
-    return (names.are_too_many && !routing::is_unlikely(link.doubt)) ||
-           (names.has_computed_name && link.doubt >= routing::doubt::unseen_function);
+    return (names.are_too_many && !routing::is_unlikely(link.residue.doubt())) ||
+           (names.has_computed_name && link.residue.doubt() >= routing::doubt::unseen_function);
 }
 
 task<bool> confirm_names(check_parts session)
 {
-    session.doubts().of_names = false;
+    session.effects().confirm_names();
     for (std::size_t i = 0; i < session.lease().links.size(); ++i)
         co_await confirm_names_on(session, *session.lease().links[i]);
     co_return true;
@@ -219,8 +219,8 @@ task<bool> confirm_names(check_parts session)
 task<> learn_names(replay_parts session, server_link& link)
 {
     if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
-    const bool has_run_code = std::exchange(link.has_run_code, false);
-    if (!std::exchange(link.has_written_rows, false) && !has_run_code) co_return;
+    const bool has_run_code = link.residue.remove(residue::names_by_code);
+    if (!link.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
     const auto known = co_await ask_custom_settings(session, link);
     const std::string question = known ? known->names_sql : "";
     if (!known || known->are_too_many || may_hide_names(*known, link))

@@ -20,11 +20,12 @@ bool has_begin(const server_link& primary)
 
 bool is_only_begun(const session_record& record, const transaction& transaction, const lease& lease)
 {
-    return transaction.is_deferred && !transaction.reader_has_queried &&
+    return transaction.is_deferred() && !transaction.has_read_elsewhere() &&
            !record.settings.has_uncommitted() &&
            std::ranges::none_of(lease.links, [&transaction](const auto& link) {
-               return link->node() == transaction.node() ? has_begin(*link)
-                                                         : link->in_shared_transaction;
+               return link->node() == transaction.node()
+                          ? has_begin(*link)
+                          : link->residue.has(residue::read_transaction);
            });
 }
 
@@ -32,7 +33,7 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
 {
     if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =
-        transaction.reader_has_queried || transaction.expects_standby_only();
+        transaction.has_read_elsewhere() || transaction.expects_standby_only();
     const auto limit = is_for_standby ? fixed_limits.deferred_read : fixed_limits.deferred_begin;
     if (client.home.loop.now() - work.transaction_began >= limit) return true;
     client.home.loop.arm(work.deferral_limit.emplace(client.events, event_deferred), limit);

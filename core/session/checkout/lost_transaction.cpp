@@ -53,38 +53,38 @@ task<bool> replace_lost_transaction(connection_parts session, unit& what)
     const auto* const end = is_query ? plain_end(session.work()) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
     // Whoever asks for a commit must not take the answer for one.
-    const bool must_tell = transaction.has_untold_loss() &&
+    const bool must_tell = transaction.has_unreported_loss() &&
                            ((end && !is_rollback) || commits_and_goes_on(session.work()));
     if (end || must_tell) {
         client.log_received(client.input.bytes().first(what.bytes));
-        const auto lost = transaction.take_untold_loss();
+        const auto lost = transaction.take_unreported_loss();
         if (must_tell)
             client.add_error(rolled_back_error(*lost));
         else
             session.home().replies.command_complete("ROLLBACK");
-        if (end) transaction.end_gone();
+        if (end) transaction.end_lost();
         client.send_replies();
         if (is_query) end_unnamed(session.record(), session.work());
         skip_request(session, what);
         co_return false;
     }
-    const auto untold = transaction.begin_remaking();
+    const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
     auto* const link = co_await check_out_link(session, route);
     bool is_made = false;
     if (link && !client.is_over()) {
         (void)co_await run_internal(session, *link,
                                     session.record().tracker.modes().begin_statement(false));
-        if (!link->is_spoiled) (void)co_await run_internal(session, *link, failing_statement);
-        is_made = !link->is_spoiled && link->status == 'E';
+        if (!link->is_broken()) (void)co_await run_internal(session, *link, failing_statement);
+        is_made = !link->is_broken() && link->status == 'E';
     }
     if (client.is_over()) co_return false;
     if (is_made) {
         session.record().tracker.ready('E');
-        transaction.end_remaking(link->node(), untold);
+        transaction.end_replacement(link->node(), unreported);
         co_return true;
     }
-    transaction.end_remaking({}, {});
+    transaction.end_replacement({}, {});
     if (link) {
         drop_link(client, session.lease(), session.work(), *link);
         client.send_error(rolled_back_error(route.node));

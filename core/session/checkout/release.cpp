@@ -29,7 +29,7 @@ constexpr std::size_t drained_bytes_max = 256 * 1024;
 /// opened before a reload that wants other links, or has reached server_lifetime.
 bool is_worn(const client& client, const lease& lease, const server_link& link)
 {
-    if (link.is_for_one || client.cluster().links.is_outdated(link)) return true;
+    if (client.cluster().links.is_outdated(link)) return true;
     if (link.is_too_old(client.settings->server_lifetime, client.home.loop.now())) return true;
     const auto limit = static_cast<std::uint64_t>(client.settings->child_max_connections);
     return limit > 0 && (lease.shares_links() ? link.sharer_count : link.lease_count) >= limit;
@@ -49,11 +49,9 @@ bool may_share(inspect_parts session)
            !is_template_database(session.client().database());
 }
 
-bool may_share(const server_link& link)
+bool is_quiet(const server_link& link)
 {
-    return link.is_at_rest() && !link.is_spoiled && !link.is_lost && !link.in_shared_transaction &&
-           !link.transport.is_readable() && !link.is_message_cut &&
-           link.unconfirmed_names.is_empty();
+    return link.is_at_rest() && !link.transport.is_readable() && link.unconfirmed_names.is_empty();
 }
 
 /// Reads a link that the client has left in the middle of something, until it owes nothing.
@@ -87,7 +85,7 @@ task<> drain(connection_parts session, server_link& link)
         client.note(co_await client.wait());
         if (client.is_timed_out()) goes_on = false;
     }
-    if (!goes_on || !link.ledger.is_idle()) link.is_spoiled = true;
+    if (!goes_on || !link.ledger.is_idle()) link.residue.add(residue::broken);
 }
 
 /// A server does not notice that a connection was closed while it works: it would go on, and
@@ -134,7 +132,7 @@ bool is_exchangeable(inspect_parts session, const server_link& link)
 {
     // Where links are not shared no pin tells of what code of users may have set there.
     if (!session.lease().shares_links() &&
-        (link.has_run_code || session.record().tracker.is_pinned()))
+        (link.residue.has(residue::names_by_code) || session.record().tracker.is_pinned()))
         return false;
     return session.transaction().status() == 'I' && link.ledger.is_idle() &&
            !session.pinning().has_state() && !session.pinning().is_pinned() &&
@@ -177,11 +175,9 @@ void release_links(connection_parts session)
     constexpr std::size_t statement_count_max = 500;
     if (!may_share(session)) return;
     for (auto& link : lease.links) {
-        if (!may_share(*link)) return;
-        // A pin ends with a lost transaction, whatever the other links are in doubt of.
-        if (link->may_be_struck || is_worn(session.client(), lease, *link) ||
-            link->doubt != routing::doubt::none) {
-            if (link->has_login_trigger) return;  // the session keeps it to its end
+        const auto next = link->residue.after_transaction();
+        if (next == disposal::keep || !is_quiet(*link)) return;
+        if (next == disposal::close || is_worn(session.client(), lease, *link)) {
             drop_link(session.client(), lease, session.work(), *link);
             return release_links(session);
         }
@@ -191,11 +187,11 @@ void release_links(connection_parts session)
             return;  // its answer comes, and this is tried again
         }
     }
-    const bool are_plans_private = std::exchange(session.doubts().of_literals, false);
+    const bool are_plans_private = session.effects().take_private_plans();
     for (auto& link : lease.links) {
         link->last_holder = session.client().identity();
         link->returned_at = session.home().loop.now();
-        link->has_private_plans |= are_plans_private;
+        if (are_plans_private) link->residue.add(residue::private_plans);
         if (!link->watches_catalog()) [[unlikely]]
             link->watch_catalog(session.client().catalog());
         link->names_to_close.clear();
@@ -225,19 +221,16 @@ task<> reset_and_release_links(connection_parts session)
             co_await cancel_and_wait(client, lease, link);
         if (!link.ledger.is_idle()) leave_writes(session, link);
         timeout.stop();
-        const bool is_wanted = client.settings->connection_cache && !link.was_challenged &&
-                               !is_template_database(client.database());
-        bool is_clean = is_wanted && !link.is_spoiled && !link.may_be_struck &&
-                        !is_worn(client, lease, link) && !client.is_ending &&
-                        link.transport.is_open();
+        const bool is_wanted =
+            client.settings->connection_cache && !is_template_database(client.database());
+        bool is_clean = is_wanted && link.residue.can_be_reset() && !is_worn(client, lease, link) &&
+                        !client.is_ending && link.transport.is_open();
         if (is_clean) is_clean = co_await reset(session, link);
         if (!is_clean || !link.is_at_rest()) {
             ++i;
             continue;
         }
         link.note_discard_all();
-        link.doubt = routing::doubt::none;
-        link.in_shared_transaction = false;
         link.transaction_settings = 0;
         auto clean = std::move(lease.links[i]);
         lease.links.erase(lease.links.begin() + static_cast<std::ptrdiff_t>(i));

@@ -28,7 +28,7 @@ bool has_refused_state(const transaction& transaction, const pinning& pinning,
                        const unit_at_work& work, const server_link& link)
 {
     return work.own.error && is_statement_error(work.own.error->sqlstate) &&
-           transaction.status() == 'I' && !link.is_spoiled && !pinning.is_pinned() &&
+           transaction.status() == 'I' && !link.is_broken() && !pinning.is_pinned() &&
            !pinning.has_state();
 }
 
@@ -162,8 +162,8 @@ bool leave_without_channels(connection_parts session, unit_route& route, server_
 {
     const auto error = std::move(session.work().own.error);
     const bool is_refused =
-        error && !link.is_spoiled && !is_bound(session.lease(), session.pinning());
-    link.is_spoiled = true;
+        error && !link.is_broken() && !is_bound(session.lease(), session.pinning());
+    link.residue.add(residue::broken);
     if (session.client().is_over()) return false;
     if (!is_refused)
         return leave_unfit(session, route, link, readiness_of_link::lost, must_be_unused);

@@ -26,7 +26,7 @@ task<> notice_lost_primary(connection_parts session, const unit_route& route)
         co_return;
     send_internal_sync(session.home(), *link);
     (void)co_await finish_internal(session, *link);
-    if (!link->is_spoiled) co_return;
+    if (!link->is_broken()) co_return;
     // Any error but a shutdown, such as a timeout of the transaction, must fail it.
     const auto& said = session.work().own.error;
     if (said && !said->sqlstate.starts_with("57P0")) session.work().reads.note_effect();

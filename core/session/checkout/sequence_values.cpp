@@ -57,7 +57,7 @@ bool are_values_unwanted(pin_parts session, const server_link& link)
     const auto& work = session.work();
     const bool is_alone = session.transaction().status() == 'I' && work.way.has_end &&
                           (work.items.empty() || !work.way.is_pipeline);
-    if (!is_alone || !link.has_foreign_numbers || pool.keeps_numbers ||
+    if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.keeps_numbers ||
         session.pinning().is_pinned())
         return false;
     return session.home().loop.now() - link.previous_holder_left < recently &&
@@ -79,16 +79,17 @@ bool must_discard_sequences(pin_parts session, server_link& link,
         return false;
     const auto use = sequence_use_of(session, sent);
     if (use.tells &&
-        (link.has_taken_numbers ? link.has_foreign_numbers : lease.has_left_numbers()) &&
+        (link.residue.has(residue::own_sequences) ? link.residue.has(residue::foreign_sequences)
+                                                  : lease.has_left_numbers()) &&
         !session.client().pool->keeps_numbers)
         lease.note_numbers_missed();
     if (use.takes) {
-        link.has_taken_numbers = true;
+        link.residue.add(residue::own_sequences);
         if (session.client().settings->pin_sequence_numbers && !use.is_unlikely)
             pin(session, "numbers from sequences");
     }
     if (use.is_clean_call && are_values_unwanted(session, link)) return false;
-    return (use.takes || use.tells) && std::exchange(link.has_foreign_numbers, false);
+    return (use.takes || use.tells) && link.residue.remove(residue::foreign_sequences);
 }
 
 void discard_sequences_before(pin_parts session, server_link& link)

@@ -131,7 +131,7 @@ task<bool> share_channels(check_parts session, server_link& link)
 {
     auto& client = session.client();
     auto* const hub = session.cluster().notifications;
-    if (!hub || link.has_login_trigger) co_return false;
+    if (!hub || link.residue.has(residue::login_trigger)) co_return false;
     auto& listener = session.lease().become_listener();
     if (listener.is_shared) {
         // Code that was taken for a plain read has run LISTEN. Two sources would have no order.

@@ -153,7 +153,7 @@ learn_expected_settings(query_parts session, server_link& link,
         look = parts_of(session.work().own.value).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
-    if (link.is_spoiled || !co_await run_internal(session, link, end)) co_return std::nullopt;
+    if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
     if (look)
         session.cluster().audited.learn(audited_identity(session.client(), question), *settings,
                                         *look);
@@ -192,9 +192,9 @@ bool has_long_statement(const pinning& pinning, const session_record& record)
     return is_found;
 }
 
-bool has_lasting_tables(const pinning& pinning, const doubts& doubts)
+bool has_lasting_tables(const pinning& pinning, const pending_effects& effects)
 {
-    return doubts.has_temporary && (pinning.traces() & pinning::temporary_tables) != 0;
+    return effects.may_have_temporary() && (pinning.traces() & pinning::temporary_tables) != 0;
 }
 
 enum class finding : std::uint8_t {
@@ -210,8 +210,8 @@ task<finding> check_all_state(check_parts session, server_link& link)
 {
     const auto custom = co_await ask_custom_settings(session, link);
     if (!custom) co_return finding::no_answer;
-    const bool is_standby = link.doubt != routing::doubt::none
-                                ? link.is_doubt_of_standby
+    const bool is_standby = link.residue.has(residue::unknown_state)
+                                ? link.residue.has_unknown_standby_state()
                                 : link.node() != session.lease().main_node();
     // Code that is seen to call set_config() goes to the primary.
     const bool may_hide_more = may_hide_names(*custom, link) && !is_standby;
@@ -219,20 +219,20 @@ task<finding> check_all_state(check_parts session, server_link& link)
     if (!co_await run_state_query(session, link, question)) co_return finding::no_answer;
     const auto answer = parts_of(session.work().own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
-    if (!is_standby) session.doubts().has_temporary = has_tables;
+    if (!is_standby) session.effects().confirm_temporary(has_tables);
     const auto expected = co_await expected_settings(session, link, question);
     link.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
         co_return finding::state;
     if (answer.settings != *expected) {
-        if (!is_standby || link.doubt == routing::doubt::none) co_return finding::state;
+        if (!is_standby || !link.residue.has(residue::unknown_state)) co_return finding::state;
         for (const auto& each : settings_between(*expected, answer.settings))
             session.record().settings.adopt(each);
         if (!session.record().settings.is_certain() || !co_await replay_settings(session, link))
             co_return finding::no_answer;
     }
-    link.doubt = routing::doubt::none;
+    link.residue.remove(residue::unknown_state);
     if (answer.found == "LISTEN") co_return finding::channels;
     co_return answer.found.empty() ? finding::nothing : finding::locks;
 }
@@ -250,8 +250,8 @@ task<finding> check_pin_causes(replay_parts session, server_link& link)
 /// With no link in doubt, the record says what names resolve to.
 void end_doubts(pin_parts session)
 {
-    if (is_in_doubt(session.lease(), session.doubts())) return;
-    session.doubts().of_links = session.doubts().of_namespace = false;
+    if (is_in_doubt(session.lease(), session.effects())) return;
+    session.effects().confirm_state();
     if (session.transaction().status() == 'I') session.record().settings.observe_namespace({});
 }
 
@@ -259,7 +259,7 @@ task<> check_standby(check_parts session, server_link& link)
 {
     auto found = finding::no_answer;
     // Recovery may cancel any statement, and so may a late request of the client's.
-    for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_spoiled; ++tries) {
+    for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_broken(); ++tries) {
         if (co_await replay_state(session, link) == readiness_of_link::lost) break;
         found = co_await check_all_state(session, link);
     }
@@ -267,7 +267,7 @@ task<> check_standby(check_parts session, server_link& link)
         co_await learn_names(session, link);
         co_return session.pinning().note_doubt();
     }
-    if (!routing::is_unlikely(link.doubt) && !session.client().is_over()) {
+    if (!routing::is_unlikely(link.residue.doubt()) && !session.client().is_over()) {
         session.client().send_fatal(
             {.sqlstate = "57P01",
              .message =
@@ -281,14 +281,14 @@ task<> check_standby(check_parts session, server_link& link)
 task<> check_primary(check_parts session, server_link& link)
 {
     // Only a checkout can handle the failure of a deferred BEGIN.
-    if (session.transaction().is_deferred) co_return;
+    if (session.transaction().is_deferred()) co_return;
     auto found = finding::no_answer;
     if (co_await replay_state(session, link) == readiness_of_link::ready)
         found = co_await check_all_state(session, link);
     if (found >= finding::state) {
         using cause = routing::session_tracker::pin_cause;
         co_return session.record().tracker.confirm_pin(
-            session.doubts().has_temporary ? cause::temporary_tables : cause::code);
+            session.effects().may_have_temporary() ? cause::temporary_tables : cause::code);
     }
     co_await learn_names(session, link);
     if (session.lease().shares_links()) co_return;
@@ -318,10 +318,10 @@ state_prefetch due_state_queries(check_parts session, const server_link& link)
     const auto& pinning = session.pinning();
     const bool is_wanted =
         session.lease().shares_links()
-            ? pinning.must_be_asked_about() && !session.doubts().ddl_series.is_under_way() &&
+            ? pinning.must_be_asked_about() && !session.effects().ddl_series.is_under_way() &&
                   (pinning.traces() & pinning::anything) != 0
-            : link.doubt != routing::doubt::none && !record.tracker.is_pinned_for_certain();
-    const bool is_due = is_wanted && !has_lasting_tables(session.pinning(), session.doubts()) &&
+            : link.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
+    const bool is_due = is_wanted && !has_lasting_tables(session.pinning(), session.effects()) &&
                         record.settings.is_certain() &&
                         link.settings_version == record.settings.version() &&
                         !has_long_statement(session.pinning(), record);
@@ -379,8 +379,8 @@ task<> check_session_state(check_parts session)
     const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
     // While temporary tables keep the pin, the rest is not worth its cost.
     if (auto* const primary = lease.main_link();
-        primary && asks_all && !session.doubts().of_namespace &&
-        has_lasting_tables(session.pinning(), session.doubts())) {
+        primary && asks_all && !session.effects().search_path_may_differ() &&
+        has_lasting_tables(session.pinning(), session.effects())) {
         if (!session.work().own.prefetched.empty()) co_return;  // the effect check has seen them
         if (!co_await run_state_query(session, *primary,
                                       state_query(pinning::temporary_tables, {})) ||
@@ -396,7 +396,8 @@ task<> check_session_state(check_parts session)
             co_await replay_names(session, link);
             if (!co_await replay_settings(session, link)) co_return;
         }
-        const bool is_untouched = !link.may_hold_state && link.doubt == routing::doubt::none &&
+        const bool is_untouched = !link.residue.has(residue::pinning_state) &&
+                                  !link.residue.has(residue::unknown_state) &&
                                   link.node() != lease.main_node() &&
                                   link.node() != session.pinning().state_node();
         if (is_untouched) continue;
@@ -412,10 +413,10 @@ task<> check_session_state(check_parts session)
         session.pinning().note_state("LISTEN", with_channels->node());
         if (!co_await share_channels(session, *with_channels)) co_return;
     }
-    for (const auto& each : lease.links) each->may_hold_state = false;
+    for (const auto& each : lease.links) each->residue.remove(residue::pinning_state);
     session.pinning().unpin();
     session.pinning().forget_state();
-    session.doubts().has_temporary = false;
+    session.effects().confirm_temporary(false);
     record.tracker.unpin();
 }
 
@@ -424,8 +425,7 @@ task<> check_standby_state(check_parts session)
     auto& lease = session.lease();
     for (auto i = lease.links.size(); i > 0 && !session.transaction().is_open(); --i) {
         auto& link = *lease.links[i - 1];
-        if (link.doubt != routing::doubt::none && link.is_doubt_of_standby)
-            co_await check_standby(session, link);
+        if (link.residue.has_unknown_standby_state()) co_await check_standby(session, link);
     }
     end_doubts(session);
 }

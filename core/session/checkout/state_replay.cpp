@@ -27,7 +27,7 @@ namespace {
 bool is_left_in_transaction(const transaction& transaction, const lease& lease,
                             const server_link& link)
 {
-    return link.status != 'I' && !link.in_shared_transaction &&
+    return link.status != 'I' && !link.residue.has(residue::read_transaction) &&
            (transaction.status() == 'I' || link.node() != lease.main_node());
 }
 
@@ -37,7 +37,7 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
                       const unit_at_work& work, const server_link& link)
 {
     if (transaction.status() != 'I') {
-        return link.in_shared_transaction &&
+        return link.residue.has(residue::read_transaction) &&
                link.transaction_settings == record.settings.transaction_change_count();
     }
     if (link.isolation == link_isolation::repeatable_read) return work.way.has_end;
@@ -48,13 +48,13 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
 /// characteristics be changed, which PostgreSQL refuses after the first query (25001).
 bool must_fix_transaction(const transaction& transaction, const unit_at_work& work)
 {
-    if (transaction.status() != 'T' || transaction.is_fixed || !work.facts) return false;
+    if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
     const auto& first = work.facts->first();
     const bool changes_it =
         first.kind == routing::statement_kind::set_transaction ||
         first.kind == routing::statement_kind::begin ||
         (first.kind == routing::statement_kind::set && routing::is_transaction_setting(first.name));
-    return changes_it && transaction.reader_has_queried;
+    return changes_it && transaction.has_read_elsewhere();
 }
 
 /// The isolation of transactions on a standby, asked once for each link and set of settings. False:
@@ -62,7 +62,7 @@ bool must_fix_transaction(const transaction& transaction, const unit_at_work& wo
 task<bool> learn_isolation(query_parts session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
-    if (link.in_shared_transaction) co_return true;
+    if (link.residue.has(residue::read_transaction)) co_return true;
     if (!co_await run_internal(session, link, "SHOW default_transaction_isolation"))
         co_return false;
     link.isolation = session.work().own.value == "serializable" ? link_isolation::serializable
@@ -121,7 +121,7 @@ task<bool> learn_defaults(query_parts session, server_link& link)
         "pg_catalog.min(reset_val) FILTER (WHERE reset_val OPERATOR(pg_catalog.=) setting AND "
         "name OPERATOR(pg_catalog.=) 'default_transaction_isolation')) FROM pg_catalog.pg_settings";
     const bool is_told = co_await run_internal(session, link, question);
-    if (link.is_spoiled) co_return false;
+    if (link.is_broken()) co_return false;
     const auto& value = session.work().own.value;
     std::uint64_t number = 0;
     std::from_chars(value.data(), value.data() + value.size(), number, 16);
@@ -141,7 +141,8 @@ server_link* ready_link(connection_parts session, int node)
     auto& work = session.work();
     auto& lease = session.lease();
     auto* const link = lease.link_to(node);
-    if (!link || !link->ledger.is_idle() || link->cancels_under_way > 0 || link->may_be_struck)
+    if (!link || !link->ledger.is_idle() || link->cancels_under_way > 0 ||
+        link->residue.has(residue::late_cancel))
         return nullptr;
     if (!lease.is_exclusive && link->settings_version != session.record().settings.version()) {
         // The one that ran the SET has it already; on_ready keeps its version current.
@@ -158,7 +159,7 @@ server_link* ready_link(connection_parts session, int node)
         return nullptr;
     const bool is_away = link->node() != lease.main_node();
     if (is_away ? !is_standby_ready(session.record(), session.transaction(), work, *link)
-                : (session.transaction().is_deferred && !work.way.carries_begin) ||
+                : (session.transaction().is_deferred() && !work.way.carries_begin) ||
                       must_fix_transaction(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
@@ -178,7 +179,8 @@ task<bool> replay_settings(replay_parts session, server_link& link)
                            (record.settings.is_certain() && !record.settings.is_in_order());
     auto statements = is_others ? session_settings::statements_between(link.settings, settings)
                                 : record.settings.statements_after(link.settings_version);
-    if (link.has_foreign_plans && (statements.empty() || statements.back() != "DISCARD PLANS"))
+    if (link.residue.has(residue::foreign_plans) &&
+        (statements.empty() || statements.back() != "DISCARD PLANS"))
         statements.emplace_back("DISCARD PLANS");
     if (statements.empty()) {
         link.settings_version = wanted;
@@ -226,7 +228,7 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     if (is_of_unit) co_return readiness_of_link::ready;
     if (is_left_in_transaction(session.transaction(), session.lease(), link)) {
         (void)co_await run_internal(session, link, "ROLLBACK");
-        if (link.is_spoiled || link.status != 'I') co_return readiness_of_link::lost;
+        if (link.is_broken() || link.status != 'I') co_return readiness_of_link::lost;
     }
     if (must_discard_plans(client, lease, work, link) &&
         !co_await discard_outdated_plans(session, link))
@@ -244,28 +246,30 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     if (!lease.is_exclusive) co_await replay_names(session, link);
     if (!co_await close_foreign(session, link)) co_return readiness_of_link::lost;
     if (link.node() == lease.main_node()) {
-        if (session.transaction().is_deferred && !co_await replay_transaction(session, link))
+        if (session.transaction().is_deferred() && !co_await replay_transaction(session, link))
             co_return readiness_of_link::lost;
         if (must_fix_transaction(session.transaction(), session.work())) {
-            session.transaction().is_fixed = co_await run_internal(session, link, "SELECT 1");
-            if (link.is_spoiled) co_return readiness_of_link::lost;
+            if (co_await run_internal(session, link, "SELECT 1"))
+                session.transaction().note_snapshot();
+            if (link.is_broken()) co_return readiness_of_link::lost;
         }
         co_return readiness_of_link::ready;
     }
     const bool is_known = co_await learn_isolation(session, link);
-    const bool is_sound = !link.is_spoiled && link.ledger.is_idle();
+    const bool is_sound = !link.is_broken() && link.ledger.is_idle();
     if (!is_known || !is_sound)
         co_return is_sound ? readiness_of_link::not_shareable : readiness_of_link::lost;
     const bool may_join = link.isolation == link_isolation::read_committed;
     // A setting that fails there keeps the rest of the transaction on the primary.
-    if ((link.in_shared_transaction || (session.transaction().status() != 'I' && may_join)) &&
+    if ((link.residue.has(residue::read_transaction) ||
+         (session.transaction().status() != 'I' && may_join)) &&
         !co_await replay_transaction(session, link))
-        co_return link.is_spoiled || !link.ledger.is_idle() ? readiness_of_link::lost
-                                                            : readiness_of_link::not_shareable;
+        co_return link.is_broken() || !link.ledger.is_idle() ? readiness_of_link::lost
+                                                             : readiness_of_link::not_shareable;
     if (is_standby_ready(session.record(), session.transaction(), session.work(), link))
         co_return readiness_of_link::ready;
-    co_return link.is_spoiled || !link.ledger.is_idle() ? readiness_of_link::lost
-                                                        : readiness_of_link::not_shareable;
+    co_return link.is_broken() || !link.ledger.is_idle() ? readiness_of_link::lost
+                                                         : readiness_of_link::not_shareable;
 }
 
 }  // namespace pgtorii::core

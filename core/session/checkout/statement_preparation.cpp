@@ -135,7 +135,7 @@ task<bool> replay_statements(loss_parts session, server_link& link)
             link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
             send_internal_sync(session.home(), link);
             if (co_await finish_internal(session, link)) link.statements[each->name] = {};
-            if (client.is_over() || link.is_spoiled) co_return true;
+            if (client.is_over() || link.is_broken()) co_return true;
             continue;
         }
         // What may only be meant, by code that the text doesn't show, must not fail the client's
@@ -145,12 +145,12 @@ task<bool> replay_statements(loss_parts session, server_link& link)
         prepare_by_name(session.home(), session.record(), session.transaction(), link, *each,
                         is_guarded);
         const bool is_there = co_await finish_internal(session, link);
-        if (client.is_over() || link.is_spoiled) co_return true;
+        if (client.is_over() || link.is_broken()) co_return true;
         if (is_there) {
             link.statements[each->name] = placed_statement::replayed(*each);
         } else if (is_guarded) {
             (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
-            if (client.is_over() || link.is_spoiled) co_return true;
+            if (client.is_over() || link.is_broken()) co_return true;
         } else if (is_run && session.transaction().status() != 'E' && session.work().own.error) {
             co_await report_replay_failure(session);
             co_return false;
@@ -167,7 +167,7 @@ task<bool> describe_sql_statements(check_parts session)
         const auto& links = session.lease().links;
         const auto holder = std::ranges::find_if(links, [&statement](const auto& link) {
             const auto there = link->statements.find(statement->name);
-            return !link->is_spoiled && there != link->statements.end() &&
+            return !link->is_broken() && there != link->statements.end() &&
                    there->second.id == statement->id;
         });
         if (holder == links.end() || statement->inferred.are_known()) continue;
@@ -210,7 +210,7 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
         const auto statement = *wanted;  // the client may go meanwhile, but not its unit
         const bool is_there = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
-        if (link.is_spoiled) co_return true;
+        if (link.is_broken()) co_return true;
         if (!is_there) {
             co_await report_replay_failure(session);
             co_return false;

@@ -194,7 +194,7 @@ settings_detour detour_for(session_record& record, const transaction& transactio
     const auto& now = record.settings.text_settings_now();
     // Under another search_path PostgreSQL reads the text anew, by the settings of then.
     if (wanted.search_path != record.settings.search_path_now()) return {};
-    if (!routing::is_unlikely(link.doubt))
+    if (!routing::is_unlikely(link.residue.doubt()))
         return detour_with_saved_values(now, wanted.text_settings, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;

@@ -20,9 +20,12 @@ bool needs_keepalive(const session_home& home, const server_link& link)
 /// Returns null unless the primary has begun the transaction and can take a message.
 server_link* waiting_primary(connection_parts session)
 {
-    if (session.transaction().status() == 'I' || session.transaction().is_gone()) return nullptr;
+    if (session.transaction().status() == 'I' || session.transaction().is_lost()) return nullptr;
     auto* const link = session.lease().main_link();
-    return link && has_begin(*link) && !link->is_lost && !link->is_message_cut ? link : nullptr;
+    return link && has_begin(*link) && !link->residue.has(residue::lost) &&
+                   link->residue.accepts_messages()
+               ? link
+               : nullptr;
 }
 
 }  // namespace
@@ -31,7 +34,7 @@ void suspend_idle_timeout(connection_parts session)
 {
     auto& work = session.work();
     auto& home = session.home();
-    if (session.transaction().is_deferred) {
+    if (session.transaction().is_deferred()) {
         begin_during_read(session);
     } else if (!work.deferral_limit) {
         home.loop.arm(work.deferral_limit.emplace(session.client().events, event_deferred),

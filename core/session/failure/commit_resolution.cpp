@@ -42,7 +42,7 @@ task<bool> ask_primary(query_parts session, server_link& link, std::string sql)
         if (stops_resolving(session.client())) break;
         session.client().note(co_await session.client().wait());
     }
-    link.is_spoiled = true;
+    link.residue.add(residue::broken);
     co_return false;
 }
 
@@ -52,7 +52,7 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
     const auto& work = session.work();
     const auto failure = [&link](std::string_view reason) {
         return commit_finding{
-            link.is_spoiled ? commit_outcome::in_progress : commit_outcome::unknown, reason};
+            link.is_broken() ? commit_outcome::in_progress : commit_outcome::unknown, reason};
     };
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
     if (!co_await ask_primary(session, link, primary_run::sql())) co_return failure(unanswered);
@@ -132,8 +132,8 @@ task<bool> complete_request(connection_parts session, server_link& link,
                                 co_await add_parameters(session, link, parameters);
     link.skip_bytes = 0;
     link.ledger = std::move(owed);
-    session.transaction().is_at(link.node());
-    session.transaction().touches_data = true;
+    session.transaction().set_node(link.node());
+    session.transaction().note_write();
     while (link.ledger.size() > 0) {
         protocol::message_buffer reply;
         if (link.ledger.size() == 1) reply.raw(parameters.take());
@@ -168,7 +168,7 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
             lease.avoid(node);
             continue;
         }
-        while (found.outcome == commit_outcome::in_progress && !link->is_spoiled &&
+        while (found.outcome == commit_outcome::in_progress && !link->is_broken() &&
                !stops_resolving(client)) {
             found = co_await inquire(session, *link, before);
             if (found.outcome == commit_outcome::in_progress) co_await pause_resolving(client);

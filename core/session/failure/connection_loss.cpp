@@ -28,10 +28,11 @@ void forget_transaction(loss_parts session)
     session.record().settings.rolled_back();
     session.work().portals.close_all();
     for (const auto& each : session.lease().links) {
-        if (each->in_shared_transaction) leave_shared_transaction(session.home(), *each);
+        if (each->residue.has(residue::read_transaction))
+            leave_shared_transaction(session.home(), *each);
     }
     session.transaction().forget();
-    end_writes(session.client(), session.doubts(), session.caching());
+    end_writes(session.client(), session.effects(), session.caching());
     if (!session.pinning().is_lasting()) session.pinning().unpin();
 }
 
@@ -45,17 +46,17 @@ task<bool> fail_transaction(replay_parts session)
     if (session.work().now.take_failure_on_main() && session.transaction().status() == 'I') {
         // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
         (void)co_await finish_internal(session, *primary);
-        co_return !primary->is_spoiled;
+        co_return !primary->is_broken();
     }
-    if (session.transaction().is_deferred && !co_await replay_transaction(session, *primary)) {
-        primary->is_spoiled = true;
+    if (session.transaction().is_deferred() && !co_await replay_transaction(session, *primary)) {
+        primary->residue.add(residue::broken);
         co_return false;
     }
     // An ordinary mistake with an ordinary error: no side effect, and it tells the reader of the
     // server's log why.
     co_await run_internal(session, *primary,
                           "ROLLBACK TO SAVEPOINT \"pgtorii: a read on a standby has failed\"");
-    co_return primary->transport.is_open() && !primary->is_spoiled && primary->status == 'E';
+    co_return primary->transport.is_open() && !primary->is_broken() && primary->status == 'E';
 }
 
 /// The client has all answers that it has asked for, and looks for none: an error would reach it
@@ -125,9 +126,9 @@ protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, 
                                                        pinning.words())};
 }
 
-void lose_transaction(loss_parts session, std::optional<int> untold)
+void lose_transaction(loss_parts session, std::optional<int> unreported)
 {
-    session.transaction().lose(untold);
+    session.transaction().lose(unreported);
     forget_transaction(session);
 }
 
@@ -148,7 +149,7 @@ task<bool> fail_for_certain(loss_parts session)
     if (co_await fail_transaction(session)) co_return true;
     auto* const primary = session.lease().main_link();
     if (session.client().is_over() || session.transaction().status() == 'I' ||
-        is_bound(session.lease(), session.pinning()) || !primary || !primary->is_spoiled)
+        is_bound(session.lease(), session.pinning()) || !primary || !primary->is_broken())
         co_return false;
     drop_link(session.client(), session.lease(), session.work(), *primary);
     lose_transaction(session);
@@ -159,7 +160,7 @@ task<> fail_own_transaction(loss_parts session)
 {
     if (session.transaction().status() != 'T') co_return;
     if (co_await fail_for_certain(session)) {
-        if (!session.transaction().is_gone()) session.record().tracker.ready('E');
+        if (!session.transaction().is_lost()) session.record().tracker.ready('E');
     } else {
         session.client().is_gone = true;  // how it stands can't be told: when in doubt, close
     }
@@ -184,7 +185,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
     const int main = transaction.writing_node();
     const bool is_main = session.lease().is_exclusive || node == main;
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
-    const bool was_joined = link.in_shared_transaction && !is_main;
+    const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
     const auto said = std::exchange(work.lost_error, nullptr);
     const auto lost_at = session.home().loop.now();
@@ -206,7 +207,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
                        .may_be_committed = has_committed || tracker.unit_may_commit()};
     const bool ends = loss_of(now) == loss::session_ends;
     // Its last statement may have been committed: the session's reads have to see it.
-    if (is_main && std::exchange(transaction.touches_data, false)) session.causal().note_touched();
+    if (is_main && transaction.take_write()) session.causal().note_touched();
     const auto state_lost = state_lost_error(session.lease(), session.pinning(), node);
     if (!ends && is_answered_already(client, session.stream(), work, link)) {
         // With its next statement it hears of an open transaction. What was done without one is

@@ -23,8 +23,9 @@ inline bool ends_transaction(const routing::statement_facts& facts)
 runtime::task<bool> is_gone(client& client, lease& lease, int node);
 /// Returns the error for lost session state, which the client would otherwise not notice.
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
-/// Records that the transaction was lost with its server. For `untold`, see transaction::lose().
-void lose_transaction(loss_parts session, std::optional<int> untold = {});
+/// Records that the transaction was lost with its server. For `unreported`, see
+/// transaction::lose().
+void lose_transaction(loss_parts session, std::optional<int> unreported = {});
 /// Closes the lost connection of a transaction whose client waits for no answer. The transaction
 /// moves or fails with the next request.
 void lose_idle_transaction(connection_parts session, server_link& link);

@@ -21,7 +21,7 @@ bool may_move_transaction(inspect_parts session)
     return may_be_read_committed && !tracker.modes().has_snapshot && !work.portals.has_named() &&
            !tracker.is_pinned() && !session.pinning().is_pinned() &&
            !is_bound(session.lease(), session.pinning()) &&
-           !is_in_doubt(session.lease(), session.doubts()) &&
+           !is_in_doubt(session.lease(), session.effects()) &&
            session.record().settings.is_certain();
 }
 
@@ -36,7 +36,7 @@ void displace_transaction(loss_parts session, int node)
 {
     // One of the standbys may be the next primary.
     for (const auto& each : session.lease().links) {
-        if (!each->in_shared_transaction) continue;
+        if (!each->residue.has(residue::read_transaction)) continue;
         leave_shared_transaction(session.home(), *each);
         session.work().portals.forget(each->node());
     }

@@ -113,7 +113,7 @@ request_outcome refuse_request(refusal_parts session, const unit& what)
 {
     if (ends_before_sending(session)) return request_outcome::session_ended;
     if (session.transaction().status() == 'I')
-        end_writes(session.client(), session.doubts(), session.caching());  // that were announced
+        end_writes(session.client(), session.effects(), session.caching());  // that were announced
     skip_request(session, what);
     return unless_over(session, request_outcome::refused);
 }

@@ -23,8 +23,8 @@ task<bool> run_checks(loss_parts session, server_link& link,
 {
     auto& refuses_limit = session.client().catalog().refuses_set_config;
     // Prepared checks would have to be closed before the next DO, which could list them.
-    const bool follows_do =
-        link.doubt == routing::doubt::hidden_text && !session.doubts().ddl_series.is_under_way();
+    const bool follows_do = link.residue.doubt() == routing::doubt::hidden_text &&
+                            !session.effects().ddl_series.is_under_way();
     check_options options{.limits_lock_waits = !refuses_limit,
                           .prepares = !follows_do && may_prepare_checks(session.record())};
     for (;;) {
@@ -75,18 +75,18 @@ bool report_changes(const client& client, const std::optional<routing::effect_ch
 
 task<> check_catalog(loss_parts session, server_link* link)
 {
-    auto& doubts = session.doubts();
+    auto& effects = session.effects();
     session.work().now.begin_catalog_check();
     std::optional<routing::effect_check> said;
     if (link) said = co_await check_effects(session, *link);
-    if (said && std::exchange(doubts.of_namespace, false)) note_namespace(session, *said);
-    if (said) doubts.has_temporary = said->has_temporary;
+    if (said && effects.confirm_search_path()) note_namespace(session, *said);
+    if (said) effects.confirm_temporary(said->has_temporary);
     auto& catalog = session.client().catalog();
     // A suspicion would overtake further transactions, and so on without end.
-    if (std::exchange(doubts.is_overtaken, false))
+    if (effects.catalog.take_concurrent_ddl())
         catalog.reread(said ? catalog.changes_in(*said) : routing::ddl_scope::database);
     const bool has_changed =
-        std::exchange(doubts.of_catalog, false) && report_changes(session.client(), said);
+        effects.catalog.take_unknown_change() && report_changes(session.client(), said);
     if (auto& tables = session.record().temporary; !said || !said->has_temporary) {
         tables.forget();
     } else if (has_changed || !tables.are_listed()) {
@@ -94,7 +94,7 @@ task<> check_catalog(loss_parts session, server_link* link)
         tables.add(said->temporary_names, temporary_tables::kind::unknown);
     }
     if (has_changed) co_await note_catalog_written(session);
-    end_writes(session.client(), doubts, session.caching());
+    end_writes(session.client(), effects, session.caching());
     session.home().replies.ready_for_query(session.transaction().status());
     if (session.work().now.commit_wait.is_holding())
         pass(session.client(), session.caching(), session.work(), session.home().replies.take());

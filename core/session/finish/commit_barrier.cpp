@@ -52,7 +52,7 @@ task<bool> run_barrier(loss_parts session, server_link& link, std::chrono::secon
         }
         client.note(co_await client.wait());
     }
-    link.is_spoiled = true;
+    link.residue.add(residue::broken);
     co_return false;
 }
 
@@ -80,8 +80,10 @@ task<> confirm_commit(loss_parts session, server_link* link)
     const char status = link ? link->status : 'I';
     const bool is_confirmed = co_await is_commit_confirmed(session, link);
     // The loss is found like that of an idle connection.
-    if (link && (!link->ledger.is_idle() || link->status != status))
-        link->is_lost = link->is_spoiled = true;
+    if (link && (!link->ledger.is_idle() || link->status != status)) {
+        link->residue.add(residue::lost);
+        link->residue.add(residue::broken);
+    }
     if (client.is_over() ||
         (!is_confirmed && (!link || work.now.commit_wait.has_later_replies()))) {
         // A FATAL error of the server may be among the held replies.

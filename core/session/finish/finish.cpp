@@ -51,9 +51,9 @@ task<bool> abort_on_primary(connection_parts session)
     // When it can't be told how the primary's part stands: when in doubt, close.
     if (!co_await fail_for_certain(session) || session.client().is_over()) co_return false;
     const auto* const primary = session.lease().main_link();
-    if (!primary && !transaction.is_gone()) co_return false;
+    if (!primary && !transaction.is_lost()) co_return false;
     if (primary) {
-        if (transaction.status() == 'I') transaction.is_at(primary->node());
+        if (transaction.status() == 'I') transaction.set_node(primary->node());
         session.record().tracker.ready(primary->status);
     }
     if (transaction.status() == 'I') session.work().portals.close_all();
@@ -129,7 +129,7 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
     if (now.awaits_catalog_check()) {
         co_await check_catalog(session, is_lost ? nullptr : link);
         // The request has been answered. The loss is found like that of an idle connection.
-        if (std::exchange(is_lost, false)) link->is_lost = true;
+        if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
     }
     if (now.commit_wait.is_holding()) co_await confirm_commit(session, is_lost ? nullptr : link);
     auto outcome = connection_lost;

@@ -144,7 +144,7 @@ void settle_portals(local_parts session, const cacheable_read& read)
     auto& work = session.work();
     work.portals.go_back();  // no server gets the Bind
     if (session.transaction().status() == 'I') return work.portals.close_all();
-    session.transaction().reader_has_queried = true;  // for its characteristics
+    session.transaction().note_read_elsewhere();  // for its characteristics
     work.reads.before_read(session.cluster().view->loss_count);
     work.reads.note_result();
     if (!read.statement) return;
@@ -199,15 +199,15 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
     if (const auto& transaction = session.transaction(); transaction.is_open()) {
         // A named portal would have to stay open on a server.
         if (read.has_named_portal && transaction.status() != 'I') return cache_refusal::partial;
-        const bool is_free = transaction.status() != 'E' && !transaction.touches_data &&
+        const bool is_free = transaction.status() != 'E' && !transaction.may_have_written() &&
                              !record.tracker.traits().transaction_written;
         if (!is_free || !is_read_committed(record, session.lease()))
             return cache_refusal::in_transaction;
     }
     if (record.tracker.is_pinned() || session.pinning().has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
-        session.doubts().ddl != routing::ddl_scope::none || session.doubts().void_facts() ||
-        is_in_doubt(session.lease(), session.doubts()))
+        session.effects().catalog.has_ddl() || session.effects().invalidate_facts() ||
+        is_in_doubt(session.lease(), session.effects()))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
         return cache_refusal::catalog_unknown;

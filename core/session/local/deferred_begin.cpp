@@ -156,9 +156,10 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
     const auto& facts = session.work().facts;
     if (!facts || facts->first().kind != statement_kind::begin) return false;
     const auto& begin = facts->first();
-    const bool is_unbound = !session.pinning().is_pinned() && !session.pinning().has_state() &&
-                            !session.record().tracker.is_pinned() && !session.doubts().of_links &&
-                            !session.doubts().are_open() && session.record().settings.is_certain();
+    const bool is_unbound =
+        !session.pinning().is_pinned() && !session.pinning().has_state() &&
+        !session.record().tracker.is_pinned() && !session.effects().may_have_unknown_state() &&
+        !session.effects().need_review() && session.record().settings.is_certain();
     if (!client.settings->defer_begin || !is_unbound || session.transaction().status() != 'I' ||
         link.node() != session.cluster().view->primary || client.settings->log_per_node_statement ||
         client.settings->notice_per_node_statement || session.lease().is_exclusive ||
@@ -168,10 +169,10 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
     const auto statement = sole_statement_of(client, session.work(), what);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     const bool is_start = equals_ignoring_case(routing::lexer{statement->sql}.next().text, "start");
-    session.transaction().reader_has_queried = false;
+    session.transaction().forget_ended_reads();
     suspend_session_timeout(session.home(), link);
     answer_control(session, link, what, *statement, is_start ? "START TRANSACTION" : "BEGIN");
-    session.transaction().is_deferred = true;
+    session.transaction().defer();
     return true;
 }
 
@@ -182,13 +183,13 @@ bool end_deferred(reply_parts session, const unit& what)
     if (kind != statement_kind::commit && kind != statement_kind::rollback) return false;
     auto* const primary = session.lease().main_link();
     if (!primary || has_begin(*primary) || facts->first().chain ||
-        session.transaction().status() != 'T' || session.transaction().needs_primary ||
-        session.doubts().are_open()) {
+        session.transaction().status() != 'T' || session.transaction().needs_primary() ||
+        session.effects().need_review()) {
         return false;
     }
     const auto statement = sole_statement_of(session.client(), session.work(), what);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
-    session.transaction().is_deferred = false;
+    session.transaction().end_deferral();
     session.work().deferral_limit.reset();
     answer_control(session, *primary, what, *statement,
                    kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");

@@ -111,7 +111,7 @@ void ask_for_replies(session_home& home, unit_at_work& work, server_link& link)
 
 void leave_shared_transaction(session_home& home, server_link& link)
 {
-    link.in_shared_transaction = false;
+    link.residue.remove(residue::read_transaction);
     link.transaction_settings = 0;
     send_internal_query(home, link, "ROLLBACK");
 }

@@ -304,7 +304,7 @@ void lease::cancel_now(server_link& link)
     auto done = [this, node = link.node(), pid = link.backend_pid](bool may_strike) {
         if (auto* const there = link_to(node); there && there->backend_pid == pid) {
             --there->cancels_under_way;
-            there->may_be_struck |= may_strike;
+            if (may_strike) there->residue.add(residue::late_cancel);
         }
         client_.events.raise(event_cancel_sent);
     };

@@ -84,17 +84,17 @@ void lease::note_taken_over(server_link& link)
         link.notice_catalog_change() && client_.catalog().take_outdated(link.judged_names);
     if (link.last_holder != client_.identity() && link.last_holder != session_key{}) {
         link.previous_holder_left = link.returned_at;
-        link.has_foreign_numbers = true;
-        link.has_foreign_plans |= link.has_private_plans;
-        needs_reset |= std::exchange(link.may_hide_settings, false);
+        link.residue.change_client();
+        needs_reset |= link.residue.remove(residue::foreign_settings);
     } else if (link.last_holder == client_.identity() && link.numbers_version != numbers_version_) {
-        link.has_foreign_numbers = true;  // the session has obtained later values elsewhere
+        link.residue.add(
+            residue::foreign_sequences);  // the session has obtained later values elsewhere
     }
     if (needs_reset) [[unlikely]]
         link.settings = session_settings::with_unknown(link.settings);
     // Most often it is as the session wants it, and nothing has to be brought.
     if (link.settings_version != server_link::unknown_version || !record_.settings.is_certain() ||
-        link.has_foreign_plans) {
+        link.residue.has(residue::foreign_plans)) {
         return;
     }
     if (session_settings::are_equal(link.settings, record_.settings.link_settings()))
@@ -243,7 +243,8 @@ void lease::keep_login_link()
         links.clear();
         return return_turn();
     }
-    const bool is_own = is_exclusive || (!links.empty() && links.back()->has_login_trigger);
+    const bool is_own =
+        is_exclusive || (!links.empty() && links.back()->residue.has(residue::login_trigger));
     if (!is_own && client_.settings->connection_cache) {
         has_turn_ = false;
         cluster_->links.return_turn(*client_.pool, cluster_->loop.index(), std::exchange(links, {}),

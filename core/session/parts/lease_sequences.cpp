@@ -37,7 +37,7 @@ session_key lease::keeper_of_numbers()
     constexpr std::uint8_t keeping_count = 3;  // a DEALLOCATE of the driver's may come between
     if (number_keeping_ > 0) --number_keeping_;
     for (const auto& link : links) {
-        if (!std::exchange(link->has_taken_numbers, false)) continue;
+        if (!link->residue.remove(residue::own_sequences)) continue;
         has_left_numbers_ = true;
         link->numbers_version = ++numbers_version_;
         number_keeping_ = keeping_count;
@@ -61,7 +61,7 @@ void lease::forget_numbers()
     has_left_numbers_ = false;
     number_keeping_ = 0;
     if (seldom_) seldom_->keeping.reset();
-    for (const auto& link : links) link->has_taken_numbers = false;
+    for (const auto& link : links) link->residue.remove(residue::own_sequences);
 }
 
 }  // namespace pgtorii::core

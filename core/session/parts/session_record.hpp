@@ -15,7 +15,7 @@ struct session_record {
     session_settings settings;
     core::custom_names custom_names;  ///< Defined by the client on any server.
     prepared_statements prepared;
-    temporary_tables temporary;  ///< Matters only with doubts::has_temporary.
+    temporary_tables temporary;  ///< See pending_effects::may_have_temporary().
     routing::session_tracker tracker;
     /// Holds the last unnamed statement, and the rules by which it was parsed.
     struct unnamed_statement {

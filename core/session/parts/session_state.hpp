@@ -4,9 +4,9 @@
 #include "core/cache/recording.hpp"
 #include "core/session/parts/causal_reads.hpp"
 #include "core/session/parts/client.hpp"
-#include "core/session/parts/doubts.hpp"
 #include "core/session/parts/idle_time.hpp"
 #include "core/session/parts/lease.hpp"
+#include "core/session/parts/pending_effects.hpp"
 #include "core/session/parts/pinning.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
@@ -50,7 +50,7 @@ struct session_state {
     causal_reads causal{client, lease};
     core::idle_time idle_time{client};
     client_stream stream;
-    core::doubts doubts;
+    core::pending_effects effects;
     /// The current request. Null only while the session waits for one.
     std::unique_ptr<unit_at_work> work;
     cache_state caching;

@@ -52,7 +52,7 @@ public:
     auto& causal() const { return part<core::causal_reads>(session_->causal); }
     auto& idle_time() const { return part<core::idle_time>(session_->idle_time); }
     auto& stream() const { return part<core::client_stream>(session_->stream); }
-    auto& doubts() const { return part<core::doubts>(session_->doubts); }
+    auto& effects() const { return part<core::pending_effects>(session_->effects); }
     auto& caching() const { return part<core::cache_state>(session_->caching); }
     auto& work() const { return part<core::unit_at_work>(*session_->work); }
     reply_reader replies() const

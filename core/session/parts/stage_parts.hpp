@@ -13,7 +13,7 @@ using report_parts = session_view<const client, const session_record, const tran
 /// Tests whether a connection or the cache suits the session. Changes nothing.
 using inspect_parts =
     session_view<const client, const session_record, const transaction, const lease, const pinning,
-                 const client_stream, const doubts, const unit_at_work>;
+                 const client_stream, const pending_effects, const unit_at_work>;
 /// Finds requests in the client's input, or drops them.
 using read_parts =
     session_view<client, const transaction, const lease, client_stream, unit_at_work>;
@@ -22,42 +22,43 @@ using idle_parts =
     session_view<client, const transaction, lease, idle_time, client_stream, unit_at_work>;
 /// Resolves names of statements, and asks the catalog about texts.
 using analysis_parts = session_view<const client, session_record, const transaction, const lease,
-                                    const doubts, unit_at_work>;
+                                    const pending_effects, unit_at_work>;
 /// Records what a statement may leave on a server, and pins the session for it.
 using pin_parts = session_view<const client, session_record, const transaction, lease, pinning,
-                               doubts, unit_at_work>;
+                               pending_effects, unit_at_work>;
 /// Chooses a node.
 using route_parts = session_view<client, session_record, const transaction, lease, causal_reads,
-                                 const doubts, unit_at_work>;
+                                 const pending_effects, unit_at_work>;
 /// Invalidates cached results.
-using cache_parts = session_view<client, session_record, const transaction, const lease, doubts,
-                                 cache_state, unit_at_work>;
+using cache_parts = session_view<client, session_record, const transaction, const lease,
+                                 pending_effects, cache_state, unit_at_work>;
 /// Runs an internal query and waits for its result.
 using query_parts = session_view<client, const lease, unit_at_work, reply_reader>;
 /// Replays the session's state on a server connection.
 using replay_parts = session_view<client, session_record, transaction, const lease, const pinning,
-                                  const doubts, unit_at_work, reply_reader>;
+                                  const pending_effects, unit_at_work, reply_reader>;
 /// Asks servers what state the session has left there.
-using check_parts = session_view<client, session_record, transaction, lease, pinning, doubts,
-                                 unit_at_work, reply_reader>;
+using check_parts = session_view<client, session_record, transaction, lease, pinning,
+                                 pending_effects, unit_at_work, reply_reader>;
 /// Ends a request that is not served.
 using refusal_parts = session_view<client, session_record, const transaction, lease, client_stream,
-                                   doubts, cache_state, unit_at_work>;
+                                   pending_effects, cache_state, unit_at_work>;
 /// Fails a transaction, or gives it up with its server.
-using loss_parts = session_view<client, session_record, transaction, lease, pinning, doubts,
-                                cache_state, unit_at_work, reply_reader>;
+using loss_parts = session_view<client, session_record, transaction, lease, pinning,
+                                pending_effects, cache_state, unit_at_work, reply_reader>;
 /// Sends the client's messages, and records what they may do.
 using send_parts = session_view<client, session_record, transaction, lease, pinning, client_stream,
-                                doubts, cache_state, unit_at_work>;
+                                pending_effects, cache_state, unit_at_work>;
 /// Applies what a server has done to the session.
 using reply_parts = session_view<client, session_record, transaction, lease, pinning, causal_reads,
-                                 const client_stream, doubts, cache_state, unit_at_work>;
+                                 const client_stream, pending_effects, cache_state, unit_at_work>;
 /// Answers without a server.
-using local_parts = session_view<client, session_record, transaction, lease, const pinning,
-                                 causal_reads, client_stream, doubts, cache_state, unit_at_work>;
+using local_parts =
+    session_view<client, session_record, transaction, lease, const pinning, causal_reads,
+                 client_stream, pending_effects, cache_state, unit_at_work>;
 /// Gets, changes, loses or releases server connections, which uses most of the jobs above.
 using connection_parts =
     session_view<client, session_record, transaction, lease, pinning, causal_reads, client_stream,
-                 doubts, cache_state, unit_at_work, reply_reader>;
+                 pending_effects, cache_state, unit_at_work, reply_reader>;
 
 }  // namespace pgtorii::core

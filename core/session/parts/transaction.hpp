@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/base/always_assert.hpp"
+#include "core/session/parts/transaction_placement.hpp"
 #include "routing/rules/session_tracker.hpp"
 
 #include <algorithm>
@@ -12,11 +13,12 @@ namespace pgtorii::core {
 
 /// Tracks the status of a client's transaction, and the node that has its writes.
 ///
-/// A transaction that loses its server is `gone` until the client ends it, or until a failed one
+/// A transaction that loses its server is `lost` until the client ends it, or until a failed one
 /// replaces it on another server. It looks open until the client is told of the loss, then failed.
 ///
 /// Invariants:
 /// - A transaction, or a request outside one, keeps its first node even if the view changes.
+/// - The placement changes only as placement_after() allows.
 /// - The client is told of a loss once.
 class transaction {
 public:
@@ -25,12 +27,12 @@ public:
     /// Returns the status of the last ReadyForQuery: I, T or E.
     char status() const
     {
-        if (!is_gone_) return tracker_.status();
-        return untold_loss_ ? 'T' : 'E';
+        if (!is_lost()) return tracker_.status();
+        return unreported_loss_ ? 'T' : 'E';
     }
     /// Returns the node that has the writes of the open transaction.
     int node() const { return node_; }
-    void is_at(int node) { node_ = node; }
+    void set_node(int node) { node_ = node; }
 
     // A request (`unit`) outside a transaction block is a transaction of its own.
     void begin_unit(int main)
@@ -62,39 +64,65 @@ public:
         return is_in_unit_ && unit_node_ >= 0 ? unit_node_ : primary;
     }
 
-    bool is_gone() const { return is_gone_; }
-    /// Records the loss of the server. `untold` is its node if the client has no error for it yet.
-    void lose(std::optional<int> untold)
+    core::placement placement() const
+    {
+        const bool is_open = placement_ == placement::none && tracker_.status() != 'I';
+        return is_open ? placement::on_primary : placement_;
+    }
+    bool is_deferred() const { return placement_ == placement::deferred; }
+    bool is_displaced() const { return placement_ == placement::displaced; }
+    bool is_lost() const { return placement_ == placement::lost; }
+
+    /// Records that BEGIN has been answered without a server.
+    void defer() { apply(placement_event::defer); }
+    /// Records that BEGIN is sent to the primary, or that the end is answered without it.
+    void end_deferral() { apply(placement_event::end_deferral); }
+    void begin_move()
+    {
+        apply(placement_event::begin_move);
+        unit_node_ = -1;
+    }
+    void finish_move(int node)
+    {
+        apply(placement_event::finish_move);
+        node_ = node;
+    }
+
+    /// Records the loss of the server. `unreported` is its node if the client has no error for it
+    /// yet.
+    void lose(std::optional<int> unreported)
     {
         // A transaction that had failed is already in the state that the client knows.
         const bool had_failed = status() == 'E';
-        lost_node_ = untold.value_or(writing_node());
-        untold_loss_ = had_failed ? std::nullopt : untold;
-        is_gone_ = true;
-        forget();
+        lost_node_ = unreported.value_or(writing_node());
+        unreported_loss_ = had_failed ? std::nullopt : unreported;
+        apply(placement_event::lose);
+        leave_node();
     }
     /// Records that no server has any part of the transaction.
     void forget()
     {
-        node_ = -1;
-        touches_data = is_deferred = is_displaced = false;
-        standby_score_ = 0;
+        apply(placement_event::forget);
+        leave_node();
     }
     /// Records the loss of the server of a transaction that can go on elsewhere.
     void displace()
     {
-        reader_has_queried |= needs_primary;  // its characteristics can no longer change
-        forget();
-        is_fixed = false;
-        is_displaced = true;
+        apply(placement_event::displace);
+        has_read_elsewhere_ |= needs_primary_;  // its characteristics can no longer change
+        has_snapshot_ = false;
+        leave_node();
     }
     /// Returns the node whose loss is unreported, or nullopt. The loss then counts as reported.
-    std::optional<int> take_untold_loss() { return std::exchange(untold_loss_, std::nullopt); }
+    std::optional<int> take_unreported_loss()
+    {
+        return std::exchange(unreported_loss_, std::nullopt);
+    }
     /// Returns the lost node, reported or not, or nullopt. Called when the client asks for
     /// something that was lost with the server, such as a savepoint.
-    std::optional<int> tell_loss()
+    std::optional<int> report_loss()
     {
-        untold_loss_.reset();
+        unreported_loss_.reset();
         return lost_node_;
     }
     /// Returns the unreported loss, if any, when the client has ended the transaction on a server.
@@ -102,69 +130,101 @@ public:
     std::optional<int> take_end()
     {
         lost_node_.reset();
-        return take_untold_loss();
+        return take_unreported_loss();
     }
-    bool has_untold_loss() const { return untold_loss_.has_value(); }
+    bool has_unreported_loss() const { return unreported_loss_.has_value(); }
     /// Records that the client has ended a lost transaction.
-    void end_gone()
+    void end_lost()
     {
-        always_assert(is_gone_);
-        is_gone_ = false;
+        apply(placement_event::end_lost);
         (void)take_end();
     }
     /// Begins the replacement by a failed transaction; meanwhile there is none. Returns the
-    /// unreported loss, for end_remaking().
-    std::optional<int> begin_remaking()
+    /// unreported loss, for end_replacement().
+    std::optional<int> begin_replacement()
     {
-        always_assert(is_gone_);
-        is_gone_ = false;
-        return take_untold_loss();
+        apply(placement_event::begin_replacement);
+        return take_unreported_loss();
     }
     /// Ends the replacement. `at` is the new node, or nullopt if the client has received an error.
-    void end_remaking(std::optional<int> at, std::optional<int> untold_loss)
+    void end_replacement(std::optional<int> at, std::optional<int> unreported_loss)
     {
-        always_assert(!is_gone_);
-        is_gone_ = !at;
+        apply(at ? placement_event::finish_replacement : placement_event::fail_replacement);
         if (!at) return;
         node_ = *at;
-        untold_loss_ = untold_loss;
+        unreported_loss_ = unreported_loss;
     }
 
-    /// Records, at its end, whether the transaction could have done without the primary.
-    void note_participants()
+    /// Records that a request outside a transaction block has ended on `node`, and may have opened
+    /// one.
+    void begin_on(int node)
+    {
+        node_ = node;
+        needs_primary_ = false;
+    }
+    /// Records the end of a transaction block, and whether it could have done without the primary.
+    void end_block()
     {
         if (!may_defer_begin()) ++ended_count_;
         constexpr int score_max = 24;
-        const int change = reader_has_queried && !needs_primary ? 3 : -1;
+        const int change = has_read_elsewhere_ && !needs_primary_ ? 3 : -1;
         standby_score_ =
             static_cast<std::uint8_t>(std::clamp(standby_score_ + change, 0, score_max));
+        has_snapshot_ = has_read_elsewhere_ = false;
     }
     /// Returns true once the session has ended three transaction blocks.
     bool may_defer_begin() const { return ended_count_ == 3; }
     /// Returns true after three such transactions, and for as long as a quarter of all are.
     bool expects_standby_only() const { return standby_score_ >= 9; }
 
-    /// The primary's connection is checked out, but has not received BEGIN: see deferred_begin.hpp.
-    bool is_deferred = false;
-    /// It is open, but on no server: see displaced_transaction.hpp.
-    bool is_displaced = false;
-    /// The primary has more to do in this transaction than its start, local settings and its end.
-    bool needs_primary = false;
-    /// The transaction or the current request has done something that is not proven read-only.
-    bool touches_data = false;
-    /// A standby has run a query of the transaction.
-    bool reader_has_queried = false;
-    /// An internal query has run on the primary, so the characteristics can no longer change.
-    bool is_fixed = false;
+    /// Records that the primary has more to do than BEGIN, local settings and the end.
+    void require_primary() { needs_primary_ = true; }
+    bool needs_primary() const { return needs_primary_; }
+
+    /// Records that the transaction or request has done something that is not proven read-only.
+    void note_write() { may_have_written_ = true; }
+    bool may_have_written() const { return may_have_written_; }
+    /// Returns may_have_written() once, when the transaction may have committed.
+    bool take_write() { return std::exchange(may_have_written_, false); }
+
+    /// Records that a standby, the cache or a former primary has answered a query.
+    void note_read_elsewhere() { has_read_elsewhere_ = true; }
+    bool has_read_elsewhere() const { return has_read_elsewhere_; }
+    /// Forgets the reads of earlier requests, unless a transaction block is open.
+    void forget_ended_reads() { has_read_elsewhere_ = has_read_elsewhere_ && status() != 'I'; }
+
+    /// Records that an internal query has fixed the transaction's characteristics on the primary.
+    void note_snapshot() { has_snapshot_ = true; }
+    bool has_snapshot() const { return has_snapshot_; }
+    /// Records that the transaction begins again on another connection to the same node.
+    void change_connection() { has_snapshot_ = false; }
 
 private:
+    void apply(placement_event event)
+    {
+        const auto next = placement_after(placement(), event);
+        always_assert(next);
+        placement_ = *next == placement::on_primary ? placement::none : *next;
+    }
+    void leave_node()
+    {
+        node_ = -1;
+        may_have_written_ = false;
+        standby_score_ = 0;
+    }
+
+    // The tracker has the server's status, which distinguishes `on_primary` from `none`.
+    core::placement placement_ = placement::none;
+    bool needs_primary_ = false;
+    bool may_have_written_ = false;
+    bool has_read_elsewhere_ = false;
+    bool has_snapshot_ = false;
     bool is_in_unit_ = false;
-    bool is_gone_ = false;
     std::uint8_t standby_score_ : 6 = 0;
     std::uint8_t ended_count_ : 2 = 0;
     int node_ = -1;
     int unit_node_ = -1;
-    std::optional<int> untold_loss_;
+    std::optional<int> unreported_loss_;
     std::optional<int> lost_node_;  // kept until the client ends the transaction
     const routing::session_tracker& tracker_;
 };

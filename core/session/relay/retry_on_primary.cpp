@@ -81,7 +81,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
         link = co_await check_out_link(session, route);
     if (client.is_over()) co_return nullptr;
     if (!link) {
-        end_writes(client, session.doubts(), session.caching());  // that were announced
+        end_writes(client, session.effects(), session.caching());  // that were announced
         session.home().replies.ready_for_query(session.transaction().status());
         client.send_replies();
         co_return nullptr;

@@ -39,7 +39,7 @@ task<bool> settle(connection_parts session, server_link& link)
         if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
     }
     // Found again by the caller's next pump.
-    if (!goes_on && !client.is_over()) link.is_lost = true;
+    if (!goes_on && !client.is_over()) link.residue.add(residue::lost);
     co_return goes_on && !link.ledger.is_skipping();
 }
 

@@ -29,7 +29,7 @@ task<bool> finish_internal(query_parts session, server_link& link, query_purpose
             client.is_served ? grace && grace->has_passed() : client.is_timed_out();
         goes_on = !client.is_ending && !is_late && pump_internal(session, link);
     }
-    if (!goes_on) link.is_spoiled = true;
+    if (!goes_on) link.residue.add(residue::broken);
     session.cluster().counters.count_internal(why, client.home.loop.now() - began);
     co_return goes_on && !own.has_failed;
 }

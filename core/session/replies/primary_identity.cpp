@@ -19,7 +19,7 @@ std::optional<primary_run> take_run(query_parts session, const server_link& link
 runtime::task<bool> learn_run(query_parts session, server_link& link)
 {
     (void)co_await run_internal(session, link, primary_run::sql());
-    if (link.is_spoiled) co_return false;
+    if (link.is_broken()) co_return false;
     const auto now = session.home().loop.now();
     const auto run = take_run(session, link);
     if (run && run->allows_marks) {

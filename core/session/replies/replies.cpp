@@ -12,6 +12,7 @@
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
 #include "core/session/replies/statement_effects.hpp"
+#include "core/session/replies/transaction_end.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
@@ -194,7 +195,7 @@ bool on_parameter(reply_parts session, server_link& link, std::span<const std::b
     const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     if (session.work().own.is_at_work || is_ours) return false;
     session.client().note_parameter(told->name, told->value);
-    session.transaction().needs_primary = true;  // to report the value after the transaction
+    session.transaction().require_primary();  // to report the value after the transaction
     session.work().commit.has_reported_parameter = true;
     if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
         note_text_setting_changed(session.record(), session.lease());
@@ -247,9 +248,8 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
 bool on_ready(reply_parts session, server_link& link, char status)
 {
     auto& work = session.work();
-    auto& client = session.client();
     auto& record = session.record();
-    auto& transaction = session.transaction();
+    const auto& transaction = session.transaction();
     // What was sent but never confirmed is not there.
     work.parses.for_each([&link](const prepared_ptr& each) {
         if (!each) return;
@@ -267,76 +267,17 @@ bool on_ready(reply_parts session, server_link& link, char status)
         work.now.hold_ready_for_abort();
         return false;
     }
-    if (link.in_shared_transaction && !is_main) {
+    if (link.residue.has(residue::read_transaction) && !is_main) {
         if (status == 'E') {
             work.now.hold_ready_for_abort();
             return false;
         }
-        if (transaction.is_deferred)
+        if (transaction.is_deferred())
             link.transaction_settings = record.settings.transaction_change_count();
         record.tracker.ready(status);
         return true;
     }
-    // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
-    if (status != 'I' && !work.now.has_ended_transaction && record.tracker.unit_may_commit() &&
-        session.doubts().may_have_changed_catalog()) [[unlikely]]
-        session.cluster().suspect_catalog(client.catalog());
-    const char before = record.tracker.status();
-    record.tracker.ready(status);
-    if (before == 'I') {
-        transaction.is_at(link.node());
-        transaction.needs_primary = false;
-    }
-    // PostgreSQL 18 answers a Query inside a pipeline so, and a Sync behind that leaves its process
-    // in a state in which the next statement fails.
-    if (work.now.has_query_within && before == 'I' && status == 'T') link.is_for_one = true;
-    const auto version_before = record.settings.version();
-    if (status == 'I') {
-        work.portals.close_all();
-        if (work.now.has_failed()) {
-            record.settings.rolled_back();
-        } else {
-            record.settings.committed();
-        }
-    }
-    // Before the client is told: another session may be told by it.
-    const bool has_ended = status == 'I' || work.now.has_ended_transaction;
-    const bool is_held = has_ended && is_main && session.doubts().are_open() &&
-                         close_verdicts(session, link, status);
-    if (session.doubts().ddl != routing::ddl_scope::none) [[unlikely]]
-        publish_ddl(session, has_ended, status);
-    else if (has_ended)
-        session.doubts().ddl_series.note_other_transaction();
-    if (session.caching().writes && has_ended && !is_held)
-        end_writes(session.client(), session.doubts(), session.caching());
-    if (has_ended && transaction.touches_data) {
-        session.causal().note_touched();
-        // Behind AND CHAIN, what else the unit held may be in the new transaction.
-        transaction.touches_data = status != 'I' && !record.tracker.unit_is_single();
-    }
-    // The server has had the name already that RESET leads to there.
-    if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
-        client.set_application_name(client.start_name());
-    if (!record.tracker.published().is_empty()) note_published(session.client(), session.record());
-    if (is_main && (link.settings_version == version_before || work.now.settings_changed) &&
-        link.settings_version != record.settings.version()) {
-        link.settings_version = record.settings.version();
-        link.settings = record.settings.link_settings();
-    }
-    work.now.settings_changed = false;
-    if (before != 'I' && (status == 'I' || work.now.has_ended_transaction)) {
-        transaction.note_participants();
-        transaction.is_fixed = false;
-        transaction.reader_has_queried = false;
-        for (const auto& each : session.lease().links) {
-            if (each->in_shared_transaction && each.get() != &link)
-                leave_shared_transaction(session.home(), *each);
-        }
-    }
-    if (record.tracker.is_pinned() || !record.settings.is_certain() ||
-        session.pinning().is_listed()) [[unlikely]]
-        list_reads_pin(client, record, session.pinning());
-    return !is_held;
+    return apply_transaction_status(session, link, status, is_main);
 }
 
 /// Takes note of a reply. Whether it is for the client.

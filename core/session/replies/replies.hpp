@@ -17,7 +17,7 @@ bool pump_link(query_parts session, server_link& link, Feed feed)
     auto& client = session.client();
     auto& work = session.work();
     // A hung server sends nothing, so the control plane's finding applies.
-    if (link.is_lost || session.lease().is_dead(link)) return false;
+    if (link.residue.has(residue::lost) || session.lease().is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;
         bool has_moved = feed();
@@ -43,7 +43,7 @@ bool pump_internal(query_parts session, server_link& link);
 bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies);
 
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.
-/// The session must have no open doubts.
+/// The session's pending effects must need no review.
 void complete_without_server(reply_parts session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status);

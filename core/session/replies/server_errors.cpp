@@ -71,7 +71,7 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
 /// A server ends the connection. Whether the client hears it in the server's words.
 bool on_end(reply_parts session, server_link& link, const protocol::error_fields& said)
 {
-    link.is_message_cut = true;  // no Terminate: nobody is there to read it
+    link.residue.add(residue::closing);  // no Terminate: nobody is there to read it
     const bool is_main = &link == session.lease().main_link();
     // The server may end, or only this connection: see lose_link.
     const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
@@ -238,8 +238,8 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         ++session.client().catalog().generation;
     }
     if (code == "25P02" || code == "3B001") {  // the transaction has failed; no such savepoint
-        const auto lost = code == "25P02" ? session.transaction().take_untold_loss()
-                                          : session.transaction().tell_loss();
+        const auto lost = code == "25P02" ? session.transaction().take_unreported_loss()
+                                          : session.transaction().report_loss();
         if (lost) report_rollback(session.client(), work, *lost);
     }
     if (reply.kind == protocol::expected_kind::bind && work.told_instead.empty()) {

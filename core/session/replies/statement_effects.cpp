@@ -23,7 +23,7 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
     if (!name.empty()) return work.portals.close(significant_part(name));
     // What is on a standby must not keep its name from another one.
     for (const auto& link : lease.links) {
-        if (link->in_shared_transaction && link->ledger.is_idle())
+        if (link->residue.has(residue::read_transaction) && link->ledger.is_idle())
             send_internal_query(home, *link, "CLOSE ALL");
     }
     work.portals.close_all();
@@ -109,7 +109,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
             record.prepared.note_reading(as_read_now(session.client(), record, run));
         break;
     case statement_kind::ddl:
-        session.doubts().of_defaults |= tag == "ALTER ROLE" || tag == "ALTER DATABASE";
+        if (tag == "ALTER ROLE" || tag == "ALTER DATABASE")
+            session.effects().catalog.note_new_defaults();
         break;
     case statement_kind::deallocate:
         forget_statements(record, session.lease(), work, link, facts.name);
@@ -128,8 +129,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
         // What was sent behind it in the same unit may have pinned anew.
         if (!work.now.pins) session.pinning().unpin();
         if (record.tracker.unit_is_single()) {
-            link.doubt = routing::doubt::none;
-            session.doubts().of_namespace = session.doubts().has_temporary = false;
+            link.residue.remove(residue::unknown_state);
+            session.effects().note_discard_all();
         }
     }
     const bool may_tell_names = facts.change != routing::setting_change::none ||

@@ -18,7 +18,7 @@ task<bool> confirm_facts(replay_parts session)
 {
     auto& client = session.client();
     const auto& catalog = client.catalog();
-    if (!session.transaction().reader_has_queried ||
+    if (!session.transaction().has_read_elsewhere() ||
         catalog.last_check() == clock::time_point::min())
         co_return true;
     constexpr std::chrono::seconds limit{10};
@@ -45,7 +45,8 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
     const bool is_standby = link.node() != session.lease().main_node();
-    if (!is_standby && std::exchange(session.transaction().is_deferred, false)) {
+    if (!is_standby && session.transaction().is_deferred()) {
+        session.transaction().end_deferral();
         if (!link.ledger.is_idle() && !co_await finish_internal(session, link)) co_return false;
         if (link.status == 'I' && !may_begin_on(session.cluster(), link)) co_return false;
         session.cluster().counters.count(link.node(), routing::statement_class::other);
@@ -66,7 +67,10 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
         goes_on = goes_on && co_await run_internal(session, link, sql);
         sql.clear();
     }
-    link.in_shared_transaction = is_standby && link.status != 'I';
+    if (is_standby && link.status != 'I')
+        link.residue.add(residue::read_transaction);
+    else
+        link.residue.remove(residue::read_transaction);
     if (record.settings.has_uncommitted()) link.custom_names.add_known(record.custom_names);
     if (!goes_on || link.status == 'I') co_return false;
 

@@ -96,7 +96,7 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
     known.session_pinned =
         known.session_pinned || !session.record().settings.is_certain() ||
         session.lease().is_exclusive ||
-        (is_primary_in_doubt(session.lease(), session.doubts()) &&
+        (is_primary_in_doubt(session.lease(), session.effects()) &&
          (work.way.has_audited ||
           !may_check_primary(session.record(), session.transaction(), session.lease())));
     // A set_config() that did not count as a write does so once a reload has removed the reason.
@@ -187,7 +187,7 @@ unit_route resolve(route_parts session, routing::decision why)
 
 bool wants_primary_checked(analysis_parts session, const unit_route& route)
 {
-    if (!is_primary_in_doubt(session.lease(), session.doubts()) ||
+    if (!is_primary_in_doubt(session.lease(), session.effects()) ||
         !may_check_primary(session.record(), session.transaction(), session.lease()) ||
         session.record().tracker.is_pinned_for_certain()) {
         return false;
@@ -200,7 +200,7 @@ bool wants_primary_checked(analysis_parts session, const unit_route& route)
     const bool is_read = facts && !facts->is_multi() && !facts->runs_hidden_code &&
                          facts->first().kind == statement_kind::select && facts->first().is_read;
     const bool has_others = session.cluster().view->nodes.size() > 1;
-    if (session.cluster().cache) return is_read && !session.transaction().touches_data;
+    if (session.cluster().cache) return is_read && !session.transaction().may_have_written();
     return is_read && session.transaction().status() == 'I' && has_others &&
            route.choice.reason == reason::session_pinned;
 }
@@ -210,13 +210,13 @@ bool has_standby_to_check(const transaction& transaction, const lease& lease)
     // After a failover the link to the old primary is in no doubt of this kind.
     return !transaction.is_open() && !lease.is_exclusive &&
            std::ranges::any_of(lease.links, [](const auto& link) {
-               return link->doubt != routing::doubt::none && link->is_doubt_of_standby;
+               return link->residue.has_unknown_standby_state();
            });
 }
 
 bool must_check_state(analysis_parts session, const unit_route& route)
 {
-    if (!session.doubts().of_links || session.work().way.has_audited ||
+    if (!session.effects().may_have_unknown_state() || session.work().way.has_audited ||
         session.lease().is_exclusive)
         return false;
     return has_standby_to_check(session.transaction(), session.lease()) ||

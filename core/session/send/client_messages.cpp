@@ -83,7 +83,7 @@ bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
         if (!item.statement || !item.statement->facts) return false;
         switch (item.statement->facts->first().kind) {
         case statement_kind::begin:
-        case statement_kind::set_transaction: return transaction.reader_has_queried;
+        case statement_kind::set_transaction: return transaction.has_read_elsewhere();
         case statement_kind::commit_prepared:
         case statement_kind::discard:
         case statement_kind::maintenance:
@@ -99,7 +99,7 @@ bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
 void show_earlier_reads(session_home& home, const transaction& transaction,
                         const unit_at_work& work, server_link& link)
 {
-    const auto* const sql = transaction.reader_has_queried ? "SELECT 1" : "SHOW port";
+    const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
     if (work.now.has_executed)
         run_within(home, link, sql, internal_tag);
     else
@@ -123,7 +123,7 @@ void act_on(send_parts session, server_link& link, const routing::verdict& found
             work.repair.forbid_repetition();
         }
     }
-    session.transaction().touches_data |= found.touches_data;
+    if (found.touches_data) session.transaction().note_write();
     note_written(session, found);
 }
 
@@ -172,7 +172,8 @@ void note_bind(send_parts session, server_link& link, const unit_item& item)
 routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_link& link)
 {
     routing::verdict found{.doubt = routing::doubt::unresolved_name};
-    const bool has_run_code = link.has_run_code || link.doubt != routing::doubt::none ||
+    const bool has_run_code = link.residue.has(residue::names_by_code) ||
+                              link.residue.has(residue::unknown_state) ||
                               session.record().tracker.is_pinned();
     const bool can_only_fail = session.transaction().status() == 'I' && !has_run_code &&
                                !session.pinning().is_pinned() && !session.pinning().has_state() &&
@@ -214,15 +215,17 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
     const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
-                          !session.doubts().void_facts() &&
+                          !session.effects().invalidate_facts() &&
                           (facts.get() == work.way.plain_read ||
                            routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
     if (is_plain) {
         session.record().tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
         if (session.record().tracker.unit_writes()) work.repair.forbid_repetition();
-        session.transaction().reader_has_queried |= !is_main;
-        session.transaction().needs_primary |= is_main;
+        if (is_main)
+            session.transaction().require_primary();
+        else
+            session.transaction().note_read_elsewhere();
         return;
     }
     // Where nothing depends on verdicts, the read just counts as unknown.
@@ -233,7 +236,8 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         link.judged_names.add(routing::all_names);
         work.repair.forbid_repetition();
         work.reads.note_effect();
-        session.transaction().needs_primary = session.transaction().touches_data = true;
+        session.transaction().require_primary();
+        session.transaction().note_write();
         return;
     }
     // These have no effects of their own, but COMMIT starts the invalidation of cached results.
@@ -262,15 +266,15 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         if (may_end_refusal(each)) work.now.may_end_refusal = true;
         if (is_main && each.kind != statement_kind::commit &&
             each.kind != statement_kind::rollback && each.change == routing::setting_change::none)
-            session.transaction().needs_primary = true;
+            session.transaction().require_primary();
         if (!facts->is_stateless) note_names_told(session, link, each);
-        if (!is_main && takes_snapshot(each)) session.transaction().reader_has_queried = true;
+        if (!is_main && takes_snapshot(each)) session.transaction().note_read_elsewhere();
         if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
             link.catalog_counters.note_known_write(session.home().loop.now());
     }
     act_on(session, link,
            verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
-    if (session.doubts().has_temporary) note_temporary_ddl(session.record(), *facts);
+    if (session.effects().may_have_temporary()) note_temporary_ddl(session.record(), *facts);
 }
 
 void begin_unit(unit_at_work& work)
@@ -391,7 +395,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
     // A Parse takes a snapshot, too.
     if (is_away && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {
-        session.transaction().reader_has_queried = true;
+        session.transaction().note_read_elsewhere();
     }
     const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
     if (is_timed && times_statements(session.client()) && !link.ledger.is_skipping())

@@ -87,7 +87,7 @@ void queue_begin(send_parts session, server_link& link)
         link.ledger.expect(kind, begin_tag, true);
     const auto& items = session.work().items;
     if (!items.empty() && items.front().type != 'P') link.statements.erase(std::string{});
-    session.transaction().is_deferred = false;
+    session.transaction().end_deferral();
     session.work().now.has_carried_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);
 }
@@ -106,11 +106,10 @@ void send_request(send_parts session, server_link& link, const unit& what)
     const auto bytes = session.client().input.bytes().first(what.bytes);
     const bool is_new = !transaction.is_in_unit();
     const int main = lease.main_node();
-    const bool begins = transaction.is_deferred && link.node() == main;
+    const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.way.carries_begin));
     if (is_new) {
-        transaction.reader_has_queried =
-            transaction.reader_has_queried && transaction.status() != 'I';
+        transaction.forget_ended_reads();
         begin_unit(work);
         work.reads.before_read(session.cluster().view->loss_count);
         keep_for_retry(session, link, what, bytes);
@@ -129,7 +128,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
     // The request has waited, and is judged by older facts than the connection's last reset
     // assumes.
     if (session.client().catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
-        link.may_hide_settings = true;
+        link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
     if (begins) queue_begin(session, link);
     if (what.type != unit::kind::query && work.way.is_single_statement)
@@ -153,7 +152,8 @@ void send_request(send_parts session, server_link& link, const unit& what)
         (void)link.flush();  // a failure is found again by the next read
         // Nothing of it can be committed, so the next primary may run it if this one is lost.
         // Unknown code may have effects outside its transaction.
-        const bool has_code = link.doubt != routing::doubt::none || link.has_run_code;
+        const bool has_code =
+            link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
     } else if (is_new && transaction.status() == 'T' && may_repeat_in_transaction(session, what)) {
         work.repair.offer(bytes, true);

@@ -102,7 +102,7 @@ bool client_login::may_try_another(const server_link& link, opening& outcome)
                          .detail = outcome.error.message};
     }
     // The client has answered this server's challenge, and no driver takes a second one.
-    if (!link.was_challenged) return true;
+    if (!link.residue.has(residue::client_secret)) return true;
     outcome.what = opening::outcome::refused;
     return false;
 }

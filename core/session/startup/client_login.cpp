@@ -252,7 +252,7 @@ task<bool> client_login::enter(const cancel_key& key)
     auto& link = *lease_.links.back();
     if (lease_.is_for_logins_only(link.node())) {
         // These sessions cannot exist without their connection.
-        const bool is_refused = link.was_challenged || client_.is_replication;
+        const bool is_refused = link.residue.has(residue::client_secret) || client_.is_replication;
         if (is_refused)
             client_.send_fatal(no_server_error());
         else
@@ -261,7 +261,7 @@ task<bool> client_login::enter(const cancel_key& key)
         lease_.return_turn();
         co_return !is_refused && !client_.is_over();
     }
-    lease_.is_exclusive = link.was_challenged || client_.is_replication;
+    lease_.is_exclusive = link.residue.has(residue::client_secret) || client_.is_replication;
     const auto told = lease_.welcome_by(link);
     send_welcome(told, key, std::exchange(link.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the

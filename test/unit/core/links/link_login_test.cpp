@@ -61,8 +61,8 @@ TEST_CASE("A server that asks for nothing lets a link in, in whatever pieces it 
         CHECK(it.steps(login, piece) == std::vector{step::ready});
         CHECK(login.outcome().what == opening::outcome::ready);
         CHECK(it.link->is_authenticated);
-        CHECK_FALSE(it.link->was_challenged);
-        CHECK_FALSE(it.link->is_message_cut);
+        CHECK_FALSE(it.link->residue.has(residue::client_secret));
+        CHECK(it.link->residue.accepts_messages());
         CHECK(it.link->backend_pid == 77);
         CHECK(it.link->cancel_secret.size() == 4);
         REQUIRE(it.link->parameters.size() == 2);
@@ -90,7 +90,7 @@ TEST_CASE("A pool's credential answers the server, and nobody else is asked")
     login.feed(says.bytes());
     CHECK(login.next() == step::ready);
     CHECK(login.outcome().is_proven);
-    CHECK_FALSE(link->was_challenged);
+    CHECK_FALSE(link->residue.has(residue::client_secret));
 }
 
 TEST_CASE("A challenge is the client's matter, or the end where there is no client")
@@ -107,7 +107,7 @@ TEST_CASE("A challenge is the client's matter, or the end where there is no clie
         it.say_welcome();
         it.says.ready_for_query('I');
         CHECK(it.steps(login, 7) == std::vector{step::ready});
-        CHECK(it.link->was_challenged);
+        CHECK(it.link->residue.has(residue::client_secret));
     }
     SECTION("SASL has a last word that needs no answer")
     {

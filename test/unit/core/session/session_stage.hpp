@@ -137,7 +137,7 @@ protected:
     {
         auto made = links_.make(pool_, node);
         REQUIRE_FALSE(made->transport.open(source_, server.connect(), events_, 1, 2));
-        made->is_message_cut = false;
+        made->residue.remove(residue::unfinished_login);
         made->isolation = link_isolation::read_committed;
         links_.put(std::move(made), clock::now());
     }

@@ -66,7 +66,7 @@ TEST_CASE_METHOD(stage_fixture,
     const auto* const link = result_of(checkout);
     REQUIRE(link);
     CHECK(link->node() == standby_node);
-    CHECK(link->in_shared_transaction);
+    CHECK(link->residue.has(residue::read_transaction));
     CHECK(client.received().empty());
 }
 

@@ -9,7 +9,7 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
     pgtorii::routing::session_tracker tracker;
     transaction lost{tracker};
     tracker.ready('T');
-    lost.is_at(2);
+    lost.set_node(2);
     REQUIRE(lost.status() == 'T');
     REQUIRE(lost.node() == 2);
 
@@ -17,18 +17,18 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
     {
         lost.lose({});
         tracker.lost_transaction();
-        CHECK(lost.is_gone());
+        CHECK(lost.is_lost());
         CHECK(lost.status() == 'E');
-        CHECK_FALSE(lost.has_untold_loss());
+        CHECK_FALSE(lost.has_unreported_loss());
     }
     SECTION("The client has still to hear of it")
     {
         lost.lose(2);
         tracker.lost_transaction();
         CHECK(lost.status() == 'T');
-        CHECK(lost.take_untold_loss() == 2);
+        CHECK(lost.take_unreported_loss() == 2);
         CHECK(lost.status() == 'E');
-        CHECK_FALSE(lost.take_untold_loss());
+        CHECK_FALSE(lost.take_unreported_loss());
     }
     SECTION("One that had failed tells of nothing new")
     {
@@ -36,10 +36,10 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
         lost.lose(2);
         tracker.lost_transaction();
         CHECK(lost.status() == 'E');
-        CHECK_FALSE(lost.has_untold_loss());
+        CHECK_FALSE(lost.has_unreported_loss());
     }
     CHECK(lost.node() == -1);
-    lost.end_gone();
+    lost.end_lost();
     CHECK(lost.status() == 'I');
 }
 
@@ -48,29 +48,29 @@ TEST_CASE("A lost transaction is made again on another server, or not")
     pgtorii::routing::session_tracker tracker;
     transaction lost{tracker};
     tracker.ready('T');
-    lost.is_at(0);
-    lost.touches_data = true;
+    lost.set_node(0);
+    lost.note_write();
     lost.lose(0);
     tracker.lost_transaction();
-    CHECK_FALSE(lost.touches_data);
+    CHECK_FALSE(lost.may_have_written());
 
-    const auto untold = lost.begin_remaking();
-    CHECK(untold == 0);
+    const auto unreported = lost.begin_replacement();
+    CHECK(unreported == 0);
     CHECK(lost.status() == 'I');
     SECTION("It is")
     {
         tracker.ready('E');
-        lost.end_remaking(1, untold);
-        CHECK_FALSE(lost.is_gone());
+        lost.end_replacement(1, unreported);
+        CHECK_FALSE(lost.is_lost());
         CHECK(lost.node() == 1);
-        CHECK(lost.take_untold_loss() == 0);
+        CHECK(lost.take_unreported_loss() == 0);
     }
     SECTION("It couldn't be, and the client has been told")
     {
-        lost.end_remaking({}, {});
-        CHECK(lost.is_gone());
+        lost.end_replacement({}, {});
+        CHECK(lost.is_lost());
         CHECK(lost.status() == 'E');
-        CHECK_FALSE(lost.has_untold_loss());
+        CHECK_FALSE(lost.has_unreported_loss());
     }
 }
 
@@ -79,18 +79,18 @@ TEST_CASE("What went with a lost transaction is missed until the client ends it"
     pgtorii::routing::session_tracker tracker;
     transaction lost{tracker};
     tracker.ready('T');
-    lost.is_at(3);
-    CHECK_FALSE(lost.tell_loss());
+    lost.set_node(3);
+    CHECK_FALSE(lost.report_loss());
     const bool had_failed = GENERATE(false, true);
     if (had_failed) tracker.ready('E');
     lost.lose(3);
     tracker.lost_transaction();
-    lost.end_remaking(1, lost.begin_remaking());
-    CHECK(lost.tell_loss() == 3);
-    CHECK(lost.tell_loss() == 3);
-    CHECK_FALSE(lost.has_untold_loss());
+    lost.end_replacement(1, lost.begin_replacement());
+    CHECK(lost.report_loss() == 3);
+    CHECK(lost.report_loss() == 3);
+    CHECK_FALSE(lost.has_unreported_loss());
     CHECK_FALSE(lost.take_end());
-    CHECK_FALSE(lost.tell_loss());
+    CHECK_FALSE(lost.report_loss());
 }
 
 TEST_CASE("A unit and a transaction keep the node that they began at")
@@ -101,7 +101,7 @@ TEST_CASE("A unit and a transaction keep the node that they began at")
     at_hand.begin_unit(0);
     CHECK(at_hand.main_node(1) == 0);
     tracker.ready('T');
-    at_hand.is_at(0);
+    at_hand.set_node(0);
     at_hand.end_unit();
     CHECK(at_hand.main_node(1) == 0);
     SECTION("until it ends")

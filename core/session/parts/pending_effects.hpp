@@ -1,0 +1,94 @@
+#pragma once
+
+#include "core/session/parts/catalog_changes.hpp"
+#include "core/session/parts/ddl_series.hpp"
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+namespace pgtorii::core {
+
+/// Records what a transaction owes to other pgtorii instances that share a memcached.
+class shared_cache_duties {
+public:
+    /// Keeps the version of all databases that the transaction has seen first.
+    void note_version(std::uint32_t version, bool begins_transaction)
+    {
+        if (begins_transaction || !has_version_) version_ = version;
+        has_version_ = true;
+    }
+    std::optional<std::uint32_t> take_version()
+    {
+        return std::exchange(has_version_, false) ? std::optional{version_} : std::nullopt;
+    }
+    void note_cluster_write() { has_cluster_write_ = true; }
+    bool take_cluster_write() { return std::exchange(has_cluster_write_, false); }
+
+private:
+    std::uint32_t version_ = 0;
+    bool has_version_ = false;
+    bool has_cluster_write_ = false;
+};
+
+/// Records the possible effects of a session's statements until a server has confirmed or excluded
+/// them. What they may have left on one connection is in connection_residue.
+class pending_effects {
+public:
+    // What statements may have done.
+    void note_unknown_state() { may_have_unknown_state_ = true; }
+    void note_search_path_change() { search_path_may_differ_ = true; }
+    void note_unconfirmed_names() { has_unconfirmed_names_ = true; }
+    void note_unknown_code_on_primary() { commit_may_run_code_ = true; }
+    /// A server may have parsed a shared statement under a TimeZone or the like that no record has.
+    void note_private_plans() { has_private_plans_ = true; }
+    /// Returns true if the session had none before.
+    bool note_temporary_object() { return !std::exchange(may_have_temporary_, true); }
+
+    // What resolves that.
+    /// No connection has residue::unknown_state, so the record of settings is complete.
+    void confirm_state() { may_have_unknown_state_ = search_path_may_differ_ = false; }
+    /// A server has reported search_path and the role. Returns true if they were uncertain.
+    bool confirm_search_path() { return std::exchange(search_path_may_differ_, false); }
+    void confirm_names() { has_unconfirmed_names_ = false; }
+    void confirm_temporary(bool exist) { may_have_temporary_ = exist; }
+    void note_discard_all() { search_path_may_differ_ = may_have_temporary_ = false; }
+    void end_transaction() { commit_may_run_code_ = false; }
+    /// Called when the session releases its connections, which carry the fact from then on.
+    bool take_private_plans() { return std::exchange(has_private_plans_, false); }
+
+    /// Returns false if no connection of the session has residue::unknown_state.
+    bool may_have_unknown_state() const { return may_have_unknown_state_; }
+    /// Returns true if search_path or the role may differ from the record of settings.
+    bool search_path_may_differ() const { return search_path_may_differ_; }
+    /// Returns false if no connection has server_link::unconfirmed_names.
+    bool has_unconfirmed_names() const { return has_unconfirmed_names_; }
+    /// Returns true if deferred triggers or cursors WITH HOLD may run unknown code.
+    bool commit_may_run_code() const { return commit_may_run_code_; }
+    /// Returns true if temporary objects may hide permanent ones of the same name.
+    bool may_have_temporary() const { return may_have_temporary_; }
+    /// Returns true if the catalog cache may not describe the session's next statement.
+    bool invalidate_facts() const
+    {
+        return catalog.has_unknown_change() || search_path_may_differ_;
+    }
+    /// Returns true if the end of the transaction must call close_verdicts().
+    bool need_review() const
+    {
+        return catalog.needs_review() || search_path_may_differ_ || commit_may_run_code_;
+    }
+
+    [[no_unique_address]] catalog_changes catalog;
+    core::ddl_series ddl_series;
+    [[no_unique_address]] shared_cache_duties shared_cache;
+
+private:
+    bool may_have_unknown_state_ = false;
+    bool search_path_may_differ_ = false;
+    bool has_unconfirmed_names_ = false;
+    bool commit_may_run_code_ = false;
+    bool has_private_plans_ = false;
+    bool may_have_temporary_ = false;
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,60 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+namespace pgtorii::core {
+
+/// Says where a client's transaction block is.
+enum class placement : std::uint8_t {
+    none,        ///< No block is open.
+    on_primary,  ///< The primary has it. A standby may have joined for reads.
+    deferred,    ///< The primary's connection is checked out, but lacks BEGIN: deferred_begin.hpp.
+    displaced,   ///< Its server was lost, and it has only read: displaced_transaction.hpp.
+    moving,      ///< The session is checking out a connection to the next primary.
+    lost,        ///< It was rolled back with its server, and the client has not ended it.
+    replacing,   ///< A failed transaction is being opened in place of the lost one.
+};
+
+/// A server's ReadyForQuery switches between `none` and `on_primary`. These are the other changes.
+enum class placement_event : std::uint8_t {
+    defer,
+    end_deferral,
+    displace,
+    begin_move,
+    finish_move,
+    lose,
+    forget,
+    end_lost,
+    begin_replacement,
+    finish_replacement,
+    fail_replacement,
+};
+
+/// Returns nullopt if the event cannot occur in that placement.
+constexpr std::optional<placement> placement_after(placement now, placement_event event)
+{
+    using enum placement;
+    const auto when = [](bool is_legal, placement next) {
+        return is_legal ? std::optional{next} : std::nullopt;
+    };
+    const bool has_primary = now == on_primary || now == deferred;
+    switch (event) {
+    case placement_event::defer: return when(now == on_primary, deferred);
+    case placement_event::end_deferral: return when(now == deferred, on_primary);
+    case placement_event::displace: return when(has_primary, displaced);
+    case placement_event::begin_move: return when(has_primary || now == displaced, moving);
+    case placement_event::finish_move: return when(now == moving, deferred);
+    // From `none`, because a request may have sent BEGIN without receiving ReadyForQuery.
+    case placement_event::lose: return when(now != replacing, lost);
+    case placement_event::forget:
+        return when(now != moving && now != replacing, now == lost ? lost : none);
+    case placement_event::end_lost: return when(now == lost, none);
+    case placement_event::begin_replacement: return when(now == lost, replacing);
+    case placement_event::finish_replacement: return when(now == replacing, on_primary);
+    case placement_event::fail_replacement: return when(now == replacing, lost);
+    }
+    return std::nullopt;
+}
+
+}  // namespace pgtorii::core

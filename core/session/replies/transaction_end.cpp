@@ -1,0 +1,109 @@
+#include "core/session/replies/transaction_end.hpp"
+
+#include "core/session/analyze/pin_rules.hpp"
+#include "core/session/cache/invalidation.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/replies/statement_effects.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Describes what a request has done to the transaction.
+struct transaction_outcome {
+    char status;     ///< After the request.
+    bool has_ended;  ///< Another transaction may have begun since, as with AND CHAIN.
+    bool is_main;
+};
+
+void end_for_portals_and_settings(session_settings& settings, unit_at_work& work)
+{
+    work.portals.close_all();
+    if (work.now.has_failed())
+        settings.rolled_back();
+    else
+        settings.committed();
+}
+
+/// Returns true if a catalog check must follow.
+bool end_for_catalog(pin_parts session, server_link& link, transaction_outcome outcome)
+{
+    auto& effects = session.effects();
+    const bool needs_check = outcome.has_ended && outcome.is_main && effects.need_review() &&
+                             close_verdicts(session, link, outcome.status);
+    if (effects.catalog.has_ddl()) [[unlikely]]
+        publish_ddl(session, outcome.has_ended, outcome.status);
+    else if (outcome.has_ended)
+        effects.ddl_series.note_other_transaction();
+    return needs_check;
+}
+
+void end_for_causal_reads(reply_parts session, transaction_outcome outcome)
+{
+    if (!session.transaction().may_have_written()) return;
+    session.causal().note_touched();
+    // After AND CHAIN, the request's other statements may be in the new transaction.
+    if (outcome.status == 'I' || session.record().tracker.unit_is_single())
+        (void)session.transaction().take_write();
+}
+
+void end_on_standbys(session_home& home, const lease& lease, const server_link& ended)
+{
+    for (const auto& each : lease.links) {
+        if (each->residue.has(residue::read_transaction) && each.get() != &ended)
+            leave_shared_transaction(home, *each);
+    }
+}
+
+}  // namespace
+
+bool apply_transaction_status(reply_parts session, server_link& link, char status, bool is_main)
+{
+    auto& work = session.work();
+    auto& client = session.client();
+    auto& record = session.record();
+    const transaction_outcome outcome{.status = status,
+                                      .has_ended = status == 'I' || work.now.has_ended_transaction,
+                                      .is_main = is_main};
+    // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
+    if (!outcome.has_ended && record.tracker.unit_may_commit() &&
+        session.effects().catalog.may_have_changed()) [[unlikely]]
+        session.cluster().suspect_catalog(client.catalog());
+    const bool was_in_block = record.tracker.status() != 'I';
+    record.tracker.ready(status);
+    if (!was_in_block) session.transaction().begin_on(link.node());
+    // PostgreSQL 18 answers a Query inside a pipeline so, and a Sync after that leaves its process
+    // in a state in which the next statement fails.
+    if (work.now.has_query_within && !was_in_block && status == 'T')
+        link.residue.add(residue::permanent_state);
+
+    const auto version_before = record.settings.version();
+    if (status == 'I') end_for_portals_and_settings(record.settings, work);
+    const bool needs_check = end_for_catalog(session, link, outcome);
+    if (session.caching().writes && outcome.has_ended && !needs_check)
+        end_writes(client, session.effects(), session.caching());
+    if (outcome.has_ended) end_for_causal_reads(session, outcome);
+
+    // The server already had the name that RESET leads to there, so it has reported nothing.
+    if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
+        client.set_application_name(client.start_name());
+    if (!record.tracker.published().is_empty()) note_published(client, record);
+    if (is_main && (link.settings_version == version_before || work.now.settings_changed) &&
+        link.settings_version != record.settings.version()) {
+        link.settings_version = record.settings.version();
+        link.settings = record.settings.link_settings();
+    }
+    work.now.settings_changed = false;
+    if (was_in_block && outcome.has_ended) {
+        session.transaction().end_block();
+        end_on_standbys(session.home(), session.lease(), link);
+    }
+    if (record.tracker.is_pinned() || !record.settings.is_certain() ||
+        session.pinning().is_listed()) [[unlikely]]
+        list_reads_pin(client, record, session.pinning());
+    return !needs_check;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,12 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+namespace pgtorii::core {
+
+/// Applies the `status` of the ReadyForQuery that ends a client's request. If a transaction has
+/// ended, each part of the session learns of it before the client does. `is_main` is true if `link`
+/// receives the session's writes. Returns false if the client must wait for check_catalog().
+bool apply_transaction_status(reply_parts session, server_link& link, char status, bool is_main);
+
+}  // namespace pgtorii::core
