@@ -167,6 +167,7 @@ void add_names(const statement_facts& statement, code_summary& into)
     // ADD COLUMN evaluates the default of a domain.
     for (const auto& each : statement.cast_types)
         names.add(type, each, is_ddl, is_ddl ? table_event::defaults : 0);
+    for (const auto each : statement.parameter_types) into.add_type(each);
     for (const auto& each : statement.fields) into.names.push_back({field, {}, each, 0, true});
     if (statement.names_objects) into.effects |= effect::varies;
 }
@@ -176,7 +177,7 @@ bool is_nameless(const query_facts& text)
     return std::ranges::all_of(text.statements, [](const statement_facts& each) {
         return (each.utility == utility_kind::none || is_shared_object_ddl(each)) &&
                !each.names_objects && each.relations.empty() && each.functions.empty() &&
-               each.operators.empty() && each.cast_types.empty() && each.fields.empty() &&
+               each.operators.empty() && !each.uses_types() && each.fields.empty() &&
                each.symbols.empty();
     });
 }

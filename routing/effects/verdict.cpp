@@ -34,7 +34,7 @@ bool evaluates(statement_kind kind)
 bool has_open_names(const statement_facts& facts)
 {
     const auto is_open = [](std::string_view name) { return !name.starts_with("pg_catalog."); };
-    return facts.asks_functions || !facts.operators.empty() || !facts.cast_types.empty() ||
+    return facts.asks_functions || !facts.operators.empty() || facts.uses_types() ||
            !facts.targets.empty() || !facts.fields.empty() || !facts.symbols.empty() ||
            std::ranges::any_of(facts.relations, is_open);
 }

@@ -86,7 +86,7 @@ bool rules::asks_catalog(const statement_facts& facts, bool wants_tables,
                          bool is_in_transaction) const
 {
     if (!has_function_lists() &&
-        (facts.asks_functions || !facts.operators.empty() || !facts.cast_types.empty())) {
+        (facts.asks_functions || !facts.operators.empty() || facts.uses_types())) {
         return true;
     }
     // The lists say what writes, and nothing of cursors.
@@ -120,7 +120,7 @@ bool rules::may_write_unnamed(const statement_facts& facts, const catalog_facts*
 bool rules::calls_tied_only(const statement_facts& facts) const
 {
     const auto ties = [this](const auto& name) { return is_tied(name); };
-    return facts.operators.empty() && facts.cast_types.empty() &&
+    return facts.operators.empty() && !facts.uses_types() &&
            std::ranges::any_of(facts.functions, ties) &&
            std::ranges::all_of(facts.functions, [&](const auto& name) {
                return ties(name) || effect_of_builtin(name) != function_effect::unknown;

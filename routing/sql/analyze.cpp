@@ -197,7 +197,7 @@ bool runs_hidden_code(const statement_facts& facts)
 bool is_stateless(const statement_facts& facts)
 {
     return facts.kind == statement_kind::select && facts.change == setting_change::none &&
-           facts.functions.empty() && facts.operators.empty() && facts.cast_types.empty() &&
+           facts.functions.empty() && facts.operators.empty() && !facts.uses_types() &&
            facts.targets.empty() && !facts.writes_unknown && !facts.takes_numbers &&
            !facts.tells_numbers && !facts.takes_advisory_lock && !facts.calls_set_config &&
            !facts.calls_unknown_function && !may_name_statements(facts);

@@ -233,6 +233,9 @@ struct statement_facts {
     std::vector<std::string> functions;
     std::vector<std::string> operators;   ///< Those that PostgreSQL itself has not.
     std::vector<std::string> cast_types;  ///< Of explicit casts, likewise.
+    /// The OIDs of the user-defined types that a Parse message declares for its parameters.
+    std::vector<std::uint32_t> parameter_types;
+    bool uses_types() const { return !cast_types.empty() || !parameter_types.empty(); }
     /// What it may call without naming a function, sorted: `f` of t.f and (t).f, which may be f(t);
     std::vector<std::string> fields;
     /// and symbols of builtin operators, which users may have overloaded.

@@ -134,6 +134,9 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
         made->declared_types.push_back(parse.type(i));
     made->infers_types = has_undeclared_parameter(made->text, made->declared_types);
     made->facts = client.home.facts.find_or_analyze(parse.query, client.text_rules);
+    if (parse.type_count > 0)
+        made->facts =
+            client.home.declared_types.add_to(std::move(made->facts), made->declared_types);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
     // One that means others by name, or lists them, is the session's own: what hides the others

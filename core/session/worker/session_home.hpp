@@ -20,6 +20,7 @@
 #include "protocol/pg_error.hpp"
 #include "protocol/writer.hpp"
 #include "routing/catalog/catalog_facts.hpp"
+#include "routing/catalog/declared_types.hpp"
 #include "routing/sql/fact_cache.hpp"
 
 #include <array>
@@ -117,6 +118,7 @@ public:
     worker_figures& figures;
     login_rules_ptr login;
     routing::fact_cache facts;
+    routing::declared_types declared_types;
     query_table queries;            ///< Must outlive the sessions and their requests.
     bool times_statements = false;  ///< The configured statistics or log need that.
     core::statement_ids statement_ids;

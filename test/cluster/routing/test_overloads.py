@@ -1,6 +1,7 @@
 """Casts, domains and overloads affect the statements that can run them, and no others."""
 
 import stage as stages
+import wire
 from server_cost import Meter
 from stage import CACHED, COUNTER, ON_PRIMARY, READ, expect, follow_writes, play, run, write_is_seen
 
@@ -62,6 +63,18 @@ def test_an_operator_of_an_enum_writes(cluster):
             operator("=", "int") + "CREATE FUNCTION mood(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'",
             "SELECT mood('ok') = 1"),
         "that is no comparison": (operator("~~", "int"), "SELECT 'ok' LIKE 1")})
+
+
+def test_a_type_that_only_a_parse_message_declares_runs_its_code(cluster):
+    def story(stage, definitions, name, sql):
+        stage.define(COUNTER + definitions)
+        oid = int(stage.direct().query(f"SELECT '{name}'::regtype::oid").one)
+        request = wire.parse(sql, types=(oid,)) + wire.bind("ok") + wire.execute() + wire.SYNC
+        follow_writes(stage, stage.client(), stage.client(user="app"), READ, [request])
+
+    play(cluster, story, CACHED, variants={
+        "a domain": (domain("text"), "counted", "SELECT $1"),
+        "an operator": (operator("=", "int"), "mood", "SELECT $1 = 1")})
 
 
 def test_a_cast_writes_for_a_source_type_that_nothing_names(cluster):
