@@ -37,10 +37,10 @@ public:
         return *this;
     }
     std::string_view text() const { return std::string_view{room_}.substr(0, size_); }
-    /// Replaces the number that was added last to the finished `key`.
-    static void replace_last(std::string& key, std::uint64_t number)
+    /// Returns true if this number was added last to the finished `key`.
+    static bool ends_with(std::string_view key, std::uint64_t number)
     {
-        std::memcpy(key.data() + key.size() - sizeof number, &number, sizeof number);
+        return key.ends_with({reinterpret_cast<const char*>(&number), sizeof number});
     }
 
 private:

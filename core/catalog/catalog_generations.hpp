@@ -53,9 +53,27 @@ public:
         snapshot_ = std::move(taken);
     }
 
+    /// Takes the value of queries/load_time.sql.
+    void note_load_time(int node, std::string_view time)
+    {
+        const std::lock_guard guard{mutex_};
+        auto& last = load_times_[node];
+        if (time <= last) return;
+        if (!last.empty()) ++reload_count_;
+        last = time;
+    }
+    /// Grows when a server has read its configuration files again.
+    std::uint64_t reload_count()
+    {
+        const std::lock_guard guard{mutex_};
+        return reload_count_;
+    }
+
 private:
     std::mutex mutex_;
     snapshot snapshot_;
+    std::unordered_map<int, std::string> load_times_;  // by node
+    std::uint64_t reload_count_ = 0;
     std::unordered_map<std::string, std::shared_ptr<database_catalog>> catalogs_;
 };
 

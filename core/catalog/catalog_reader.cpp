@@ -161,14 +161,15 @@ task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& requ
     connection_.release();
     if (node_ < 0)
         co_return internal_connection::error{failure_kind::no_server, "No server is available."};
-    // Logins and the lookups of other databases hold the extra slots only briefly.
-    const auto until = clock::now() + std::chrono::milliseconds{100};
-    for (;;) {
-        auto failure = co_await connection_.open(request.pool, node_);
-        if (!failure || failure->what != failure_kind::busy || clock::now() >= until)
-            co_return failure;
-        (void)co_await connection_.pause(std::chrono::milliseconds{2});
-    }
+    co_return co_await connection_.open_soon(request.pool, node_);
+}
+
+/// A reload changes the settings of open sessions too.
+void catalog_reader::note_reloads()
+{
+    if (!catalog_.note_reload_count(all_.reload_count())) return;
+    home_.links.doubt_defaults();
+    observers_.invalidate_results(database_);
 }
 
 task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& request)
@@ -182,6 +183,7 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
         last.asked_at >= std::max(request.asked_at, made.began - made.interval / 10)) {
         made.began = last.asked_at;
         made.snapshot = std::move(last.value);
+        note_reloads();
         catalog_.begin_check(check_.emplace(std::move(made)));
         co_return std::nullopt;
     }
@@ -192,11 +194,14 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
         if (!routing::read_row(body, value)) return false;
         if (tag == 1)
             made.snapshot = value[0];
+        else if (tag == 3)
+            all_.note_load_time(node_, value[0]);
         else if (const auto said = routing::effect_check::read(value[0]))
             catalog_.keep_counters(said->shared);
         return true;
     };
     connection_.query(routing::queries::snapshot, 1);
+    connection_.query(routing::queries::load_time, 3);
     // Counters that precede all entries spare the first statement with unknown effects a suspicion.
     if (!catalog_.peek({}) && request.space->failure_count == 0)
         connection_.query(routing::queries::effect_check, 2);
@@ -204,6 +209,7 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     observers_.counters.count_internal(query_purpose::catalog_check, clock::now() - made.began);
     if (failure) co_return failure;
     if (!made.snapshot.empty()) all_.note_snapshot({made.snapshot, made.began});
+    note_reloads();
     catalog_.begin_check(check_.emplace(std::move(made)));
     co_return std::nullopt;
 }

@@ -48,6 +48,7 @@ private:
     void take_requests();
     void finish(std::deque<pending>& list, std::size_t place);
     void wake_finished();
+    void note_reloads();
     bool must_begin_check();
     bool expects_more();
     std::vector<routing::entry_key> missing_keys();

@@ -1,6 +1,7 @@
 #include "core/catalog/catalog_service.hpp"
 
 #include "core/base/ascii.hpp"
+#include "core/catalog/defaults_check.hpp"
 #include "core/runtime/log.hpp"
 #include "protocol/startup.hpp"
 
@@ -37,10 +38,11 @@ int open_primary(const ha::cluster_view& view)
     return node.is_closed || node.is_doubtful ? -1 : view.primary;
 }
 
-/// The key of a namespace: what the start-up message says of it, and the statements since.
+/// The key of a namespace: what the start-up message says of it, the defaults, and the statements
+/// since.
 std::string key_of(const pool& of, const std::vector<std::string>& statements)
 {
-    std::string key;
+    auto key = std::to_string(of.defaults_id) + '\0';
     for (const auto& [name, value] : protocol::startup_settings(of.key)) {
         if (is_of_no_matter(name)) continue;
         key.append(name).push_back('\0');
@@ -107,6 +109,7 @@ const routing::catalog_namespace_ptr& catalog_service::space_of(const asker& who
     }
     auto statements = settings.namespace_statements();
     space_key_ = who.pool->key;
+    fmt::format_to(std::back_inserter(space_key_), "{:016x}", who.pool->defaults_id.load());
     for (const auto& each : statements) space_key_.append(each).push_back('\0');
     auto& space = spaces_[space_key_];
     if (!space) {
@@ -229,6 +232,16 @@ void catalog_service::open_spare(const std::shared_ptr<pool>& of, int node)
     start([this, of, node](internal_connection& connection) {
         return open_spare_connection(connection, home_.links, of, node);
     });
+}
+
+bool catalog_service::check_defaults(const std::shared_ptr<pool>& of)
+{
+    if (open_primary_ < 0) return false;
+    if (!of->family->history.begin_check(clock::now())) return true;
+    start([this, of, node = open_primary_](internal_connection& connection) {
+        return check_pool_defaults(connection, home_.links, of, node);
+    });
+    return true;
 }
 
 void catalog_service::ask_process(const std::shared_ptr<pool>& of, int node, std::uint32_t pid,

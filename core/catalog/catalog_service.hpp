@@ -59,6 +59,8 @@ public:
     /// Finds out whether a server process still runs. `told` gets nullopt after a failure.
     void ask_process(const std::shared_ptr<pool>& of, int node, std::uint32_t pid,
                      std::function<void(std::optional<bool> runs)> told);
+    /// Starts check_pool_defaults(), unless it is under way. Returns false without a primary.
+    bool check_defaults(const std::shared_ptr<pool>& of);
     /// Opens a connection for a pool, if there is a slot for it.
     void open_spare(const std::shared_ptr<pool>& of, int node);
     void on_view_changed();

@@ -107,6 +107,14 @@ void database_catalog::note_shared_version(std::string_view version)
     doubted_at_ = invalidate(ddl_scope::database);
 }
 
+bool database_catalog::note_reload_count(std::uint64_t count)
+{
+    const std::lock_guard guard{mutex_};
+    if (std::exchange(reload_count_, count) == count) return false;
+    store_.invalidate_paths(++revision_);
+    return true;
+}
+
 void database_catalog::rely_on()
 {
     // Until now no session has reported anything.

@@ -80,6 +80,8 @@ public:
     void doubt();
     /// `version`: what memcached says of all databases. Another one means DDL through any pgtorii.
     void note_shared_version(std::string_view version);
+    /// Returns true, and has search paths read again, if a server has reloaded since the last call.
+    bool note_reload_count(std::uint64_t count);
 
     /// Some session's safety or routing depends on its facts, so every session has to report what
     /// may change it. Otherwise no server is queried for that.
@@ -150,6 +152,7 @@ private:
     std::string snapshot_;                  // was taken before every fresh entry was read
     routing::effect_check::counters counters_;
     std::string shared_version_;
+    std::uint64_t reload_count_ = 0;
     clock::time_point paths_read_from_ = clock::now();
     clock::time_point checked_from_ = clock::time_point::min();
     clock::time_point change_time_ = clock::time_point::min();

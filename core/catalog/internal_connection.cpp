@@ -73,6 +73,8 @@ task<internal_connection::outcome> internal_connection::log_in()
     switch (opener.outcome().what) {
     case opening::outcome::ready: co_return std::nullopt;
     case opening::outcome::unreachable: co_return no_server("Could not connect to the server.");
+    case opening::outcome::other_defaults:
+        co_return error{error::kind::busy, opener.outcome().error.detail};
     default: co_return error{error::kind::not_admitted, "The server refused the login."};
     }
 }
@@ -99,6 +101,20 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
     }
     if (failure) close();
     co_return failure;
+}
+
+task<internal_connection::outcome> internal_connection::open_soon(std::shared_ptr<pool> of,
+                                                                  int node)
+{
+    // Logins and the lookups of other databases hold the extra slots only briefly.
+    const auto until = clock::now() + std::chrono::milliseconds{100};
+    for (;;) {
+        auto failure = co_await open(of, node);
+        if (!failure || failure->what != error::kind::busy || of->cannot_grow ||
+            clock::now() >= until)
+            co_return failure;
+        (void)co_await pause(std::chrono::milliseconds{2});
+    }
 }
 
 void internal_connection::query(std::string_view sql, std::uint32_t tag)

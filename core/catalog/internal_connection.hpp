@@ -43,6 +43,8 @@ public:
 
     /// Checks out an idle connection unless `must_be_new`, or opens one.
     runtime::task<outcome> open(std::shared_ptr<pool> of, int node, bool must_be_new = false);
+    /// Works like open(), but waits a moment if a connection limit is reached.
+    runtime::task<outcome> open_soon(std::shared_ptr<pool> of, int node);
     /// Returns null if none is checked out.
     server_link* link() const { return link_.get(); }
 

@@ -53,7 +53,6 @@ void idle_leases::put(pool& of, link_list&& links, clock::time_point now, int no
     } else {
         leases_.splice(leases_.end(), spare_, spare_.begin());
     }
-    of.note_defaults(links.front()->defaults);
     auto& made = leases_.back();
     made.of = &of;
     made.links = std::move(links);

@@ -12,6 +12,7 @@
 
 #include <array>
 #include <charconv>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -116,7 +117,7 @@ link_login::step link_login::fail(std::string_view why)
 link_login::step link_login::on_message(char type)
 {
     const auto body = message_.subspan(protocol::frame_header::size);
-    if (question_count_ > 0) return on_own_answer(type, body);
+    if (awaits_defaults_ || awaits_other_) return on_own_answer(type, body);
     switch (type) {
     case 'R': return on_challenge(body);
     case 'S':
@@ -151,24 +152,35 @@ link_login::step link_login::on_message(char type)
     return fail("server sent an unexpected message during connection startup");
 }
 
-link_login::step link_login::on_ready()
+void link_login::ask_about_server()
 {
-    // Nothing may follow that nobody has asked for, nor may it be ready before it has read all.
-    if (used_ != received_.size() || !link_.output.is_empty())
-        return fail("server sent unrequested data during connection startup");
     if (!is_trigger_told_ && may_have_login_trigger(link_)) {
         if (question_count_ < trigger_questions.size()) {
             answer_.query(trigger_questions[question_count_++]);
             is_trigger_told_ = true;  // unless an error comes
-            return step::answer;
+            return;
         }
         link_.residue.add(residue::login_trigger);  // the server does not say that there is none
     }
     if (const int major = link_.major_version; major > 0 && major < 14 && question_count_ == 0) {
         ++question_count_;
         answer_.query(recovery_question);
-        return step::answer;
     }
+}
+
+link_login::step link_login::on_ready()
+{
+    // Nothing may follow that nobody has asked for, nor may it be ready before it has read all.
+    if (used_ != received_.size() || !link_.output.is_empty())
+        return fail("server sent unrequested data during connection startup");
+    if (attempts_ && !query_)
+        query_ = &attempts_->begin_query(link_.residue.has(residue::client_secret));
+    awaits_defaults_ = query_ && query_->is_due() && link_.major_version > 0;
+    if (awaits_defaults_) answer_.query(query_->sql());
+    const auto count_before = question_count_;
+    ask_about_server();
+    awaits_other_ = question_count_ > count_before;
+    if (awaits_defaults_ || awaits_other_) return step::answer;
     link_.status = 'I';
     link_.residue.remove(residue::unfinished_login);
     outcome_.what = opening::outcome::ready;
@@ -179,6 +191,9 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
 {
     switch (type) {
     case 'D':
+        if (awaits_defaults_)
+            return query_->take_row(body) ? step::need_more
+                                          : fail("server sent a malformed message");
         if (may_have_login_trigger(link_))
             link_.residue.add(residue::login_trigger);
         else
@@ -187,7 +202,10 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
     case 'E': {
         const auto said = protocol::read_error(body);
         if (said.is_fatal()) return fail(said.to_error().message);
-        is_trigger_told_ = false;
+        if (awaits_defaults_)
+            query_->take_error(said.sqlstate.value_or(""));
+        else
+            is_trigger_told_ = false;
         return step::need_more;
     }
     case 'S':
@@ -202,7 +220,10 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
     case 'C':
     case 'N':
     case 'A': return step::need_more;
-    case 'Z': return on_ready();
+    case 'Z':
+        if (!std::exchange(awaits_defaults_, false)) return on_ready();
+        query_->finish();
+        return awaits_other_ ? step::need_more : on_ready();
     default: return fail("server sent an unexpected message during connection startup");
     }
 }

@@ -2,6 +2,7 @@
 
 #include "core/links/link_opening.hpp"
 #include "core/links/server_link.hpp"
+#include "core/settings/login_attempts.hpp"
 #include "protocol/login_proof.hpp"
 #include "protocol/writer.hpp"
 
@@ -38,6 +39,8 @@ public:
 
     void feed(std::span<const std::byte> received);
     step next();
+    /// Has the login followed by the query of `attempts`. Call it before feed().
+    void ask_defaults(login_attempts& attempts) { attempts_ = &attempts; }
     /// The message of the last step, whole. Valid until the next call that isn't const.
     std::span<const std::byte> message() const { return message_; }
     const opening& outcome() const { return outcome_; }
@@ -51,6 +54,7 @@ public:
 private:
     step on_message(char type);
     step on_ready();
+    void ask_about_server();
     step on_own_answer(char type, std::span<const std::byte> body);
     step on_challenge(std::span<const std::byte> body);
     step prove(const protocol::authentication_message& asked);
@@ -68,6 +72,10 @@ private:
     std::size_t received_bytes_ = 0;  // in all
     std::size_t question_count_ = 0;  // of our own
     bool is_trigger_told_ = false;
+    login_attempts* attempts_ = nullptr;
+    login_query* query_ = nullptr;
+    bool awaits_defaults_ = false;  // that answer comes first
+    bool awaits_other_ = false;
     std::span<const std::byte> message_;
     protocol::login_proof proof_;
     protocol::message_buffer answer_;

@@ -17,13 +17,29 @@ link_opener::link_opener(link_home& home, server_link& link, const server_dial::
       packet_(std::move(packet)),
       user_(user),
       relays_(relays),
-      dial_(link.transport, told, home.place_of(link.node()))
+      dial_(std::in_place, link.transport, told, home.place_of(link.node()))
 {
     const auto id = static_cast<std::size_t>(link.node());
     if (id < home.view->nodes.size()) link.node_generation = home.view->nodes[id].generation_max;
 }
 
 link_opener::step link_opener::go_on()
+{
+    if (!attempts_ && link_.home()->family) begin_attempts();
+    for (;;) {
+        if (is_closing_ && !close_for_next_attempt()) return step::waits;
+        const auto reached = go_on_with_attempt();
+        if (reached != step::over) return reached;
+        if (!attempts_ || !must_log_in_again()) break;
+        is_closing_ = true;
+    }
+    if (outcome_.what != opening::outcome::ready) return step::over;
+    note_login();
+    if (attempts_) note_settings();
+    return step::over;
+}
+
+link_opener::step link_opener::go_on_with_attempt()
 {
     return is_connected() ? go_on_logging_in() : go_on_dialing();
 }
@@ -50,15 +66,16 @@ void link_opener::note_login()
 
 link_opener::step link_opener::go_on_dialing()
 {
-    const auto reached = dial_.go_on();
+    const auto reached = dial_->go_on();
     if (reached == server_dial::state::waiting) return step::waits;
-    if (reached == server_dial::state::failed) return fail(dial_.failure().message());
-    link_.address = dial_.address();
+    if (reached == server_dial::state::failed) return fail(dial_->failure().message());
+    link_.address = dial_->address();
     link_.connected_at = home_.loop.now();
     link_.plan_age.note_no_plans(link_.connected_at, false);
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
     login_.emplace(link_, user_, relays_);
-    link_.send(std::as_bytes(std::span{packet_}));
+    if (attempts_) login_->ask_defaults(*attempts_);
+    link_.send(std::as_bytes(std::span{attempts_ ? attempts_->packet() : packet_}));
     return go_on_logging_in();
 }
 
@@ -93,7 +110,7 @@ link_opener::step link_opener::go_on_logging_in()
         case login_step::answer: link_.send(login_->answer()); break;
         case login_step::ask: return step::asks;
         case login_step::tell: return step::tells;
-        case login_step::ready: note_login(); [[fallthrough]];
+        case login_step::ready:
         case login_step::failed: outcome_ = login_->outcome(); return step::over;
         }
     }

@@ -34,6 +34,10 @@ public:
     link_opener(link_home& home, server_link& link, const server_dial::listener& told,
                 std::uint32_t key_bit, std::string packet, std::string_view user, bool relays);
 
+    /// Accepts the role and defaults that the server gives, and moves the link to the pool that has
+    /// them. Otherwise the link gets those of its pool. Call it before go_on().
+    void open_for_new_session() { is_for_new_session_ = true; }
+
     step go_on();
     /// The server has taken the connection.
     bool is_connected() const { return login_.has_value(); }
@@ -42,6 +46,14 @@ public:
     const opening& outcome() const { return outcome_; }
 
 private:
+    // Defaults: link_opener_defaults.cpp
+    void begin_attempts();
+    bool must_log_in_again();
+    bool take_verdict();
+    bool close_for_next_attempt();
+    void note_settings();
+
+    step go_on_with_attempt();
     step go_on_dialing();
     step go_on_logging_in();
     void note_login();
@@ -54,10 +66,13 @@ private:
     std::string packet_;
     std::string_view user_;
     bool relays_;
-    server_dial dial_;
+    std::optional<server_dial> dial_;  // never empty
     std::optional<link_login> login_;  // once it is connected: TLS is part of some proofs
     std::optional<awaited_keys> keys_;
     opening outcome_;
+    std::optional<login_attempts> attempts_;
+    bool is_for_new_session_ = false;
+    bool is_closing_ = false;  // before the next attempt
 };
 
 }  // namespace pgtorii::core

@@ -24,6 +24,7 @@ struct opening {
         challenged,  ///< The server asks for a secret and nobody relays: this link is of no use.
         abandoned,   ///< The session ended meanwhile.
         no_room,     ///< All links that the node may have are in use.
+        other_defaults,  ///< The server cannot give it the role or the defaults of its pool.
     };
     outcome what = outcome::unreachable;
     protocol::pg_error error;

@@ -76,9 +76,11 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
     if (!alias.empty()) name.append(alias).append(1, '\0');
     if (proven) name += proven->fingerprint();
     const std::lock_guard guard{mutex_};
-    auto& found = pools_[std::move(name)];
+    auto& found = pools_[name];
     if (!found) {
         found = std::make_shared<pool>();
+        found->family = std::make_shared<pool_family>();
+        found->family->name = std::move(name);
         found->key = packet;
         found->credential = proven;
         found->user = user;
@@ -89,8 +91,9 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
         found->of_user = group_of(users_, limits_.of_users, found->user);
         found->of_database = group_of(databases_, limits_.of_databases, found->database);
     }
-    found->was_entered = true;
-    return found;
+    auto current = current_sibling(found);
+    current->was_entered = true;
+    return current;
 }
 
 /// How many links a node may have.
@@ -119,7 +122,6 @@ std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_
             if (newest == parked.rend()) return nullptr;
             link = std::move(*newest);
             parked.erase(std::next(newest).base());
-            if (parked.empty()) from.defaults = server_link::defaults_unknown;
         }
         if (link->transport.is_silent()) return link;
     }
@@ -132,12 +134,11 @@ bool link_pool::has_parked(const pool& of, int node) const
     return found != of.parked.end() && !found->second.empty();
 }
 
-std::uint64_t link_pool::parked_defaults(const pool& of, int node) const
+bool link_pool::has_link(const pool& of, int node) const
 {
     const std::lock_guard guard{mutex_};
-    const auto found = of.parked.find(node);
-    if (found == of.parked.end() || found->second.empty()) return server_link::defaults_unknown;
-    return found->second.back()->defaults;
+    const auto found = of.link_counts.find(node);
+    return found != of.link_counts.end() && found->second > 0;
 }
 
 std::unique_ptr<server_link> link_pool::oldest_parked(int node)
@@ -194,7 +195,6 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
         surplus = std::move(link);
         return;
     }
-    link->home()->note_defaults(link->defaults);
     link->home()->parked[link->node()].push_back(std::move(link));
 }
 
@@ -202,7 +202,6 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
 void link_pool::renew_pool(pool& of, link_list& dropped)
 {
     of.generation_min = generation_.fetch_add(1, std::memory_order_relaxed) + 1;
-    of.defaults = server_link::defaults_unknown;
     for (auto& [node, links] : of.parked) std::ranges::move(links, std::back_inserter(dropped));
     of.parked.clear();
 }
@@ -230,7 +229,7 @@ bool link_pool::note_login(server_link& link, bool is_primary)
         return false;
     }
     link.generation = 0;
-    link.defaults = server_link::defaults_untold;
+    home.cache_version = 0;
     if (std::exchange(home.has_login_trigger, true)) return false;
     renew_pool(home, dropped);
     home.welcome.reset();
@@ -240,7 +239,7 @@ bool link_pool::note_login(server_link& link, bool is_primary)
 void link_pool::set_welcome(pool& of, std::shared_ptr<const core::welcome> what)
 {
     const std::lock_guard guard{mutex_};
-    if (!of.has_login_trigger) of.welcome = std::move(what);
+    if (!of.has_login_trigger && !of.is_superseded()) of.welcome = std::move(what);
     of.is_retired = false;
     of.lets_in = true;
 }
@@ -248,6 +247,7 @@ void link_pool::set_welcome(pool& of, std::shared_ptr<const core::welcome> what)
 void link_pool::forget_welcomes()
 {
     const std::lock_guard guard{mutex_};
+    roles_altered_at_ = clock::now();
     for (auto& [key, each] : pools_) each->welcome.reset();
 }
 
@@ -329,10 +329,13 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
             static_cast<std::size_t>(each->second.use_count()) > 1 + present.link_count;
         if (std::exchange(present.was_entered, false) || is_held) present.last_used = now;
         present.is_in_use = now - present.last_used < unused_pool_life;
-        const auto kept_here = present.is_in_use ? kept_count : 0;
+        const auto kept_here = present.is_in_use && !present.is_superseded() ? kept_count : 0;
         for (auto& [node, links] : present.parked) take_old(links, kept_here);
+        if (present.is_superseded() && !is_held) renew_pool(present, expired);
+        const bool has_siblings =
+            present.family.use_count() > 1 && each->first == present.family->name;
         const bool is_unused = present.link_count == 0 && each->second.use_count() == 1 &&
-                               (kept_here == 0 || !present.lets_in);
+                               (kept_here == 0 || !present.lets_in) && !has_siblings;
         each = is_unused ? pools_.erase(each) : std::next(each);
     }
     const auto is_unused = [](const auto& group) { return group.second.use_count() == 1; };
@@ -386,7 +389,8 @@ std::vector<link_pool::missing_link> link_pool::missing_links(std::size_t kept_c
     if (!waited_for_.empty()) return missing;
     auto counts = link_counts_;
     for (const auto& [key, each] : pools_) {
-        const bool is_wanted = each->lets_in && each->is_in_use && has_turn_for(*each);
+        const bool is_wanted =
+            each->lets_in && each->is_in_use && !each->is_superseded() && has_turn_for(*each);
         if (!is_wanted || each->has_login_trigger || is_template_database(each->database)) continue;
         for (const auto& [node, own_count] : each->link_counts) {
             for (auto count = own_count; count < kept_count; ++count) {
@@ -521,8 +525,6 @@ void link_pool::forget(server_link& gone)
     --count;
     --gone.home()->link_counts[gone.node()];
     if (--gone.home()->link_count == 0) gone.home()->welcome.reset();
-    if (gone.defaults == gone.home()->defaults)
-        gone.home()->defaults = server_link::defaults_unknown;
 }
 
 }  // namespace pgtorii::core

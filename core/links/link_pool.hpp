@@ -2,6 +2,7 @@
 
 #include "core/links/server_link.hpp"
 #include "core/login/credential.hpp"
+#include "core/settings/login_history.hpp"
 
 #include <array>
 #include <atomic>
@@ -47,10 +48,18 @@ struct turn_group {
     bool is_full() const { return count_max > 0 && count >= count_max; }
 };
 
-/// The links of one user, database, set of start-up parameters and secret: whoever has not proven
-/// that he knows the secret never gets a link that was opened with it. Guarded by the link_pool's
-/// mutex.
-struct pool {
+/// What the pools share that differ only in their defaults. Guarded as a pool is.
+struct pool_family {
+    std::string name;            ///< Of its first pool, in the link_pool.
+    std::size_t turn_count = 0;  ///< num_init_children limits them together.
+    login_history history;
+    login_defaults_ptr current;  ///< What the primary gives to new sessions.
+    std::uint64_t current_id = 0;
+    clock::time_point current_at = clock::time_point::min();  ///< When that login began.
+};
+
+/// The constant part of a pool, which is the same in its whole family.
+struct pool_origin {
     std::string key;            ///< The canonical start-up message of its first session.
     credential_ptr credential;  ///< Proves the user to servers; null: only those that ask nothing.
     std::string user;
@@ -59,6 +68,15 @@ struct pool {
     /// Other sessions may have another application_name, which many clients make of a process id or
     /// host: a link is told whose it is. False: they have none, or one that servers change.
     bool shares_names = false;
+    std::shared_ptr<turn_group> of_user;
+    std::shared_ptr<turn_group> of_database;
+    std::shared_ptr<pool_family> family;  ///< Null for a listening connection.
+};
+
+/// The links of one user, database, set of start-up parameters, secret and login_defaults. A client
+/// that has not proved that it knows the secret never gets a link that was opened with it. Guarded
+/// by the link_pool's mutex.
+struct pool : pool_origin {
     std::size_t link_count = 0;                        ///< Parked, leased and opening.
     std::unordered_map<int, std::size_t> link_counts;  ///< The same by node.
     std::unordered_map<int, std::deque<std::unique_ptr<server_link>>>
@@ -70,13 +88,18 @@ struct pool {
     std::atomic<bool> keeps_numbers{false};
     /// When the log may report again that custom setting names cost this pool connections.
     std::atomic<clock::time_point> next_names_report{};
-    /// Of the links that a session without one would get; see server_link. Unknown: it would get a
-    /// new one. Any thread.
-    std::atomic<std::uint64_t> defaults{0};
-    void note_defaults(std::uint64_t of_free_link)
-    {
-        if (defaults.load(std::memory_order_relaxed) != of_free_link) defaults = of_free_link;
-    }
+    /// The role and defaults of all its links and sessions. The first login sets them for good.
+    login_defaults_ptr defaults;
+    std::atomic<std::uint64_t> defaults_id{0};  ///< Any thread.
+    std::atomic<std::uint32_t> role_oid{0};     ///< Any thread.
+    /// Returns true if new sessions join another pool of the family.
+    bool is_superseded() const { return family && family->current_id != defaults_id; }
+    /// The primary could not give these defaults to the last new connection. Any thread.
+    std::atomic<bool> cannot_grow{false};
+    /// The server_link::cache_version of its last login at the primary. Any thread.
+    std::atomic<std::uint64_t> cache_version{0};
+    /// That version has changed, so a standby that differs may not have reloaded yet. Any thread.
+    std::atomic<bool> has_new_configuration{false};
     clock::time_point left_until{};  ///< Until then no link of it is kept.
     /// Links of an earlier generation are not used again; see link_pool::renew. Any thread.
     std::atomic<std::uint64_t> generation_min{1};
@@ -92,9 +115,6 @@ struct pool {
     bool is_in_use = true;          ///< Sessions have it, or had it lately.
     clock::time_point last_used{};  ///< As the last sweep saw it.
 
-    std::size_t turn_count = 0;
-    std::shared_ptr<turn_group> of_user;
-    std::shared_ptr<turn_group> of_database;
     std::list<waiting_session*> queue;  ///< The sessions that wait for a turn of it, in order.
 };
 
@@ -233,8 +253,8 @@ public:
     bool has_parked(const pool& of, int node) const;
     /// Returns true if the extra turns have opened more connections to `node` than may stay.
     bool is_over_limit(int node);
-    /// Returns server_link::defaults of the newest idle connection to `node`.
-    std::uint64_t parked_defaults(const pool& of, int node) const;
+    /// Returns true if the pool has a connection to `node`, whether idle or in use.
+    bool has_link(const pool& of, int node) const;
     /// A new, unconnected link, counted from now on. Needs a turn. A parked link of another pool
     /// may be closed for it. Null: the node has a limit of its own, and all its links are in use.
     std::unique_ptr<server_link> make(const std::shared_ptr<pool>& home, int node);
@@ -247,10 +267,31 @@ public:
     /// and its welcome go then, and also if the server reports other parameters than before.
     bool note_login(server_link& link, bool is_primary);
 
+    // Roles and defaults: link_pool_defaults.cpp
+    /// Returns the pool of this family that new sessions join.
+    std::shared_ptr<pool> current_of(const std::shared_ptr<pool>& of);
+    login_defaults_ptr defaults_of(const pool& of) const;
+    /// Records what a server would have given to a login that `began` then.
+    void note_defaults(const std::shared_ptr<pool>& of, const login_defaults_ptr& found,
+                       bool is_primary, clock::time_point began);
+    /// Moves a new link to the pool of its family that has these defaults. The slot stays valid.
+    void move_to_sibling(server_link& link, const login_defaults_ptr& defaults);
+    /// Takes login_query::result_settings() of a new link.
+    void note_result_settings(server_link& link, std::uint64_t hash, bool is_primary);
+    /// Returns true if a login would rely on defaults that were last checked before `since`.
+    bool needs_defaults_check(const pool& of, clock::time_point since) const;
+    /// Sends the next login of this family to a server.
+    void require_login(const std::shared_ptr<pool>& of);
+    /// Any role or default may have changed: the next login of each pool checks that.
+    void doubt_defaults();
+    clock::time_point defaults_doubted_at() const { return defaults_doubted_at_; }
+
     void set_welcome(pool& of, std::shared_ptr<const core::welcome> what);
     /// The next login of each pool asks a server, and so finds out whether ALTER ROLE or ALTER
     /// DATABASE has changed what it reports.
     void forget_welcomes();
+    /// Returns the time of the last forget_welcomes().
+    clock::time_point roles_altered_at() const { return roles_altered_at_; }
     /// Null: a server has to be asked. So it has when none has let this user in since: it may want
     /// another password now, or one at all, or the role may have lost its right to log in.
     std::shared_ptr<const core::welcome> welcome_of(const pool& of, clock::time_point since) const;
@@ -323,6 +364,8 @@ private:
 
     /// For ~server_link.
     void forget(server_link& gone);
+    std::shared_ptr<pool> sibling(const pool& of, const login_defaults_ptr& defaults);
+    std::shared_ptr<pool> current_sibling(const std::shared_ptr<pool>& of);
     void renew_pool(pool& of, link_list& dropped);
     std::unique_ptr<server_link> oldest_parked(int node);
     static std::shared_ptr<turn_group>&
@@ -370,6 +413,8 @@ private:
     std::vector<pool_load> failed_checkouts_;
     std::uint64_t failed_checkout_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};
+    std::atomic<clock::time_point> defaults_doubted_at_{clock::time_point::min()};
+    std::atomic<clock::time_point> roles_altered_at_{clock::time_point::min()};
     std::atomic<std::size_t> waiter_count_{0};
     std::atomic<bool> has_waiters_{false};
 };

@@ -52,16 +52,16 @@ void link_pool::bound_turns()
 
 bool link_pool::has_turn_for(const pool& of) const
 {
-    return turn_count_ < turn_count_max_ && of.turn_count < limits_.count_max_of_pool &&
+    return turn_count_ < turn_count_max_ && of.family->turn_count < limits_.count_max_of_pool &&
            !of.of_user->is_full() && !of.of_database->is_full();
 }
 
 void link_pool::count_turn(pool& of, int by)
 {
-    always_assert(by > 0 || (turn_count_ > 0 && of.turn_count > 0));
+    always_assert(by > 0 || (turn_count_ > 0 && of.family->turn_count > 0));
     const auto more = static_cast<std::size_t>(by);
     turn_count_ += more;
-    of.turn_count += more;
+    of.family->turn_count += more;
     of.of_user->count += more;
     of.of_database->count += more;
 }
@@ -296,7 +296,8 @@ turn_bound link_pool::bound_of(const pool& of) const
     using enum turn_bound::kind;
     if (of.of_user->is_full()) return {user, of.of_user->count_max};
     if (of.of_database->is_full()) return {database, of.of_database->count_max};
-    if (of.turn_count >= limits_.count_max_of_pool) return {pool, limits_.count_max_of_pool};
+    if (of.family->turn_count >= limits_.count_max_of_pool)
+        return {pool, limits_.count_max_of_pool};
     return {turn_count_max_ < limits_.count_max ? node : all, turn_count_max_};
 }
 

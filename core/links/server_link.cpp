@@ -133,6 +133,16 @@ bool server_link::flush()
     return true;
 }
 
+void server_link::restart_login()
+{
+    transport.close();
+    output.clear();
+    parameters.clear();
+    login_notices.clear();
+    is_authenticated = began_in_recovery = false;
+    residue = {};
+}
+
 void server_link::park()
 {
     always_assert(ledger.is_idle() && output.is_empty() && carry.empty() && skip_bytes == 0);

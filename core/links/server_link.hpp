@@ -76,12 +76,10 @@ public:
     std::size_t transaction_settings = 0;  ///< So many SETs of the transaction were brought here.
     link_isolation isolation = link_isolation::unknown;  ///< Of the transactions to come here.
 
-    /// Stands for the settings that its server gives it by user and database. They stay as they
-    /// were when it logged in, whatever ALTER ROLE says.
-    std::uint64_t defaults = defaults_unknown;
-    static constexpr std::uint64_t defaults_unknown = 0;
-    static constexpr std::uint64_t defaults_untold = 1;  ///< The server has refused to tell.
-    /// With `defaults`: transactions are READ COMMITTED unless the session chooses another level.
+    /// Stands for its role, its defaults and its server's configuration at login. Zero: its results
+    /// are not cached.
+    std::uint64_t cache_version = 0;
+    /// Transactions are READ COMMITTED unless the session chooses another level.
     bool defaults_to_read_committed = false;
     /// Of the session's record of settings, as brought here; unknown_version: as `settings` says.
     std::uint64_t settings_version = 0;
@@ -217,10 +215,14 @@ public:
     void withhold() { sendable_bytes_ = output.size(); }
     void stop_withholding() { sendable_bytes_.reset(); }
 
+    /// Closes the connection and forgets its login, so that it can be opened again.
+    void restart_login();
     /// For the pool: from here on it belongs to no worker, until transport.resume().
     void park();
 
 private:
+    friend class link_pool;
+
     void settle_unit(bool has_failed);
 
     std::optional<std::size_t> sendable_bytes_;  // of `output`, while the rest is withheld

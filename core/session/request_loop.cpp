@@ -104,8 +104,6 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(refuse_request(session, what));
         else if (session.transaction.may_defer_begin() && defer_begin(session, *link, what))
             result.take(request_outcome::answered_locally);
-        else if (session.caching.recorded && answer_after_checkout(session, what, *link))
-            result.take(request_outcome::cache_hit);
     }
 
     // Send and relay. The watch counts the route, and measures the time on the server.

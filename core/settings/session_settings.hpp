@@ -63,6 +63,10 @@ public:
     std::vector<std::string> give_up(std::string_view sql);
     /// The session has lost who it was (the role is gone), and is about to be somebody else.
     void forget_identity();
+    /// Returns true if the role or the session user has been set since the last bind_role().
+    bool has_role_by_name() const;
+    /// Makes "role" or "session_authorization" refer to this OID, which is empty for NONE.
+    void bind_role(const std::string& name, std::string_view oid);
     /// Code has made this setting on one of the session's servers, outside of a transaction.
     void adopt(const found_setting& found);
 
@@ -134,8 +138,9 @@ private:
     struct entry {
         std::uint64_t version;
         std::string sql;
-        bool is_reset;    // to what a fresh link has
-        origin_ptr from;  // null: it may be made anywhere
+        bool is_reset;          // to what a fresh link has
+        origin_ptr from;        // null: it may be made anywhere
+        bool is_bound = false;  // see bind_role()
     };
     struct change {
         routing::setting_change kind;

@@ -21,5 +21,6 @@ extern const std::string_view types;
 extern const std::string_view effect_check;
 extern const std::string_view setting_sources;
 extern const std::string_view snapshot;
+extern const std::string_view load_time;
 
 }  // namespace pgtorii::routing::queries

@@ -28,6 +28,8 @@ std::uint64_t content_of(const client& client, const session_record& record,
     }
     for (const auto& sql : record.settings.namespace_statements()) add(sql);
     add(client.pool->key);
+    const std::uint64_t defaults = client.pool->defaults_id;
+    add({reinterpret_cast<const char*>(&defaults), sizeof defaults});
     // DDL makes a statement's answer another one: a plan of before would be refused (0A000).
     add(std::to_string(client.catalog().generation));
     return client.home.statement_ids.content_of(std::move(key));

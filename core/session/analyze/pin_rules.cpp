@@ -385,6 +385,8 @@ void publish_ddl(pin_parts session, bool has_ended, char status)
         session.cluster().invalidate_results(session.client().database());
     if (effects.catalog.scope() == routing::ddl_scope::cluster)
         session.cluster().generations.reread_roles();
+    if (effects.catalog.scope() >= routing::ddl_scope::database)
+        session.cluster().links.doubt_defaults();
     if (effects.catalog.take_new_defaults()) session.cluster().links.forget_welcomes();
     // Behind AND CHAIN, the request's DDL may be in the new transaction.
     if (status == 'I' || session.record().tracker.unit_is_single()) effects.catalog.forget_ddl();

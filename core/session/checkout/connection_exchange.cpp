@@ -18,8 +18,7 @@ namespace {
 task<bool> repeat_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
-    bool goes_on =
-        co_await learn_defaults(session, link) && co_await replay_settings(session, link);
+    bool goes_on = co_await replay_settings(session, link);
     if (goes_on && lacks_run(session.client(), session.lease(), link))
         goes_on = co_await learn_run(session, link);
     if (goes_on && lacks_name(session.client(), link))

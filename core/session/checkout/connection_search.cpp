@@ -34,6 +34,29 @@ task<bool> wait_for_server(route_parts session, clock::time_point until, bool is
     co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
 }
 
+/// Works like lease::obtain(). If the primary cannot give a new connection the session's defaults,
+/// waits a moment for an old one.
+task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_unused,
+                          bool is_blind)
+{
+    auto& cluster = client.cluster();
+    const auto& pool = *client.pool;
+    const bool is_primary = node == cluster.view->primary;
+    if (!is_primary || !pool.cannot_grow) {
+        auto outcome = co_await lease.obtain(node, must_be_unused, is_blind);
+        if (!is_primary || outcome.what != opening::outcome::other_defaults) co_return outcome;
+    }
+    const auto until = clock::now() + std::chrono::seconds{1};
+    while (cluster.links.has_link(pool, node) && !cluster.links.has_parked(pool, node) &&
+           !client.is_over() && clock::now() < until) {
+        cluster.recall_idle();
+        runtime::deadline pause{client.events, event_pause};
+        cluster.loop.arm(pause, std::chrono::milliseconds{2});
+        client.note(co_await client.wait());
+    }
+    co_return co_await lease.obtain(node, must_be_unused, is_blind);
+}
+
 /// What is wanted of a link, and what has come of it so far.
 struct link_search {
     clock::time_point until;
@@ -157,8 +180,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         // A listener's transaction is pinned, and cannot leave foreign names behind later.
         const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
-            const auto outcome = co_await lease.obtain(
-                route.node, search.must_be_unused,
+            const auto outcome = co_await obtain_link(
+                client, lease, route.node, search.must_be_unused,
                 !is_final && is_blind_to_names(session.transaction(), session.work()));
             link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {

@@ -1,5 +1,6 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 
+#include "core/session/checkout/role_binding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "routing/catalog/queries.hpp"
 
@@ -213,6 +214,7 @@ task<bool> confirm_names(check_parts session)
     session.effects().confirm_names();
     for (std::size_t i = 0; i < session.lease().links.size(); ++i)
         co_await confirm_names_on(session, *session.lease().links[i]);
+    co_await bind_roles(session);
     co_return true;
 }
 

@@ -95,6 +95,11 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
         told = {.sqlstate = "08006",
                 .message = fmt::format("failed to create a backend {} connection", route.node)};
     }
+    if (outcome.what == opening::outcome::other_defaults) {
+        client.send_fatal(told);
+        client.is_ending = true;
+        return false;
+    }
     if (has_transaction && !is_bound(lease, session.pinning())) {
         client.send_error(rolled_back_error(route.node));
         lose_transaction(session);

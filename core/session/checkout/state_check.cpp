@@ -100,7 +100,8 @@ state_report parts_of(const std::string& value)
 /// Under which looks of settings are known: they differ by what is looked at.
 std::string audited_identity(const client& client, const std::string& question)
 {
-    return fmt::format("{}\n{}", client.pool->key, std::hash<std::string>{}(question));
+    return fmt::format("{}\n{}\n{}", client.pool->key, client.pool->defaults_id.load(),
+                       std::hash<std::string>{}(question));
 }
 
 /// Asks for the custom settings that the record holds: code may have changed or reset them.
@@ -141,8 +142,10 @@ learn_expected_settings(query_parts session, server_link& link,
     const bool is_nested = link.status != 'I';
     if (!co_await run_internal(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
         co_return std::nullopt;
-    bool goes_on =
-        co_await run_internal(session, link, "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL");
+    const auto* const reset = settings->empty()
+                                  ? "RESET ROLE; RESET ALL"
+                                  : "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL";
+    bool goes_on = co_await run_internal(session, link, reset);
     for (const auto& each : *settings) {
         // No rollback undoes a seed, and no list shows it.
         if (goes_on && each.name != "seed")
@@ -160,11 +163,28 @@ learn_expected_settings(query_parts session, server_link& link,
     co_return look;
 }
 
-task<std::optional<std::string>> expected_settings(replay_parts session, server_link& link,
-                                                   const std::string& question)
+/// Returns true if a state check may find a role or custom settings on a new connection.
+bool has_visible_defaults(const client& client)
 {
-    const auto settings = session.record().settings.link_settings();
-    if (!settings) co_return fmt::format("{0}\x01{0}", session.client().user());
+    const auto defaults = client.cluster().links.defaults_of(*client.pool);
+    return defaults && std::ranges::any_of(defaults->values, [](const auto& each) {
+               return each.first == "role" || each.first.find('.') != std::string::npos;
+           });
+}
+
+task<std::optional<std::string>> expected_settings(replay_parts session, server_link& link,
+                                                   const std::string& question,
+                                                   std::string_view found)
+{
+    auto settings = session.record().settings.link_settings();
+    if (!settings) {
+        const auto user = session.client().user();
+        auto plain = fmt::format("{0}\x01{0}", user);
+        if (found.substr(0, found.find('\x01')) != user ||
+            (found == plain && !has_visible_defaults(session.client())))
+            co_return plain;
+        settings = std::make_shared<audited_settings::settings>();
+    }
     if (const auto* const known =
             session.cluster().audited.find(audited_identity(session.client(), question), *settings))
         co_return *known;
@@ -220,7 +240,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
     const auto answer = parts_of(session.work().own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.effects().confirm_temporary(has_tables);
-    const auto expected = co_await expected_settings(session, link, question);
+    const auto expected = co_await expected_settings(session, link, question, answer.settings);
     link.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))

@@ -13,7 +13,6 @@
 #include "core/session/replies/transaction_replay.hpp"
 #include "routing/sql/builtin_names.hpp"
 
-#include <charconv>
 #include <cstdint>
 
 namespace pgtorii::core {
@@ -72,11 +71,6 @@ task<bool> learn_isolation(query_parts session, server_link& link)
     co_return true;
 }
 
-bool lacks_defaults(cluster_context& cluster, const server_link& link)
-{
-    return link.defaults == server_link::defaults_unknown && cluster.cache;
-}
-
 /// Joins the leading statements that a server cannot refuse, so that they take one round trip.
 void join_resets(const client& client, std::vector<std::string>& statements)
 {
@@ -109,28 +103,6 @@ task<bool> close_foreign(replay_parts session, server_link& link)
 
 }  // namespace
 
-task<bool> learn_defaults(query_parts session, server_link& link)
-{
-    if (!lacks_defaults(session.cluster(), link)) co_return true;
-    // Schema-qualified: the defaults themselves may have names resolve elsewhere.
-    constexpr std::string_view question =
-        "SELECT pg_catalog.concat(pg_catalog.substr(pg_catalog.md5(pg_catalog.string_agg("
-        "pg_catalog.concat(name, '=', setting), ',') FILTER (WHERE "
-        "source OPERATOR(pg_catalog.=) ANY ('{global,database,user,database user}'))), 1, 15), ' "
-        "', "
-        "pg_catalog.min(reset_val) FILTER (WHERE reset_val OPERATOR(pg_catalog.=) setting AND "
-        "name OPERATOR(pg_catalog.=) 'default_transaction_isolation')) FROM pg_catalog.pg_settings";
-    const bool is_told = co_await run_internal(session, link, question);
-    if (link.is_broken()) co_return false;
-    const auto& value = session.work().own.value;
-    std::uint64_t number = 0;
-    std::from_chars(value.data(), value.data() + value.size(), number, 16);
-    link.defaults =
-        is_told ? number + server_link::defaults_untold + 1 : server_link::defaults_untold;
-    link.defaults_to_read_committed = is_told && value.ends_with(" read committed");
-    co_return true;
-}
-
 std::string name_statement(const client& client)
 {
     return "SET application_name TO " + quote_literal(client.application_name());
@@ -150,8 +122,7 @@ server_link* ready_link(connection_parts session, int node)
     }
     if (is_left_in_transaction(session.transaction(), lease, *link) || !suits_names(session, *link))
         return nullptr;
-    if (lacks_defaults(session.cluster(), *link) || lacks_run(session.client(), lease, *link))
-        return nullptr;
+    if (lacks_run(session.client(), lease, *link)) return nullptr;
     if (must_reclaim_channels(session, node)) return nullptr;
     if (must_discard_plans(session.client(), lease, work, *link)) return nullptr;
     if (work.facts &&
@@ -233,7 +204,6 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     if (must_discard_plans(client, lease, work, link) &&
         !co_await discard_outdated_plans(session, link))
         co_return readiness_of_link::lost;
-    if (!co_await learn_defaults(session, link)) co_return readiness_of_link::lost;
     if (lacks_run(client, lease, link) && !co_await learn_run(session, link))
         co_return readiness_of_link::lost;
     if (!lease.is_exclusive && link.settings_version != session.record().settings.version() &&

@@ -18,9 +18,6 @@ inline bool lacks_name(const client& client, const server_link& link)
 std::string name_statement(const client& client);
 /// Returns the connection to `node` if it needs no replay, as for almost every query, or null.
 server_link* ready_link(connection_parts session, int node);
-/// Queries the defaults of a connection for the query cache, once, before anything is set there.
-/// Returns false if the connection is lost.
-runtime::task<bool> learn_defaults(query_parts session, server_link& link);
 /// Replays the session's settings. Must complete before any message of the client is sent.
 runtime::task<bool> replay_settings(replay_parts session, server_link& link);
 /// `not_shareable`: the server works, but it cannot join the session's transaction.

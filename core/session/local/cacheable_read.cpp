@@ -220,20 +220,7 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
                                                         : cache_refusal::session_state;
 }
 
-std::uint64_t defaults_at(const client& client, const lease& lease, int node)
-{
-    const auto& links = lease.links;
-    auto found = links.empty() ? client.pool->defaults.load() : server_link::defaults_unknown;
-    for (const auto& link : links) {
-        if (link->node() == node || found == server_link::defaults_unknown) found = link->defaults;
-    }
-    if (found != server_link::defaults_unknown || lease.is_exclusive || lease.link_to(node))
-        return found;
-    // A connection that has only served a login or a catalog lookup has not been asked.
-    return client.cluster().links.parked_defaults(*client.pool, node);
-}
-
-std::string_view key_of(analysis_parts session, const cacheable_read& read, std::uint64_t defaults)
+std::string_view key_of(analysis_parts session, const cacheable_read& read)
 {
     const auto& client = session.client();
     auto& record = session.record();
@@ -259,7 +246,10 @@ std::string_view key_of(analysis_parts session, const cacheable_read& read, std:
             for (const auto type : inferred.oids()) key.add(std::uint64_t{type});
         }
     }
-    return key.add(defaults).text();
+    // No result is stored under version zero.
+    const bool is_known = std::ranges::all_of(
+        session.lease().links, [](const auto& link) { return link->cache_version != 0; });
+    return key.add(is_known ? pool.cache_version.load() : 0).text();
 }
 
 void add_parameter_types(const unit_at_work& work, cached_result& result)

@@ -28,13 +28,10 @@ std::optional<cacheable_read> cacheable_read_of(const client& client, const unit
                                                 const unit& what);
 /// Returns `none` if key_of() covers all session state that the result depends on, else the reason.
 routing::cache_refusal judge_session(local_parts session, const cacheable_read& read);
-/// Returns the defaults (see server_link) of the session's connection to `node`, or of the
-/// connection that the session would get.
-std::uint64_t defaults_at(const client& client, const lease& lease, int node);
-/// Returns the cache key of a read. It ends with `defaults`. The view is valid until the next call
-/// on this worker.
+/// Returns the cache key of a read. It ends with pool::cache_version. The view is valid until the
+/// next call on this worker.
 /// It is empty if the catalog facts of the read are not known.
-std::string_view key_of(analysis_parts session, const cacheable_read& read, std::uint64_t defaults);
+std::string_view key_of(analysis_parts session, const cacheable_read& read);
 /// Adds the types from an internal Describe to the result of the current request, so that a Parse
 /// that is answered from the cache learns them, too.
 void add_parameter_types(const unit_at_work& work, cached_result& result);

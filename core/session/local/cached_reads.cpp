@@ -230,8 +230,7 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
-    const auto defaults = defaults_at(session.client(), session.lease(), route.node);
-    const auto key = key_of(session, *read, defaults);
+    const auto key = key_of(session, *read);
     const auto hash = cache.results.hash_of(key);
     // Under load most texts come once: to keep them all would cost more than it saves.
     const bool is_admitted = cache.has_met(home.loop.index(), hash) ||
@@ -259,23 +258,6 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
     return false;
 }
 
-bool answer_after_checkout(local_parts session, const unit& what, const server_link& link)
-{
-    auto& recorded = session.caching().recorded;
-    const auto& cache = *session.cluster().cache;
-    if (cache.shared || session.lease().shares_links() || session.transaction().is_open() ||
-        recorded->key().empty() || !link.ledger.is_idle())
-        return false;
-    auto key = recorded->key();
-    cache_key::replace_last(key, link.defaults);
-    if (key == recorded->key()) return false;
-    const auto read = cacheable_read_of(session.client(), session.work(), what);
-    if (!read || !send_if_cached(session, what, *read, key, cache.results.hash_of(key)))
-        return false;
-    recorded = nullptr;
-    return true;
-}
-
 std::string explain_caching(local_parts session, const routing::query_facts_ptr& facts,
                             std::string_view sql)
 {
@@ -285,9 +267,7 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
     auto why = judge_session(session, read);
     if (why == cache_refusal::none) {
         const bool is_known = cache->results.find(
-            static_cast<std::size_t>(session.home().loop.index()),
-            key_of(session, read,
-                   defaults_at(session.client(), session.lease(), session.lease().main_node())),
+            static_cast<std::size_t>(session.home().loop.index()), key_of(session, read),
             session.home().loop.now(), [](const cached_result&) { return true; });
         if (is_known) return "its result is in the cache";
         why = judge_read(session, read).why;
@@ -300,8 +280,7 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
 {
     const auto recorded = std::exchange(caching.recorded, nullptr);
     const bool is_judged = recorded && recorded->node() == link.node() &&
-                           !recorded->awaited_ticket &&
-                           link.defaults > server_link::defaults_untold;
+                           !recorded->awaited_ticket && link.cache_version != 0;
     if (!is_judged || work.now.has_failed()) return;
     auto& cache = *client.cluster().cache;
     if (recorded->is_too_large())
@@ -314,9 +293,10 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     const bool is_standby = link.node() != client.cluster().view->primary;
     if (!link.plan_age.is_current(client.catalog().name_hidden_at(), is_standby)) return;
     add_parameter_types(work, *result);
-    // The defaults of a new connection were unknown when the key was made.
     auto key = recorded->key();
-    cache_key::replace_last(key, link.defaults);
+    const std::uint64_t version = client.pool->cache_version;
+    if (version == 0 || !cache_key::ends_with(key, version)) return;
+    if (is_standby && client.pool->has_new_configuration && link.cache_version != version) return;
     if (!cache.shared) return cache.results.add(std::move(key), std::move(*result));
     const auto item = short_name(key);
     cache.shared->keep(item, seal(item, key, recorded->versions, *result, cache.shared->secret()));

@@ -13,9 +13,6 @@ namespace pgtorii::core {
 /// Answers the current request from the cache, without a connection or a pool slot. Returns false
 /// on a miss, and then records the answer from the node of `route` if it is cacheable.
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route);
-/// Looks once more for a read that is about to be recorded. In session pooling, the defaults in its
-/// key were unknown if the previous client had not yet returned the connection.
-bool answer_after_checkout(local_parts session, const unit& what, const server_link& link);
 /// Returns true if the answer can be recorded only after wait_for_replay().
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the

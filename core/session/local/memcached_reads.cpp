@@ -51,8 +51,7 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
     const auto catalog = *judged.catalog;  // it may be forgotten meanwhile
 
-    const auto defaults = defaults_at(session.client(), session.lease(), route.node);
-    std::string key{key_of(session, read, defaults)};
+    std::string key{key_of(session, read)};
     const auto item = short_name(key);
     auto seen = co_await look(session, catalog, item);
     if (session.client().is_over()) co_return cache_refusal::none;

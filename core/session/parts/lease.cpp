@@ -200,6 +200,7 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     scoped_timeout timeout{client_};
     auto outcome =
         co_await reach_server(link, relay, node->connect_timeout, uses_timer ? &timeout : nullptr);
+    if (link.home() != client_.pool) client_.join(link.home(), std::string{client_.start_name()});
     if (uses_timer && client_.is_timed_out()) {
         outcome.what = opening::outcome::unreachable;
         outcome.error.message = "timeout";
@@ -225,6 +226,7 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
     const bool relays = relay != nullptr;
     link_opener opener{*cluster_,         link,           told,  event_login,
                        std::move(packet), client_.user(), relays};
+    if (!client_.is_logged_in) opener.open_for_new_session();
     runtime::deadline patience{client_.events, event_pause};
     if (limit.count() > 0) cluster_->loop.arm(patience, limit);
     bool was_connected = false;

@@ -223,7 +223,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         if (assignments.empty())
             apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
-            apply_assignments(session.client(), session.record(), work, assignments);
+            apply_assignments(session, assignments);
     };
     if (what.kind == protocol::expected_kind::query || what.tag == converted_tag) {
         const auto index = work.now.statement_index++;
@@ -348,8 +348,7 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
             note_completion(session.client(), work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.
         work.executes.answered(reply.tag, [&](const prepared_ptr& run) {
-            if (!is_ours && run && run->facts)
-                apply_assignments(session.client(), session.record(), work, run->assignments());
+            if (!is_ours && run && run->facts) apply_assignments(session, run->assignments());
         });
         return !is_ours;
     case 'E': return on_error(session, link, body, reply);

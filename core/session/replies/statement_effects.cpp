@@ -5,6 +5,7 @@
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/loss.hpp"
+#include "core/settings/setting_kinds.hpp"
 
 #include <array>
 #include <utility>
@@ -30,9 +31,12 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
 }
 
 /// SET or RESET. What RESET leads application_name to, each server tells by itself.
-void note_setting(unit_at_work& work, routing::setting_change change, std::string_view name)
+void note_setting(reply_parts session, routing::setting_change change, std::string_view name)
 {
     using routing::setting_change;
+    if (change == setting_change::set && is_of_identity(name))
+        session.effects().note_unconfirmed_names();  // for bind_roles()
+    auto& work = session.work();
     auto& now = work.now;
     now.settings_changed = true;
     work.reads.note_setting(name);
@@ -55,12 +59,12 @@ void note_published(const client& client, const session_record& record)
                                      client.home.loop.now());
 }
 
-void apply_assignments(const client& client, session_record& record, unit_at_work& work,
-                       std::span<const routing::assignment> assignments)
+void apply_assignments(reply_parts session, std::span<const routing::assignment> assignments)
 {
-    record.custom_names.add(assignments, client.identity());
+    auto& record = session.record();
+    record.custom_names.add(assignments, session.client().identity());
     for (const auto& each : assignments) {
-        note_setting(work, each.change, each.name);
+        note_setting(session, each.change, each.name);
         record.settings.assigned(each);
     }
 }
@@ -133,6 +137,9 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
             session.effects().note_discard_all();
         }
     }
+    // No effect check would report that the block has changed a role.
+    if (tag == "DO" && !session.client().catalog().is_relied_on())
+        session.effects().catalog.add_ddl(routing::ddl_scope::cluster, 0);
     const bool may_tell_names = facts.change != routing::setting_change::none ||
                                 facts.calls_set_config || facts.effects_unknown ||
                                 facts.kind == statement_kind::execute;
@@ -145,7 +152,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
     record.tracker.completed(facts, tag);
     work.reads.completed(facts);
     pin_for_completed(session, link, facts, makes_state);
-    if (facts.change != routing::setting_change::none) note_setting(work, facts.change, facts.name);
+    if (facts.change != routing::setting_change::none)
+        note_setting(session, facts.change, facts.name);
     record.settings.completed(facts, text, true);
 }
 

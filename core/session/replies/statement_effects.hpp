@@ -15,7 +15,6 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
                    std::string_view text, std::string_view tag);
 
 /// Records what a statement has assigned by set_config().
-void apply_assignments(const client& client, session_record& record, unit_at_work& work,
-                       std::span<const routing::assignment> assignments);
+void apply_assignments(reply_parts session, std::span<const routing::assignment> assignments);
 
 }  // namespace pgtorii::core

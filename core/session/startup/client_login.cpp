@@ -196,6 +196,7 @@ void client_login::enter_console(const cancel_key& key)
 /// welcome is his too; else one is asked.
 task<bool> client_login::enter(const cancel_key& key)
 {
+    if (lease_.links.empty()) co_await join_current_pool();
     auto& pool = client_.cluster().links;
     const auto now = home_.loop.now();
     const auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);

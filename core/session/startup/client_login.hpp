@@ -48,6 +48,7 @@ private:
     void become_server_user(const std::string& user);
     runtime::task<> learn_peer_name();
     runtime::task<bool> enter(const cancel_key& key);
+    runtime::task<> join_current_pool();
     void enter_console(const cancel_key& key);
     void send_welcome(const welcome& told, const cancel_key& key,
                       std::span<const std::byte> notices);

@@ -45,6 +45,7 @@ void cluster_context::suspect_catalog(database_catalog& catalog, routing::ddl_sc
     require_replay();
     catalog.suspect(scope);
     if (scope == routing::ddl_scope::cluster) generations.reread_roles();
+    if (scope >= routing::ddl_scope::database) links.doubt_defaults();
 }
 
 void cluster_context::invalidate_results(std::string_view database)

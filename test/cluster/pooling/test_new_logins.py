@@ -32,9 +32,9 @@ def changed(cluster, doing: str, undoing: str):
 
 
 @contextlib.contextmanager
-def login_trigger(cluster):
+def login_trigger(cluster, run=None):
     with cluster.primary.session() as primary, cluster.standbys[0].session() as standby:
-        cluster.run("CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION welcome()")
+        (run or cluster.run)("CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION welcome()")
         try:
             yield
         finally:
@@ -72,6 +72,14 @@ def test_a_pool_follows_a_trigger_that_comes_and_goes(cluster):
                 assert not is_pooled(gate, application_name="early")
                 assert gate.log.since().count(TOLD) == 1
             harness.wait_until(lambda: is_pooled(gate, application_name="early"), "connections are pooled again")
+
+
+def test_a_trigger_created_through_pgtorii_fires_for_the_next_login(cluster):
+    for mode in MODES:
+        with Gate(cluster, pool_mode=mode, worker_threads=1) as gate, gate.wire() as admin:
+            gate.wire(user="app", application_name="early").close()
+            with login_trigger(cluster, admin.query), gate.wire(user="app", application_name="late") as client:
+                assert client.query(ON_PRIMARY + "SELECT current_setting('app.name', true)").one == "late", mode
 
 
 def test_a_user_that_may_not_read_pg_database_is_told_as_well(cluster):

@@ -1,0 +1,114 @@
+// Keeps connections with different roles or defaults in different pools.
+
+#include "core/links/link_pool.hpp"
+
+#include "routing/sql/mixed_hash.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+void give_defaults(pool& to, const login_defaults_ptr& defaults)
+{
+    to.defaults = defaults;
+    to.defaults_id = defaults->id();
+    to.role_oid = defaults->role;
+}
+
+}  // namespace
+
+/// Returns the pool of the same family with these defaults. The caller holds the mutex.
+std::shared_ptr<pool> link_pool::sibling(const pool& of, const login_defaults_ptr& defaults)
+{
+    const auto id = defaults->id();
+    // expire() keeps the first pool as long as its family has others.
+    if (const auto& first = pools_.at(of.family->name); first->defaults_id == id) return first;
+    auto& found = pools_[of.family->name + '\0' + std::to_string(id)];
+    if (found) return found;
+    found = std::make_shared<pool>();
+    static_cast<pool_origin&>(*found) = of;
+    found->keeps_numbers = of.keeps_numbers.load();
+    found->left_until = of.left_until;
+    found->generation_min = of.generation_min.load();
+    give_defaults(*found, defaults);
+    return found;
+}
+
+/// The caller holds the mutex.
+std::shared_ptr<pool> link_pool::current_sibling(const std::shared_ptr<pool>& of)
+{
+    return of->is_superseded() ? sibling(*of, of->family->current) : of;
+}
+
+std::shared_ptr<pool> link_pool::current_of(const std::shared_ptr<pool>& of)
+{
+    const std::lock_guard guard{mutex_};
+    return current_sibling(of);
+}
+
+login_defaults_ptr link_pool::defaults_of(const pool& of) const
+{
+    const std::lock_guard guard{mutex_};
+    return of.defaults;
+}
+
+void link_pool::note_defaults(const std::shared_ptr<pool>& of, const login_defaults_ptr& found,
+                              bool is_primary, clock::time_point began)
+{
+    const std::lock_guard guard{mutex_};
+    auto& family = *of->family;
+    if (!of->defaults) give_defaults(*of, found);
+    if (family.current && (!is_primary || began < family.current_at)) return;
+    if (is_primary) family.current_at = began;
+    if (family.current == found) return;
+    // Also after a reload, which may have changed what the server reports.
+    if (family.current) current_sibling(of)->welcome.reset();
+    family.current = found;
+    family.current_id = found->id();
+}
+
+void link_pool::move_to_sibling(server_link& link, const login_defaults_ptr& defaults)
+{
+    const std::lock_guard guard{mutex_};
+    const auto from = std::exchange(link.home_, sibling(*link.home_, defaults));
+    ++link.home_->link_count;
+    ++link.home_->link_counts[link.node()];
+    --from->link_counts[link.node()];
+    if (--from->link_count == 0) from->welcome.reset();
+}
+
+void link_pool::note_result_settings(server_link& link, std::uint64_t hash, bool is_primary)
+{
+    auto& home = *link.home();
+    const std::lock_guard guard{mutex_};
+    if (home.has_login_trigger) return;
+    link.cache_version = routing::mixed_hash(home.defaults_id, hash) | 1U;
+    const std::uint64_t before = home.cache_version;
+    if (before == link.cache_version || (before != 0 && !is_primary)) return;
+    if (before != 0) home.has_new_configuration = true;
+    home.cache_version = link.cache_version;
+}
+
+bool link_pool::needs_defaults_check(const pool& of, clock::time_point since) const
+{
+    const auto checked_at = of.family->history.checked_at();
+    const std::lock_guard guard{mutex_};
+    return of.defaults && of.welcome && std::max(checked_at, of.family->current_at) < since;
+}
+
+void link_pool::require_login(const std::shared_ptr<pool>& of)
+{
+    const std::lock_guard guard{mutex_};
+    current_sibling(of)->welcome.reset();
+}
+
+void link_pool::doubt_defaults()
+{
+    const std::lock_guard guard{mutex_};  // so that the time never goes back
+    defaults_doubted_at_ = clock::now();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,92 @@
+#include "core/settings/login_attempts.hpp"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <utility>
+
+namespace pgtorii::core {
+
+login_attempts::login_attempts(request asked, clock::time_point now)
+    : asked_(std::move(asked)),
+      known_(asked_.history.at(asked_.node)),
+      must_list_(!known_.defaults)
+{
+    if (known_.defaults) expected_version_ = known_.defaults->version;
+    // The privileges may have been granted again.
+    if (!known_.defaults && known_.seen_at < now - std::chrono::minutes{1}) known_ = {};
+    plan(now);
+}
+
+restoration login_attempts::needed() const
+{
+    if (!asked_.wanted) return {};
+    if (!refusal_.empty()) return {{}, refusal_};
+    return restore_defaults(asked_.packet, *asked_.wanted, *known_.defaults, asked_.allows_empty);
+}
+
+/// Options would hide configured values from the list. After an obstacle, a login without options
+/// finds out whether it is still there.
+void login_attempts::plan(clock::time_point now)
+{
+    began_ = now;
+    plan_ = must_list_ ? restoration{} : needed();
+}
+
+login_attempts::verdict login_attempts::repeat(clock::time_point now)
+{
+    constexpr unsigned count_max = 30;
+    plan(now);
+    if (++count_ < count_max) return verdict::again;
+    plan_.obstacle = "The defaults have changed during each attempt to connect.";
+    return verdict::impossible;
+}
+
+login_query& login_attempts::begin_query(bool is_last)
+{
+    is_last_ = is_last;
+    query_ = {known_.way, must_list_ || is_last};
+    return query_;
+}
+
+login_attempts::verdict login_attempts::on_ready(clock::time_point now,
+                                                 clock::time_point altered_at)
+{
+    auto& history = asked_.history;
+    if (!query_.is_answered()) {
+        // Recovery may cancel any query.
+        if (!query_.is_denied() && found() && !is_last_ && count_ < 3) return repeat(now);
+        if (query_.is_denied()) history.note_login(asked_.node, {}, query_.last_way(), began_);
+        known_.defaults.reset();
+        return verdict::accepted;
+    }
+    const auto& answer = query_.answer();
+    // A first login that finds no defaults is repeated only if one may just have been removed.
+    const bool is_certain = expected_version_.empty()
+                                ? answer.values.empty() && !history.has_changed() &&
+                                      altered_at < began_ - std::chrono::seconds{1}
+                                : answer.version == expected_version_;
+    if (!is_certain) refusal_.clear();
+    expected_version_ = answer.version;
+    known_.way = query_.last_way();
+    if (query_.lists_values()) {
+        auto listed = std::make_shared<login_defaults>(answer);
+        if (known_.defaults) listed->inherit(*known_.defaults);
+        known_.defaults = std::move(listed);
+    }
+    must_list_ = answer.version != found()->version || answer.loaded_at != found()->loaded_at;
+    if (must_list_ || (!is_certain && !is_last_)) return repeat(now);
+    history.note_login(asked_.node, found(), known_.way, began_);
+    if (is_restoring()) return verdict::accepted;
+    plan_ = needed();
+    if (!plan_.obstacle.empty()) return verdict::impossible;
+    return is_restoring() ? repeat(now) : verdict::accepted;
+}
+
+void login_attempts::on_refused(std::string_view message, clock::time_point now)
+{
+    refusal_ = fmt::format("The server refused the defaults: {}.", message);
+    plan(now);
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,65 @@
+#pragma once
+
+#include "core/settings/login_history.hpp"
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace pgtorii::core {
+
+/// Decides how a connection logs in, until its defaults are known and are the wanted ones. That
+/// takes one attempt unless the server's defaults are new. Without I/O.
+///
+/// A query cannot tell which defaults the login before it has read. So a login counts only if it
+/// finds the version that was known before it began.
+class login_attempts {
+public:
+    struct request {
+        login_history& history;
+        int node;
+        std::string packet;         ///< The session's startup message.
+        login_defaults_ptr wanted;  ///< Null: any will do.
+        bool allows_empty = false;  ///< allow_empty_custom_settings
+    };
+    enum class verdict : std::uint8_t { accepted, again, impossible };
+
+    login_attempts(request asked, clock::time_point now);
+
+    /// Returns the startup message of the current attempt.
+    const std::string& packet() const { return is_restoring() ? plan_.packet : asked_.packet; }
+    bool is_restoring() const { return !plan_.packet.empty(); }
+    /// Returns the query that follows the login. `is_last`: the login cannot be repeated, since the
+    /// client has authenticated itself.
+    login_query& begin_query(bool is_last);
+    const login_query& query() const { return query_; }
+
+    /// Judges a login whose query has ended. `altered_at`: when a session last ran ALTER ROLE or
+    /// ALTER DATABASE.
+    verdict on_ready(clock::time_point now, clock::time_point altered_at);
+    /// The server has refused an attempt that is_restoring(). Another one follows.
+    void on_refused(std::string_view message, clock::time_point now);
+
+    /// Returns the server's defaults after a verdict, or null if it does not tell them.
+    const login_defaults_ptr& found() const { return known_.defaults; }
+    clock::time_point began() const { return began_; }
+    const std::string& obstacle() const { return plan_.obstacle; }
+
+private:
+    void plan(clock::time_point now);
+    verdict repeat(clock::time_point now);
+    restoration needed() const;
+
+    request asked_;
+    login_history::entry known_;
+    std::string expected_version_;
+    std::string refusal_;  // of the options for that version
+    restoration plan_;
+    login_query query_{login_query::way::none, false};
+    clock::time_point began_;
+    unsigned count_ = 0;
+    bool must_list_;  // `known_` is missing or out of date
+    bool is_last_ = false;
+};
+
+}  // namespace pgtorii::core

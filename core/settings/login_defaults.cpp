@@ -1,0 +1,121 @@
+#include "core/settings/login_defaults.hpp"
+
+#include "core/base/ascii.hpp"
+#include "protocol/startup.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <optional>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Only superusers may set these, and no result depends on them. application_name is replayed.
+bool follows_server(std::string_view name)
+{
+    constexpr auto prefixes = std::to_array<std::string_view>(
+        {"application_name", "auto_explain.", "deadlock_timeout", "log_", "pg_stat_statements.",
+         "pgaudit.", "session_preload_libraries", "temp_file_limit", "track_"});
+    return std::ranges::any_of(prefixes, [name](auto each) { return name.starts_with(each); });
+}
+
+bool is_in_startup_message(std::string_view packet, const std::string& name)
+{
+    const auto options = ' ' + lower_case(protocol::startup_value(packet, "options").value_or(""));
+    const auto is_option = [&](const char* prefix) {
+        return options.find(prefix + name + '=') != std::string::npos;
+    };
+    return is_option(" -c ") || is_option(" -c") || is_option(" --") ||
+           std::ranges::any_of(protocol::startup_settings(packet), [&name](const auto& each) {
+               return equals_ignoring_case(each.first, name);
+           });
+}
+
+/// Returns nullopt for a custom setting, which would be undefined.
+std::optional<std::string> value_without_default(const std::string& name,
+                                                 const login_defaults& wanted,
+                                                 const login_defaults& found)
+{
+    if (name == "role") return "none";
+    for (const auto* const source : {&found.configured, &wanted.configured, &found.built_in}) {
+        if (const auto there = source->find(name); there != source->end()) return there->second;
+    }
+    return std::nullopt;
+}
+
+/// Source: PostgreSQL, protocol-message-formats, StartupMessage.
+void append_startup_option(std::string& options, std::string_view name, std::string_view value)
+{
+    options.append("-c ").append(name).push_back('=');
+    for (const char each : value) {
+        if (each == '\\' || static_cast<signed char>(each) <= ' ') options.push_back('\\');
+        options.push_back(each);
+    }
+    options.push_back(' ');
+}
+
+/// The client's own options come later, so they override these.
+std::string with_first_options(std::string_view packet, std::string options)
+{
+    std::string made{packet};
+    if (const auto own = protocol::startup_value(packet, "options"))
+        options += *own;
+    else
+        made.insert(made.size() - 1, std::string{"options"}.append(2, '\0'));
+    return protocol::with_startup_value(made, "options", options);
+}
+
+}  // namespace
+
+std::uint64_t login_defaults::id() const
+{
+    auto text = std::to_string(role);
+    for (const auto& [name, value] : values)
+        text.append(1, '\0').append(name).append(1, '\0').append(value);
+    return std::hash<std::string>{}(text) | 1U;
+}
+
+void login_defaults::inherit(const login_defaults& earlier)
+{
+    for (const auto& [name, value] : built_in) {
+        if (const auto there = earlier.configured.find(name); there != earlier.configured.end())
+            configured.insert(*there);
+        else if (!earlier.values.contains(name))
+            configured.emplace(name, value);
+    }
+}
+
+restoration restore_defaults(std::string_view packet, const login_defaults& wanted,
+                             const login_defaults& found, bool allows_empty)
+{
+    // A server that is not a physical copy has its own OIDs and defaults.
+    if (!wanted.system.empty() && !found.system.empty() && wanted.system != found.system) return {};
+    if (wanted.role != found.role) return {{}, "The user name belongs to another role."};
+    std::string options;
+    for (const auto& [name, value] : wanted.values) {
+        const auto there = found.values.find(name);
+        if ((there == found.values.end() || there->second != value) && !follows_server(name))
+            append_startup_option(options, name, value);
+    }
+    for (const auto& [name, unused] : found.values) {
+        if (wanted.values.contains(name) || follows_server(name) ||
+            is_in_startup_message(packet, name))
+            continue;
+        const auto value = value_without_default(name, wanted, found);
+        if (!value && (!allows_empty || name.find('.') == std::string::npos))
+            return {{}, fmt::format("Parameter \"{}\" had no default at login.", name)};
+        append_startup_option(options, name, value.value_or(""));
+    }
+    if (options.empty()) return {};
+    auto made = with_first_options(packet, std::move(options));
+    constexpr std::size_t packet_bytes_max = 10'000;  // MAX_STARTUP_PACKET_LENGTH
+    if (made.size() > packet_bytes_max)
+        return {{}, "The defaults are too long for a startup message."};
+    return {std::move(made)};
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,289 @@
+"""Roles and their defaults change under open sessions."""
+
+import contextlib
+import itertools
+from concurrent.futures import ThreadPoolExecutor
+
+import harness
+from gate import Gate
+
+MODES = ("session", "transaction")
+ON_PRIMARY = "/*NO LOAD BALANCE*/ "
+STATE = ("SELECT concat_ws(' | ', current_user, current_setting('search_path'), current_setting('app.tenant', true),"
+         " current_setting('statement_timeout'), current_setting('work_mem'), current_setting('TimeZone'))")
+NUMBERS = itertools.count()
+
+
+def make_cluster() -> harness.Cluster:
+    return harness.Cluster(1)
+
+
+def prepare(cluster):
+    cluster.run("CREATE DATABASE other")
+    cluster.run("CREATE ROLE owners; CREATE SCHEMA one; CREATE SCHEMA two; GRANT USAGE ON SCHEMA one, two TO PUBLIC;"
+                "CREATE TABLE one.t AS SELECT 'one' AS v; CREATE TABLE two.t AS SELECT 'two' AS v;"
+                "CREATE TABLE one.o (); CREATE TABLE two.o ();"
+                "CREATE TABLE one.days AS SELECT timestamptz '2020-01-01 12:00+00' AS ts;"
+                "GRANT ALL ON ALL TABLES IN SCHEMA one, two TO PUBLIC;"
+                "CREATE FUNCTION public.secret() RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS"
+                " $$ BEGIN EXECUTE 'SELECT ' || 1; RETURN current_setting('app.tenant', true); END $$")
+
+
+def gates(cluster, **settings):
+    """Returns pgtorii in each pool mode, with reads on the standby."""
+    settings = {"catalog_check_interval": 3600000, "worker_threads": 2, **settings}
+    return [Gate(cluster, pool_mode=mode, **settings) for mode in MODES]
+
+
+def new_user(cluster, *defaults: str) -> str:
+    user = f"u{next(NUMBERS)}"
+    cluster.run(f"CREATE ROLE {user} LOGIN IN ROLE owners;" + "".join(f"ALTER ROLE {user} SET {d};" for d in defaults))
+    return user
+
+
+def run(gate: Gate, sql: str, **startup) -> None:
+    with gate.wire(**startup) as client:
+        assert not client.query(sql).error
+
+
+def states(client, sql: str = STATE) -> set[str]:
+    return {client.query(where + sql).one for where in ("", ON_PRIMARY)}
+
+
+def new_states(gate: Gate, user: str, sql: str = STATE) -> set[str]:
+    with gate.wire(user=user) as client:
+        return states(client, sql)
+
+
+def true_state(cluster, user: str) -> set[str]:
+    with cluster.primary.session(user=user) as direct:
+        return {direct.one(STATE)}
+
+
+def end_connections(cluster, user: str) -> None:
+    sql = f"SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE usename = '{user}'"
+    harness.wait_until(lambda: not sum(server.one(sql) for server in cluster.servers), "the connections have ended")
+
+
+@contextlib.contextmanager
+def paused_replay(cluster):
+    cluster.standbys[0].run("SELECT pg_wal_replay_pause()")
+    try:
+        yield
+    finally:
+        cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
+
+
+def test_each_session_has_the_defaults_of_its_login(cluster):
+    changes = ("ALTER ROLE {} SET search_path = two, \"a b\\c\"",
+               "ALTER ROLE {} SET app.tenant = 'é b'",
+               "ALTER ROLE {} IN DATABASE postgres SET app.tenant = 'c'",
+               "DO $$ BEGIN EXECUTE format('ALTER ROLE %I SET statement_timeout = 70000', '{}'); END $$",
+               "ALTER DATABASE postgres SET TimeZone = 'Asia/Tokyo'",
+               "BEGIN; ALTER ROLE ALL SET work_mem = '7MB'; ALTER ROLE {} SET log_statement = ddl; COMMIT",
+               "ALTER ROLE {} SET role = owners",
+               "ALTER ROLE {} RESET ALL; ALTER ROLE ALL RESET work_mem; ALTER DATABASE postgres RESET TimeZone")
+    for gate in gates(cluster):
+        user = new_user(cluster, "search_path = one", "app.tenant = 'a'")
+        with gate, contextlib.ExitStack() as stack:
+            waiting = []
+            for change in changes:
+                expected = true_state(cluster, user)
+                assert new_states(gate, user) == new_states(gate, user) == expected, change
+                waiting.append((stack.enter_context(gate.wire(user=user)), expected))
+                run(gate, change.format(user), database="other")
+            cluster.run(f"ALTER ROLE {user} SET role = owners; ALTER ROLE {user} SET work_mem = '9MB';"
+                        f"ALTER ROLE {user} SET TimeZone = 'Asia/Dubai'")
+            end_connections(cluster, user)
+            for client, expected in waiting:
+                for sql in ("SELECT 1", "SET search_path = x; RESET ALL; RESET ROLE", "DISCARD ALL"):
+                    assert not client.query(sql).error
+                    assert states(client) == expected, sql
+
+
+def test_a_do_block_counts_without_catalog_lookups(cluster):
+    user = new_user(cluster)
+    with Gate(cluster, load_balance_mode="off") as gate, gate.wire(user=user):
+        run(gate, f"DO $$ BEGIN EXECUTE format('ALTER ROLE %I SET work_mem = 999', '{user}'); END $$")
+        assert new_states(gate, user) == true_state(cluster, user)
+
+
+def test_a_lagging_standby_serves_with_the_new_defaults(cluster):
+    for gate in gates(cluster):
+        user = new_user(cluster, "search_path = one", "app.tenant = 'a'")
+        with gate, paused_replay(cluster):
+            assert new_states(gate, user, "SELECT v FROM t") == {"one"}
+            run(gate, f"ALTER ROLE {user} SET search_path = two")
+            assert new_states(gate, user, "SELECT v FROM t") == {"two"}
+            assert len(new_states(gate, user, "SELECT current_setting('port')")) == 2
+            run(gate, f"ALTER ROLE {user} RESET app.tenant")  # the standby cannot undefine it
+            assert new_states(gate, user) == true_state(cluster, user)
+
+
+def test_direct_changes_reach_new_sessions(cluster):
+    for gate in gates(cluster, catalog_check_interval=100):
+        user = new_user(cluster, "app.tenant = 'a'")
+        with gate, gate.wire(user=user) as old:
+            before = states(old)
+            new_states(gate, user)
+            cluster.run(f"ALTER ROLE {user} SET app.tenant = 'b'")
+            harness.wait_until(lambda gate=gate, user=user, before=before: new_states(gate, user) != before, "a change")
+            for _ in range(4):
+                assert new_states(gate, user) == true_state(cluster, user)
+                assert states(old) == before
+
+
+def test_a_session_ends_if_a_new_connection_would_differ(cluster):
+    changes = ("ALTER ROLE {0} SET app.tenant = 'a'", "ALTER ROLE {0} SET session_replication_role = replica",
+               "ALTER ROLE {0} RENAME TO {0}_old; CREATE ROLE {0} LOGIN")
+    for gate in gates(cluster):
+        with gate:
+            for change in changes:
+                user = new_user(cluster)
+                with gate.wire(user=user) as old:
+                    end_connections(cluster, user)
+                    cluster.run(change.format(user))
+                    error = old.query(STATE).error
+                    assert error and (error["S"], error["C"]) == ("FATAL", "57P01"), change
+
+
+def test_sessions_share_the_connections_that_cannot_be_replaced(cluster):
+    user = new_user(cluster)
+    with Gate(cluster, pool_mode="transaction", worker_threads=2) as gate, contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(gate.wire(user=user)) for _ in range(4)]
+        before = states(clients[0])
+        run(gate, f"ALTER ROLE {user} SET app.tenant = 'a'")
+        for client in clients * 2:
+            assert new_states(gate, user) == true_state(cluster, user)
+            assert states(client) == before
+
+
+def test_a_new_role_does_not_get_the_connections_of_its_namesake(cluster):
+    for gate in gates(cluster):
+        with gate:
+            for change in ("ALTER ROLE {0} RENAME TO {0}_old", "DROP ROLE {0}"):
+                user = new_user(cluster)
+                new_states(gate, user)
+                with paused_replay(cluster):
+                    run(gate, f"{change.format(user)}; CREATE ROLE {user} LOGIN")
+                    sql = "SELECT pg_has_role('owners', 'member') || current_user::text"
+                    for _ in range(3):
+                        assert new_states(gate, user, sql) == {"false" + user}
+
+
+def test_a_session_keeps_its_role_when_names_are_swapped(cluster):
+    for gate in gates(cluster):
+        with gate:
+            for command in ("SET ROLE {}", "SET SESSION AUTHORIZATION {}", "SELECT set_config('role', '{}', false)"):
+                user, first, second = (new_user(cluster) for _ in range(3))
+                cluster.run(f"ALTER ROLE {user} SUPERUSER")
+                with gate.wire(user=user) as old, gate.wire(user=user) as new:
+                    old.query(command.format(first))
+                    old.query("SET app.tenant = 'a'")
+                    cluster.run(f"ALTER ROLE {first} RENAME TO x; ALTER ROLE {second} RENAME TO {first};"
+                                f"ALTER ROLE x RENAME TO {second}")
+                    new.query(command.format(first))
+                    for _ in range(2):
+                        assert states(old, "SELECT current_user") == {second}, command
+                        assert states(new, "SELECT current_user") == {first}, command
+
+
+def test_defaults_pin_no_session(cluster):
+    with Gate(cluster, pool_mode="transaction") as gate:
+        for default in ("app.tenant = 'a'", "role = owners"):
+            with gate.wire(user=new_user(cluster, default)) as client:
+                client.query("SELECT secret()")
+                assert not client.query("SHOW POOL_PINS").rows, default
+                client.query("DO $$ BEGIN EXECUTE 'SET ROLE ' || 'NONE; SET app.tenant = '''''; END $$")
+                assert states(client, "SELECT current_setting('role') || current_setting('app.tenant')") == {"none"}
+
+
+def test_writes_of_an_old_session_invalidate_its_own_tables(cluster):
+    for gate in gates(cluster, memory_cache_enabled="on", load_balance_mode="off"):
+        user = new_user(cluster, "search_path = one")
+        with gate, gate.wire(user=user) as old, gate.wire() as reader:
+            assert old.query("SELECT v FROM t").one == "one"
+            run(gate, f"ALTER ROLE {user} SET search_path = two")
+            for _ in range(3):
+                assert new_states(gate, user, "SELECT v FROM t") == {"two"}
+                assert old.query("SELECT v FROM t").one == "one"
+                old.query("INSERT INTO o DEFAULT VALUES")
+                count = str(cluster.primary.one("SELECT count(*) FROM one.o"))
+                assert {reader.query("SELECT count(*) FROM one.o").one for _ in range(3)} == {count}
+
+
+def cache_result(client, sql: str, value: str) -> None:
+    hits = client.query("SHOW POOL_CACHE").rows[0][0]
+    harness.wait_until(lambda: client.query(sql).one == value and client.query("SHOW POOL_CACHE").rows[0][0] != hits,
+                       "the result is cached")
+
+
+def follows(client, sql: str, before: str, change, after: str) -> None:
+    cache_result(client, sql, before)
+    change()
+    harness.wait_until(lambda: client.query(sql).one == after, "the result is new")
+
+
+def test_cached_results_follow_a_reload(cluster):
+    def set_zone(zone: str) -> None:
+        for server in reversed(cluster.servers):
+            server.run(f"ALTER SYSTEM SET TimeZone = '{zone}'")
+            server.run("SELECT pg_reload_conf()")
+            harness.wait_until(lambda server=server: server.one("SHOW TimeZone") == zone, "the server has reloaded")
+
+    sql = "SELECT ts::date FROM one.days"
+    for gate in gates(cluster, memory_cache_enabled="on", catalog_check_interval=200):
+        set_zone("UTC")
+        with gate, gate.wire() as old:
+            follows(old, sql, "2020-01-01", lambda: set_zone("Pacific/Auckland"), "2020-01-02")
+            with gate.wire() as new:
+                assert (new.parameters["TimeZone"], new.query(sql).one) == ("Pacific/Auckland", "2020-01-02")
+
+
+def test_cached_results_follow_the_owner_and_text_search(cluster):
+    user = new_user(cluster)
+    cluster.run("CREATE TEXT SEARCH CONFIGURATION words (COPY = english);"
+                "CREATE TABLE owned AS SELECT 'cats' AS v; GRANT SELECT ON owned TO PUBLIC")
+    with Gate(cluster, memory_cache_enabled="on", catalog_check_interval=200) as gate, gate.wire(user=user) as client:
+        alter = "ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH simple"
+        follows(client, "SELECT to_tsvector('words', v) FROM owned", "'cat':1", lambda: cluster.run(alter), "'cats':1")
+        if cluster.major < 14:
+            return
+        run(gate, f"CREATE TABLE kept AS SELECT 1 AS v; GRANT SELECT ON kept TO pg_database_owner;"
+                  f"ALTER DATABASE postgres OWNER TO {user}")
+        cluster.run("SELECT 1")  # waits for the standby
+        cache_result(client, "SELECT v FROM kept", "1")
+        cluster.run("ALTER DATABASE postgres OWNER TO postgres")
+        harness.wait_until(lambda: client.query("SELECT v FROM kept").error, "the privilege is gone")
+
+
+def test_logins_that_race_with_changes_get_one_set_of_defaults(cluster):
+    def log_in(gate: Gate, user: str) -> None:
+        for _ in range(8):
+            with gate.wire(user=user) as client:
+                assert len(states(client) | states(client)) == 1
+
+    for gate in gates(cluster):
+        user = new_user(cluster, "app.tenant = 0")
+        with gate, gate.wire() as admin, ThreadPoolExecutor() as threads:
+            logins = [threads.submit(log_in, gate, user) for _ in range(3)]
+            for tenant in "121321":
+                admin.query(f"ALTER ROLE {user} SET app.tenant = {tenant}")
+                assert new_states(gate, user, "SELECT current_setting('app.tenant')") == {tenant}
+            for each in logins:
+                each.result()
+
+
+def test_revoked_catalogs_prevent_no_login(cluster):
+    user = new_user(cluster)
+    with Gate(cluster) as gate:
+        for catalog, is_tracked in (("pg_database", True), ("pg_db_role_setting", False)):
+            cluster.run(f"REVOKE SELECT ON {catalog} FROM PUBLIC")
+            try:
+                end_connections(cluster, user)
+                assert new_states(gate, user) == true_state(cluster, user)
+                if is_tracked:
+                    run(gate, f"ALTER ROLE {user} SET work_mem = 999")
+                assert new_states(gate, user) == true_state(cluster, user)
+            finally:
+                cluster.run(f"GRANT SELECT ON {catalog} TO PUBLIC")
