@@ -568,9 +568,15 @@ constexpr parameter pgtorii_rows[] = {
         .range(-1, 127)
         .at_reload()
         .ours(),
-    row<&settings::auth_cache_expire>("auth_cache_expire", "1min",
-                                      "How long the result of auth_query, or a server's acceptance "
-                                      "of a user's password, is cached.")
+    row<&settings::auth_cache_expire>(
+        "auth_cache_expire", "1min",
+        "How long a server's acceptance of a login is cached, and how long a result of auth_query "
+        "is used while the primary does not answer.")
+        .at_reload()
+        .ours(),
+    row<&settings::role_check_period>(
+        "role_check_period", "1s",
+        "Interval between the checks that end the sessions of locked-out users; 0 disables them.")
         .at_reload()
         .ours(),
     row<&settings::auth_delay>(

@@ -463,6 +463,7 @@ struct settings {
     std::string auth_dbname;
     int auth_query_node{};
     std::chrono::seconds auth_cache_expire{};
+    std::chrono::seconds role_check_period{};
     std::chrono::milliseconds auth_delay{};
     int login_count_max{};
     pcp_version pcp_client_version{};

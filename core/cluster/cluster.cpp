@@ -67,6 +67,11 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
       tables_(table_limits_of(*settings_), clock::now()),
       users_(process_.control, settings_,
              [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); }),
+      roles_(process_.control, pool_, settings_,
+             [this](const pool_set& pools, clock::time_point at) {
+                 on_each_context(
+                     [pools, at](cluster_context& each) { each.end_sessions_of(pools, at); });
+             }),
       cache_(query_cache::make(*settings_, process_.services.worker_count,
                                [this] { return causal_.request(); }))
 {
@@ -95,6 +100,7 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
     use_tls(tls);
     causal_watch_->on_view(*view_);
     users_.on_view(view_);
+    roles_.on_view(view_);
 }
 
 std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
@@ -114,7 +120,8 @@ std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
         .report_disk_full = [this](int node) { monitor_->kick(node, ha::trouble::disk_full); },
         .report_connected = [this](int node) { monitor_->session_connected(node); },
         .recall_idle = [this] { recall_idle(); },
-        .leave_database = [this](const std::string& name) { leave_database(name); }};
+        .leave_database = [this](const std::string& name) { leave_database(name); },
+        .watch_role = [this](const auto&... login) { roles_.watch(login...); }};
     auto made = std::make_unique<cluster_context>(home, pool_, std::move(shared), view_);
     if (!notifications_) notifications_ = &made->host_notifications();
     made->notifications = notifications_;
@@ -127,6 +134,7 @@ void cluster::start()
     failover_->start();
     monitor_->start();
     users_.start();
+    roles_.start();
     if (cache_ && cache_->shared) cache_->shared->start();
 }
 
@@ -145,7 +153,9 @@ awaitable<> cluster::stop_monitoring()
     causal_watch_->stop();
     co_await causal_watch_->join();
     users_.stop();
+    roles_.stop();
     co_await users_.join();
+    co_await roles_.join();
     if (cache_ && cache_->shared) {
         cache_->shared->stop();
         co_await cache_->shared->join();
@@ -156,14 +166,10 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
 {
     settings_ = std::move(settings);
     const auto running = std::exchange(login_, std::move(login));
-    for (const auto& [user, known] : running->credentials) {
-        const auto now = login_->find(user);
-        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
-    }
-    for (const auto& [user, known] : running->server_credentials) {
-        const auto now = login_->find_for_servers(user);
-        if (!now || now->fingerprint() != known->fingerprint()) pool_.retire(*known, user);
-    }
+    apply_password_changes(
+        *running, *login_,
+        [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); });
+    roles_.reconfigure(settings_);
     monitor_->reconfigure(settings_);
     failover_->reconfigure(*settings_);
     causal_watch_->reconfigure(settings_);
@@ -179,6 +185,7 @@ void cluster::use_tls(const runtime::tls_contexts& tls)
     failover_->use_tls(tls);
     causal_watch_->use_tls(tls.servers);
     users_.use_tls(tls.servers);
+    roles_.use_tls(tls.servers);
 }
 
 /// With managed failover, the watchdog decides whether the clients of this node may write.
@@ -212,6 +219,7 @@ void cluster::publish_view()
     pool_.set_primary(view->primary);
     causal_watch_->on_view(*view);  // before sessions see it: see causal_watch
     users_.on_view(view);
+    roles_.on_view(view);
     on_each_context([view, ended = is_another ? cache_.get() : nullptr](cluster_context& context) {
         context.publish(view);
         if (!ended) return;

@@ -155,6 +155,7 @@ private:
     ha::causal_board causal_;
     routing::written_table_clock tables_;
     user_directory users_;
+    role_monitor roles_;
     std::atomic<std::uint32_t> iteration_count_{0};
     std::unique_ptr<query_cache> cache_;  // null if memory_cache_enabled is off
     ha::cluster_view_ptr view_;

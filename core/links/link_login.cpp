@@ -70,6 +70,7 @@ std::optional<challenge> challenge_of(const protocol::authentication_message& as
 link_login::link_login(server_link& link, std::string_view user, bool relays)
     : link_(link),
       user_(user),
+      secret_(link.home()->credential),
       relays_(relays),
       proof_(end_point_of(link))
 {
@@ -239,7 +240,7 @@ link_login::step link_login::on_challenge(std::span<const std::byte> body)
         link_.is_authenticated = true;  // our welcome has an AuthenticationOk of its own
         return step::need_more;
     }
-    if (link_.home()->credential) return prove(*asked);
+    if (secret_) return prove(*asked);
     const bool is_relayed = asked->is(code::md5_password) || asked->is(code::sasl) ||
                             asked->is(code::sasl_continue) || asked->is(code::sasl_final);
     if (!relays_ || !is_relayed) return on_unprovable(*asked);
@@ -249,7 +250,7 @@ link_login::step link_login::on_challenge(std::span<const std::byte> body)
 
 link_login::step link_login::prove(const protocol::authentication_message& asked)
 {
-    const auto made = link_.home()->credential->answer(proof_, asked, user_, answer_);
+    const auto made = secret_->answer(proof_, asked, user_, answer_);
     using proof_step = protocol::login_proof::step;
     if (!made) return fail("invalid authentication message from server: " + made.error().message());
     switch (*made) {

@@ -37,6 +37,8 @@ public:
     /// use.
     link_login(server_link& link, std::string_view user, bool relays);
 
+    /// Replaces the pool's credential. Call it before feed().
+    void use(credential_ptr secret) { secret_ = std::move(secret); }
     void feed(std::span<const std::byte> received);
     step next();
     /// Has the login followed by the query of `attempts`. Call it before feed().
@@ -66,6 +68,7 @@ private:
 
     server_link& link_;
     std::string_view user_;
+    credential_ptr secret_;
     bool relays_;
     std::vector<std::byte> received_;
     std::size_t used_ = 0;            // of received_

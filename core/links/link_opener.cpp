@@ -17,6 +17,7 @@ link_opener::link_opener(link_home& home, server_link& link, const server_dial::
       packet_(std::move(packet)),
       user_(user),
       relays_(relays),
+      secrets_(credential::for_servers(link.home()->credential)),
       dial_(std::in_place, link.transport, told, home.place_of(link.node()))
 {
     const auto id = static_cast<std::size_t>(link.node());
@@ -33,6 +34,8 @@ link_opener::step link_opener::go_on()
         if (!attempts_ || !must_log_in_again()) break;
         is_closing_ = true;
     }
+    if (outcome_.rejects_user() && link_.node() == home_.view->primary)
+        home_.links.retire(*link_.home());
     if (outcome_.what != opening::outcome::ready) return step::over;
     note_login();
     if (attempts_) note_settings();
@@ -41,7 +44,28 @@ link_opener::step link_opener::go_on()
 
 link_opener::step link_opener::go_on_with_attempt()
 {
-    return is_connected() ? go_on_logging_in() : go_on_dialing();
+    auto reached = login_ ? go_on_logging_in() : go_on_dialing();
+    if (reached == step::over && retry_with_previous_password()) reached = go_on_dialing();
+    return reached;
+}
+
+/// pool_passwd may have changed before the server has, or before a standby has replayed the change.
+bool link_opener::retry_with_previous_password()
+{
+    if (!secrets_.previous || outcome_.what != opening::outcome::refused || !outcome_.is_proven ||
+        link_.is_authenticated)
+        return false;
+    runtime::log::write(
+        config::message_level::log, {.process_kind = "CHILD"},
+        {.message = fmt::format("server {} rejected the new password of user \"{}\" in pool_passwd",
+                                link_.node(), user_),
+         .detail = "Trying the previous password."});
+    secrets_.current = std::exchange(secrets_.previous, nullptr);
+    login_.reset();
+    link_.transport.close();
+    link_.output.clear();
+    dial_.emplace(link_.transport, told_, home_.place_of(link_));
+    return true;
 }
 
 link_opener::step link_opener::fail(std::string why)
@@ -74,6 +98,7 @@ link_opener::step link_opener::go_on_dialing()
     link_.plan_age.note_no_plans(link_.connected_at, false);
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
     login_.emplace(link_, user_, relays_);
+    login_->use(secrets_.current);
     if (attempts_) login_->ask_defaults(*attempts_);
     link_.send(std::as_bytes(std::span{attempts_ ? attempts_->packet() : packet_}));
     return go_on_logging_in();
@@ -105,7 +130,7 @@ link_opener::step link_opener::go_on_logging_in()
         }
         case login_step::derive:
             keys_.emplace(home_.loop, told_.events, key_bit_);
-            home_.derive_keys(link_.home()->credential, login_->wanted(), *keys_);
+            home_.derive_keys(secrets_.current, login_->wanted(), *keys_);
             break;
         case login_step::answer: link_.send(login_->answer()); break;
         case login_step::ask: return step::asks;

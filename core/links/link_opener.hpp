@@ -57,6 +57,7 @@ private:
     step go_on_dialing();
     step go_on_logging_in();
     void note_login();
+    bool retry_with_previous_password();
     step fail(std::string why);
 
     link_home& home_;
@@ -66,6 +67,7 @@ private:
     std::string packet_;
     std::string_view user_;
     bool relays_;
+    credential::server_secrets secrets_;
     std::optional<server_dial> dial_;  // never empty
     std::optional<link_login> login_;  // once it is connected: TLS is part of some proofs
     std::optional<awaited_keys> keys_;

@@ -30,6 +30,14 @@ struct opening {
     protocol::pg_error error;
     bool is_proven = false;          ///< Of `ready`: the server has asked for the secret.
     std::optional<challenge> asked;  ///< Of `challenged`: what for; nothing: for what nobody has.
+
+    /// Returns true if the user, password, database or startup parameters are the cause, so that
+    /// another attempt would fail too.
+    bool rejects_user() const
+    {
+        const auto kind = std::string_view{error.sqlstate}.substr(0, 2);
+        return kind == "28" || kind == "3D" || kind == "42" || kind == "22";
+    }
 };
 
 /// What a client is told that needs a link to `node` where there is no room.

@@ -20,6 +20,13 @@ bool is_kept_by_servers(std::string_view application_name)
                                [](char each) { return each >= ' ' && each <= '~'; });
 }
 
+void mark_retired(pool& of)
+{
+    of.welcome.reset();
+    of.is_retired = true;
+    of.lets_in = false;
+}
+
 std::string who_and_where(const pool& of)
 {
     return of.user + '\0' + of.database;
@@ -74,7 +81,7 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
     auto name = shares_names ? protocol::with_startup_value(packet, "application_name", {})
                              : std::string{packet};
     if (!alias.empty()) name.append(alias).append(1, '\0');
-    if (proven) name += proven->fingerprint();
+    if (proven) name += proven->pool_key();
     const std::lock_guard guard{mutex_};
     auto& found = pools_[name];
     if (!found) {
@@ -189,7 +196,7 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
     link->returned_at = now;
     std::unique_ptr<server_link> surplus;  // declared before the guard, so destroyed after it
     const std::lock_guard guard{mutex_};
-    if (link->home()->is_retired || now < link->home()->left_until || is_outdated(*link) ||
+    if (now < link->home()->left_until || is_outdated(*link) ||
         link_counts_[link->node()] >
             link_limit_of(link->node()) + (is_of_look_up ? 0 : extra_turn_count_)) {
         surplus = std::move(link);
@@ -284,21 +291,29 @@ bool link_pool::keep_numbers(const pool& of)
     return true;
 }
 
+void link_pool::retire(pool& of)
+{
+    const std::lock_guard guard{mutex_};
+    mark_retired(of);
+}
+
 void link_pool::retire(const core::credential& gone, std::string_view user)
 {
-    link_list dropped;
     const std::lock_guard guard{mutex_};
     for (auto& [name, each] : pools_) {
-        if (each->user != user || !each->credential ||
-            each->credential->fingerprint() != gone.fingerprint())
-            continue;
-        each->welcome.reset();
-        each->is_retired = true;
-        each->lets_in = false;
-        for (auto& [node, links] : each->parked)
-            std::ranges::move(links, std::back_inserter(dropped));
-        each->parked.clear();
+        if (each->user == user && each->credential &&
+            each->credential->pool_key() == gone.pool_key())
+            mark_retired(*each);
     }
+}
+
+bool link_pool::is_in_service(const std::weak_ptr<pool>& which, clock::time_point since) const
+{
+    const auto of = which.lock();
+    const std::lock_guard guard{mutex_};
+    // Besides sessions, the map, `of` and the links hold it.
+    return of && (static_cast<std::size_t>(of.use_count()) > 2 + of->link_count ||
+                  (of->welcome && of->welcome->told_at >= since));
 }
 
 void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
@@ -331,7 +346,8 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
         present.is_in_use = now - present.last_used < unused_pool_life;
         const auto kept_here = present.is_in_use && !present.is_superseded() ? kept_count : 0;
         for (auto& [node, links] : present.parked) take_old(links, kept_here);
-        if (present.is_superseded() && !is_held) renew_pool(present, expired);
+        if ((present.is_superseded() || present.is_retired) && !is_held)
+            renew_pool(present, expired);
         const bool has_siblings =
             present.family.use_count() > 1 && each->first == present.family->name;
         const bool is_unused = present.link_count == 0 && each->second.use_count() == 1 &&

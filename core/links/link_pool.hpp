@@ -107,7 +107,11 @@ struct pool : pool_origin {
     bool has_login_trigger = false;
     /// By node: a hash of the parameters that the server has reported at the last login.
     std::unordered_map<int, std::size_t> reported;
-    bool is_retired = false;  ///< Its secret is no more the user's: no link of it is kept.
+    std::atomic<bool> is_retired{false};       ///< See link_pool::retire().
+    std::atomic<bool> is_watched{false};       ///< By the role_monitor.
+    std::atomic<bool> can_be_superuser{true};  ///< As of the last role check.
+    /// See client_login::verify_password_again().
+    std::atomic<clock::time_point> verified_at{};
 
     /// The last server that was asked has let this user in: links may be opened in advance.
     bool lets_in = false;
@@ -302,8 +306,13 @@ public:
     /// Sets `keeps_numbers` of all pools of this user and database, now and in future. False: it
     /// was set already.
     bool keep_numbers(const pool& of);
-    /// The secret is this user's no more: closes the parked links that were opened with it.
+    /// The pool's login is no longer valid. Until a server accepts it again, new clients must ask
+    /// one, and the connections stay only as long as the pool has sessions.
+    void retire(pool& of);
+    /// The same for all pools of a credential.
     void retire(const core::credential& gone, std::string_view user);
+    /// Returns true if the pool has sessions, or a welcome from `since` or later.
+    bool is_in_service(const std::weak_ptr<pool>& which, clock::time_point since) const;
 
     /// Closes links parked longer than `life_time` (zero: no limit), a tenth less for some so that
     /// they don't all go at once, but keeps the newest `kept_count` of each node and pool in use;

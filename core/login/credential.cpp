@@ -7,6 +7,7 @@
 #include <openssl/rand.h>
 
 #include <array>
+#include <atomic>
 #include <stdexcept>
 
 namespace pgtorii::core {
@@ -74,6 +75,40 @@ credential_ptr credential::of_stored(std::string_view rolpassword)
     if (protocol::is_md5_verifier(rolpassword)) return of_md5(rolpassword);
     auto parsed = protocol::scram_verifier::parse(rolpassword);
     return parsed ? of_verifier(std::move(*parsed)) : nullptr;
+}
+
+void credential::make_entry()
+{
+    static std::atomic<std::uint64_t> count{0};
+    entry_ = std::make_shared<entry>();
+    entry_->key = fingerprint_ + std::to_string(++count);
+}
+
+credential_ptr credential::copy() const
+{
+    credential_ptr made{new credential{kind_, text_.view()}};
+    const std::lock_guard guard{mutex_};
+    made->shown_ = shown_;
+    return made;
+}
+
+bool credential::replace(const credential& earlier)
+{
+    if (kind_ == kind::verifier || !earlier.entry_) return false;
+    entry_ = earlier.entry_;
+    server_secrets secrets{copy(), earlier.can_prove() ? earlier.copy() : nullptr};
+    const std::lock_guard guard{entry_->mutex};
+    entry_->secrets = std::move(secrets);
+    return true;
+}
+
+credential::server_secrets credential::for_servers(const credential_ptr& of_pool)
+{
+    if (of_pool && of_pool->entry_) {
+        const std::lock_guard guard{of_pool->entry_->mutex};
+        if (of_pool->entry_->secrets.current) return of_pool->entry_->secrets;
+    }
+    return {of_pool, nullptr};
 }
 
 bool credential::is_fit_for(challenge asked) const

@@ -42,6 +42,24 @@ public:
     kind what() const { return kind_; }
     /// Equal for equal secrets while this process lives; tells nobody what they are.
     const std::string& fingerprint() const { return fingerprint_; }
+    /// Equal for credentials whose clients may share server connections.
+    const std::string& pool_key() const { return entry_ ? entry_->key : fingerprint_; }
+
+    // Call these two before another thread can join a pool with this credential.
+    /// Marks an entry of pool_passwd. It shares no pool with an equal secret of another origin,
+    /// whose clients have no right to the entry's next password.
+    void make_entry();
+    /// Takes over the pools of the entry's earlier value. Returns false for a verifier, whose key
+    /// comes from a client and so must not serve those who know only the old password.
+    bool replace(const credential& earlier);
+
+    struct server_secrets {
+        credential_ptr current;
+        credential_ptr previous;  ///< For servers that do not have the change yet. May be null.
+    };
+    /// Returns what opens the next connection of a pool. `of_pool` may be null.
+    static server_secrets for_servers(const credential_ptr& of_pool);
+
     /// Whether a client can be checked, and a server answered, that way.
     bool is_fit_for(challenge asked) const;
 
@@ -74,6 +92,14 @@ public:
 private:
     credential(kind what, std::string_view text);
 
+    /// Shared by the successive values of an entry.
+    struct entry {
+        std::string key;
+        std::mutex mutex;
+        server_secrets secrets;  // copies, to avoid a cycle; null until the first change
+    };
+    credential_ptr copy() const;
+
     struct derived {
         protocol::scram_client::derivation from;
         protocol::scram_client_keys keys;
@@ -84,6 +110,7 @@ private:
     kind kind_;
     config::secret text_;  // a password or the md5 form
     std::string fingerprint_;
+    std::shared_ptr<entry> entry_;
     mutable std::mutex mutex_;  // for what follows
     std::optional<protocol::scram_verifier> verifier_;
     std::optional<protocol::scram_client_keys> shown_;

@@ -118,6 +118,24 @@ credential_ptr credential_of(const config::password_entry& entry,
     return password && !password->empty() ? credential::of_password(password->view()) : nullptr;
 }
 
+/// An unchanged entry keeps its credential, with the keys and pools that belong to it.
+void add_entry(login_rules& rules, const login_rules* running, std::string user,
+               credential_ptr known)
+{
+    auto entries = &login_rules::credentials;
+    if (user.starts_with(config::server_user_prefix)) {
+        user.erase(0, config::server_user_prefix.size());
+        entries = &login_rules::server_credentials;
+    }
+    known->make_entry();
+    if (running) {
+        const auto old = (running->*entries).find(user);
+        if (old != (running->*entries).end() && old->second->fingerprint() == known->fingerprint())
+            known = old->second;
+    }
+    (rules.*entries).emplace(std::move(user), std::move(known));
+}
+
 template <class Outcome>
 bool take(Outcome& from, std::vector<config::diagnostic>& remarks)
 {
@@ -265,15 +283,7 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
     }
     for (const auto& [user, entry] : passwords.entries.all()) {
         if (auto known = credential_of(entry, passwords.key)) {
-            if (user.starts_with(config::server_user_prefix)) {
-                made->server_credentials.emplace(user.substr(config::server_user_prefix.size()),
-                                                 std::move(known));
-                continue;
-            }
-            const auto old = running ? running->find(user) : nullptr;
-            const bool is_same = old && old->fingerprint() == known->fingerprint();
-            if (is_same) known = old;
-            made->credentials.emplace(user, std::move(known));
+            add_entry(*made, running.get(), user, std::move(known));
             continue;
         }
         const bool lacks_key = entry.kind == password_kind::aes && !passwords.key;
@@ -288,6 +298,19 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
     made->iteration_count = usual_iteration_count(*made);
     if (is_sound && passwords.is_sound) outcome.rules = std::move(made);
     return outcome;
+}
+
+void apply_password_changes(
+    const login_rules& running, const login_rules& next,
+    const std::function<void(const credential&, std::string_view user)>& retire)
+{
+    for (const auto entries : {&login_rules::credentials, &login_rules::server_credentials}) {
+        for (const auto& [user, earlier] : running.*entries) {
+            const auto found = (next.*entries).find(user);
+            const auto later = found == (next.*entries).end() ? nullptr : found->second;
+            if (later != earlier && !(later && later->replace(*earlier))) retire(*earlier, user);
+        }
+    }
 }
 
 void derive_ahead(const login_rules_ptr& rules, runtime::side_threads& where)

@@ -10,6 +10,7 @@
 #include "protocol/scram_keys.hpp"
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -62,6 +63,12 @@ struct login_rules_outcome {
 /// rules until now; secrets that are the same keep what has been derived and learned for them.
 login_rules_outcome load_login_rules(const config::settings& settings, const login_files& files,
                                      const login_rules_ptr& running = nullptr);
+
+/// Makes open sessions use the changed passwords of `next`, which no worker may have yet. `retire`
+/// gets the entries of `running` that have no successor.
+void apply_password_changes(
+    const login_rules& running, const login_rules& next,
+    const std::function<void(const credential&, std::string_view user)>& retire);
 
 /// Whether something is encrypted with the key. Else it does not matter what its file is like.
 bool needs_key(const config::settings& settings, const config::pool_passwd& entries);

@@ -3,7 +3,6 @@
 #include "core/runtime/log.hpp"
 
 #include <boost/asio/post.hpp>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -23,25 +22,13 @@ void log_look_up(config::message_level level, std::string_view message,
 
 }  // namespace
 
-struct user_directory::channel {
-    channel(runtime::executor home, ha::check_login login, int server)
-        : node(server),
-          connection(std::make_shared<runtime::control_connection>(home)),
-          talk(std::move(login))
-    {
-    }
-
-    const int node;
-    std::shared_ptr<runtime::control_connection> connection;
-    user_talk talk;
-};
-
 user_directory::user_directory(boost::asio::io_context& control, const settings_ptr& settings,
                                retirement retire)
     : control_(control),
       settings_(settings),
       retire_(std::move(retire)),
       wake_(control.get_executor()),
+      stall_(control.get_executor()),
       tasks_(control.get_executor())
 {
 }
@@ -73,71 +60,87 @@ void user_directory::reconfigure(const settings_ptr& settings, bool names_roles)
 
 void user_directory::on_view(const ha::cluster_view_ptr& view)
 {
-    const auto before = std::exchange(view_, view);
-    if (!channel_) return;
-    const auto generation = before->nodes[static_cast<std::size_t>(channel_->node)].generation;
+    view_ = view;
     // A server that hangs says nothing: whoever waits for it asks another one.
-    if (!view->is_current(channel_->node, generation)) close_channel();
+    if (channel_ && !channel_->may_stay(*view)) close_channel();
 }
 
-void user_directory::ask(std::string user, listener told, std::function<bool()> is_wanted)
+void user_directory::ask(std::string user, bool wants_password, listener told,
+                         std::function<bool()> is_wanted)
 {
-    boost::asio::post(control_, [this, user = std::move(user),
+    boost::asio::post(control_, [this, user = std::move(user), wants_password,
                                  who = asker{std::move(told), std::move(is_wanted)}]() mutable {
-        take_question(std::move(user), std::move(who));
+        take_question(std::move(user), wants_password, std::move(who));
     });
 }
 
-void user_directory::doubt(std::string user)
-{
-    boost::asio::post(control_, [this, user = std::move(user)] {
-        const auto found = known_.find(user);
-        if (found != known_.end() && clock::now() >= found->second.asked_at + doubt_pause)
-            found->second.asked_at = clock::time_point::min();
-    });
-}
-
-void user_directory::take_question(std::string user, asker who)
+user_facts_ptr user_directory::cached(const std::string& user) const
 {
     const auto found = known_.find(user);
-    if (found != known_.end() &&
-        clock::now() < found->second.asked_at + settings_->auth_cache_expire) {
-        return who.told(found->second.facts);
-    }
-    auto& waiting = waiting_[user];
-    waiting.push_back(std::move(who));
-    if (waiting.size() > 1) return;
-    questions_.push_back(std::move(user));
+    const bool is_valid = found != known_.end() &&
+                          clock::now() < found->second.asked_at + settings_->auth_cache_expire;
+    return is_valid ? found->second.facts : nullptr;
+}
+
+void user_directory::take_question(std::string user, bool wants_password, asker who)
+{
+    const auto known = cached(user);
+    if (known && (!wants_password || is_stalled_)) return who.told(known);
+    const auto [waiting, is_first] = waiting_.try_emplace(user);
+    waiting->second.push_back(std::move(who));
+    if (!is_first) return;
+    questions_[known && known->credential ? 0 : 1].push_back(std::move(user));
     wake_.cancel();
+}
+
+void user_directory::answer_from_cache(const std::string& user, std::vector<asker>& askers) const
+{
+    if (const auto known = cached(user)) {
+        for (const auto& who : std::exchange(askers, {})) who.told(known);
+    }
+}
+
+void user_directory::on_stall(const std::string& user)
+{
+    is_stalled_ = true;
+    answer_from_cache(user, served_);
+    for (auto& [name, askers] : waiting_) answer_from_cache(name, askers);
 }
 
 void user_directory::stop()
 {
     tasks_.stop();
+    stall_.cancel();
     close_channel();
 }
 
 awaitable<> user_directory::serve()
 {
+    std::size_t turn = 0;
     while (!tasks_.is_stopped()) {
-        if (questions_.empty()) {
+        if (!questions_[1 - turn].empty()) turn = 1 - turn;
+        auto& queue = questions_[turn];
+        if (queue.empty()) {
             wake_.expires_after(idle_limit);
             const auto woken = co_await wake_.async_wait(tuple_token);
             if (!std::get<0>(woken)) close_channel();
             continue;
         }
-        const auto user = std::move(questions_.front());
-        questions_.pop_front();
+        const auto user = std::move(queue.front());
+        queue.pop_front();
+        served_ = std::move(waiting_.extract(user).mapped());
         // Strangers may come and go faster than a server answers.
-        if (std::ranges::none_of(waiting_[user],
-                                 [](const asker& who) { return who.is_wanted(); })) {
-            waiting_.erase(user);
-            continue;
-        }
+        std::erase_if(served_, [](const asker& who) { return !who.is_wanted(); });
+        if (served_.empty()) continue;
+        stall_.expires_after(stall_limit);
+        stall_.async_wait([this, user](error_code canceled) {
+            // The timer may have expired just as its lookup ended.
+            if (!canceled && stall_.expiry() <= clock::now()) on_stall(user);
+        });
         const auto facts = co_await look_up(user);
-        const auto askers = std::move(waiting_[user]);
-        waiting_.erase(user);
-        for (const auto& who : askers) who.told(facts);
+        stall_.expires_at(clock::time_point::max());
+        is_stalled_ = false;
+        for (const auto& who : std::exchange(served_, {})) who.told(facts);
     }
 }
 
@@ -145,19 +148,30 @@ awaitable<> user_directory::serve()
 awaitable<user_facts_ptr> user_directory::look_up(const std::string& user)
 {
     constexpr int try_count_max = 3;
+    const auto known = cached(user);
+    const bool may_reconnect = clock::now() >= reconnect_at_;
+    if (channel_ && may_reconnect) {
+        const auto servers = servers_to_ask();
+        if (!servers.empty() && servers.front() != channel_->node()) close_channel();
+    }
+    if (known && !channel_ && !may_reconnect) co_return known;
     std::shared_ptr<user_facts> facts;
     for (int tries = 0; !facts && tries < try_count_max; ++tries) {
         if (!channel_ && !co_await open_channel()) break;
+        // A standby may have an older password than the cache.
+        if (known && settings_->auth_query_node < 0 && channel_->node() != view_->primary) break;
         facts = co_await ask_server(user);
     }
-    if (facts && facts->is_whole) remember(user, facts);
+    const bool is_answered = facts && facts->is_whole;
+    if (known && !is_answered) co_return known;
+    if (is_answered) remember(user, facts);
     co_return facts;
 }
 
 awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::string& user)
 {
     const auto with = channel_;
-    auto& talk = with->talk;
+    auto& talk = with->talk();
     auto facts = std::make_shared<user_facts>();
     if (!settings_->auth_query.empty()) {
         talk.ask_secret(settings_->auth_query, user);
@@ -171,6 +185,13 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
         }
     }
     if (!names_roles_) co_return facts;
+    if (const auto known = cached(user);
+        known && clock::now() < known->roles_read_at + roles_life) {
+        facts->roles = known->roles;
+        facts->roles_read_at = known->roles_read_at;
+        co_return facts;
+    }
+    facts->roles_read_at = clock::now();
     talk.ask_roles(user);
     if (!co_await converse(with)) co_return nullptr;
     facts->knows_roles = !talk.is_refused();
@@ -204,6 +225,7 @@ awaitable<bool> user_directory::open_channel()
     for (const int node : servers_to_ask()) {
         // It may have gone down while another one was tried.
         if (view_->is_valid(node) && co_await open_channel_to(node)) co_return true;
+        reconnect_at_ = clock::now() + reconnect_pause;
         if (tasks_.is_stopped()) break;
     }
     co_return false;
@@ -211,22 +233,18 @@ awaitable<bool> user_directory::open_channel()
 
 awaitable<bool> user_directory::open_channel_to(int node)
 {
-    const auto view = view_;  // which may change meanwhile
-    const auto& there = view->nodes[static_cast<std::size_t>(node)];
     const auto made =
-        std::make_shared<channel>(control_.get_executor(), login_of_directory(*settings_), node);
+        std::make_shared<lookup_connection>(control_.get_executor(), login_of_directory(*settings_),
+                                            view_->nodes[static_cast<std::size_t>(node)]);
     channel_ = made;
-    const auto failure =
-        co_await ha::connect(*made->connection, there.addresses, there.hostname, tls_,
-                             there.connect_timeout, clock::now() + answer_limit);
-    if (!failure) {
+    if (co_await made->connect(tls_)) {
         const bool is_open = co_await converse(made);
         // A reload, or a new view, may have ended it meanwhile.
         if (channel_ != made) co_return false;
         co_return is_open;
     }
     log_look_up(config::message_level::warning, "could not connect to server for user lookup",
-                fmt::format("Server {}: {}", node, failure.message()));
+                made->failure());
     if (channel_ == made) close_channel();
     co_return false;
 }
@@ -234,22 +252,15 @@ awaitable<bool> user_directory::open_channel_to(int node)
 /// False: the connection is gone.
 awaitable<bool> user_directory::converse(channel_ptr with)
 {
-    with->connection->limit_to(clock::now() + answer_limit);
-    auto failure = co_await ha::converse(*with->connection, with->talk);
-    with->connection->limit_to(clock::time_point::max());
-    if (!failure) failure = with->talk.failure();
-    if (!failure) co_return true;
-    const auto& refusal = with->talk.refusal();
-    log_look_up(
-        config::message_level::warning, "could not look up user",
-        fmt::format("Server {}: {}", with->node, refusal.empty() ? failure.message() : refusal));
+    if (co_await with->exchange()) co_return true;
+    log_look_up(config::message_level::warning, "could not look up user", with->failure());
     if (with == channel_) close_channel();
     co_return false;
 }
 
 void user_directory::close_channel()
 {
-    if (channel_) ha::disconnect(*channel_->connection);
+    if (channel_) channel_->close();
     channel_.reset();
 }
 

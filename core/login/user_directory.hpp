@@ -2,7 +2,7 @@
 
 #include "config/parameters/settings.hpp"
 #include "core/login/credential.hpp"
-#include "core/login/user_talk.hpp"
+#include "core/login/lookup_connection.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/tls_context.hpp"
@@ -11,6 +11,7 @@
 
 #include <boost/asio/io_context.hpp>
 
+#include <array>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -27,6 +28,7 @@ namespace pgtorii::core {
 struct user_facts {
     credential_ptr credential;       ///< By auth_query; null: it gives none for him.
     std::vector<std::string> roles;  ///< That he is in.
+    clock::time_point roles_read_at{};
     bool knows_roles = true;
     bool is_whole = true;  ///< Else the server has refused a question. Not kept then.
 };
@@ -36,8 +38,12 @@ using user_facts_ptr = std::shared_ptr<const user_facts>;
 ha::check_login login_of_directory(const config::settings& settings);
 
 /// Asks a server about users whom pool_passwd doesn't know (auth_query), and about their roles, as
-/// auth_user and on a connection of its own, which no client's settings ever touch. Answers are
-/// kept for auth_cache_expire. Belongs to the control thread, but for ask().
+/// auth_user and on a connection of its own, which no client's settings ever touch. Belongs to
+/// the control thread, but for ask().
+///
+/// A SCRAM exchange cannot be repeated, so a password comes from a query that began after the login
+/// did. The logins of a user that wait together share one. A result younger than auth_cache_expire
+/// serves logins that need only roles, and all logins while the primary does not answer.
 class user_directory {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
@@ -59,32 +65,33 @@ public:
 
     /// `told` is called once, on the control thread; null: nobody could be asked. A question whose
     /// askers have all gone (`is_wanted`, called on that thread) is dropped. Any thread.
-    void ask(std::string user, listener told, std::function<bool()> is_wanted);
-    /// The user has failed to show the secret that is kept of him: it may be a new one by now. At
-    /// most once a second makes that a difference. Any thread.
-    void doubt(std::string user);
+    void ask(std::string user, bool wants_password, listener told, std::function<bool()> is_wanted);
 
     void stop();
     runtime::awaitable<void> join() { return tasks_.join(); }
 
 private:
-    struct channel;
     struct known_user {
         user_facts_ptr facts;
         clock::time_point asked_at{};
     };
     static constexpr std::size_t known_count_max = 10'000;
-    static constexpr clock::duration doubt_pause = std::chrono::seconds(1);
-    static constexpr clock::duration answer_limit = std::chrono::seconds(5);
+    static constexpr clock::duration reconnect_pause = std::chrono::seconds(1);
+    /// After a lookup has taken this long, cached results are used until it ends.
+    static constexpr clock::duration stall_limit = std::chrono::seconds(2);
+    static constexpr clock::duration roles_life = std::chrono::seconds(1);
     static constexpr clock::duration idle_limit = std::chrono::seconds(30);
 
     struct asker {
         listener told;
         std::function<bool()> is_wanted;
     };
-    void take_question(std::string user, asker who);
+    void take_question(std::string user, bool wants_password, asker who);
+    user_facts_ptr cached(const std::string& user) const;
+    void answer_from_cache(const std::string& user, std::vector<asker>& askers) const;
+    void on_stall(const std::string& user);
     runtime::awaitable<> serve();
-    using channel_ptr = std::shared_ptr<channel>;
+    using channel_ptr = std::shared_ptr<lookup_connection>;
 
     runtime::awaitable<user_facts_ptr> look_up(const std::string& user);
     runtime::awaitable<std::shared_ptr<user_facts>> ask_server(const std::string& user);
@@ -103,9 +110,14 @@ private:
     ha::cluster_view_ptr view_;
     std::unordered_map<std::string, known_user> known_;
     std::unordered_map<std::string, std::vector<asker>> waiting_;
-    std::deque<std::string> questions_;
-    std::shared_ptr<channel> channel_;  // who talks on it keeps it: a reload may replace it
+    /// Users with and without a known password take turns: anybody can invent names.
+    std::array<std::deque<std::string>, 2> questions_;
+    std::vector<asker> served_;  // by the running lookup
+    bool is_stalled_ = false;
+    clock::time_point reconnect_at_{};
+    channel_ptr channel_;  // who talks on it keeps it: a reload may replace it
     runtime::timer wake_;
+    runtime::timer stall_;
     runtime::task_group tasks_;
 };
 

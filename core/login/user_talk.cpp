@@ -1,8 +1,10 @@
 #include "core/login/user_talk.hpp"
 
 #include "ha/view/error.hpp"
+#include "protocol/server_messages.hpp"
 
 #include <array>
+#include <charconv>
 
 namespace pgtorii::core {
 
@@ -16,6 +18,43 @@ constexpr std::string_view roles_query =
     " SELECT r.rolname FROM pg_catalog.pg_roles r JOIN held ON r.oid OPERATOR(pg_catalog.=)"
     " held.oid";
 
+// The subqueries hide the parameters from the planner, so that the server keeps one plan.
+constexpr std::string_view status_query =
+    "SELECT r.oid, r.rolcanlogin,"
+    " pg_catalog.has_database_privilege(r.oid, d.oid, 'CONNECT') IS NOT FALSE,"
+    " r.rolsuper OR EXISTS (SELECT FROM pg_catalog.unnest(ARRAY(SELECT oid FROM"
+    " pg_catalog.pg_roles WHERE rolsuper)) s WHERE pg_catalog.pg_has_role(r.oid, s, 'MEMBER'))"
+    " FROM ROWS FROM (pg_catalog.unnest((SELECT $1::pg_catalog.name[])),"
+    " pg_catalog.unnest((SELECT $2::pg_catalog.name[]))) WITH ORDINALITY l (rolname, datname, n)"
+    " LEFT JOIN pg_catalog.pg_roles r ON r.rolname OPERATOR(pg_catalog.=) l.rolname"
+    " LEFT JOIN pg_catalog.pg_database d ON d.datname OPERATOR(pg_catalog.=) l.datname"
+    " ORDER BY l.n";
+
+std::string name_array(std::span<const role_login> logins, std::string role_login::* name)
+{
+    std::string text = "{";
+    for (const auto& login : logins) {
+        text += text.size() > 1 ? ",\"" : "\"";
+        for (const char each : login.*name) {
+            if (each == '"' || each == '\\') text += '\\';
+            text += each;
+        }
+        text += '"';
+    }
+    return text + '}';
+}
+
+error_code read_role_status(std::span<const std::byte> body, role_status& status)
+{
+    std::array<ha::reply_column, 4> row;
+    if (const auto failure = ha::read_columns(body, row)) return failure;
+    std::from_chars(row[0].text.data(), row[0].text.data() + row[0].text.size(), status.oid);
+    status.can_log_in = row[1].text == "t";
+    status.can_connect = row[2].text == "t";
+    status.can_be_superuser = row[3].text == "t";
+    return {};
+}
+
 }  // namespace
 
 void user_talk::ask(std::string_view query, std::string_view user)
@@ -27,23 +66,45 @@ void user_talk::ask(std::string_view query, std::string_view user)
 
 void user_talk::ask_secret(std::string_view query, std::string_view user)
 {
-    asks_roles_ = false;
+    subject_ = subject::secret;
     secret_.reset();
     ask(query, user);
 }
 
 void user_talk::ask_roles(std::string_view user)
 {
-    asks_roles_ = true;
+    subject_ = subject::roles;
     roles_.clear();
     ask(roles_query, user);
 }
 
+void user_talk::ask_statuses(std::span<const role_login> logins)
+{
+    constexpr std::string_view name = "role_check";
+    subject_ = subject::statuses;
+    is_refused_ = false;
+    statuses_.clear();
+    const auto roles = name_array(logins, &role_login::role);
+    const auto databases = name_array(logins, &role_login::database);
+    const std::array<std::optional<std::string_view>, 2> parameters{roles, databases};
+    auto& out = begin_question();
+    if (!std::exchange(is_status_query_prepared_, true)) out.parse(name, status_query);
+    out.bind({}, name, parameters).execute({}).sync();
+}
+
+void user_talk::on_answer_message(char type, std::span<const std::byte> body)
+{
+    if (type == 'E')
+        has_rejected_a_name_ = protocol::read_error(body).sqlstate.value_or("").starts_with("22");
+    server_talk::on_answer_message(type, body);
+}
+
 error_code user_talk::on_row(std::span<const std::byte> body)
 {
+    if (subject_ == subject::statuses) return read_role_status(body, statuses_.emplace_back());
     std::array<ha::reply_column, 2> row;
     if (const auto failure = ha::read_columns(body, row)) return failure;
-    if (asks_roles_) {
+    if (subject_ == subject::roles) {
         if (roles_.size() == role_count_max) return ha::errc::reply_too_big;
         roles_.emplace_back(row[0].text);
     } else if (!secret_ && !row[1].is_null) {
@@ -57,6 +118,7 @@ void user_talk::on_refusal()
     is_refused_ = true;
     secret_.reset();
     roles_.clear();
+    statuses_.clear();
 }
 
 }  // namespace pgtorii::core

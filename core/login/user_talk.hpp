@@ -1,6 +1,7 @@
 #pragma once
 
 #include "config/text/secret.hpp"
+#include "core/login/lockout.hpp"
 #include "ha/client/server_talk.hpp"
 
 #include <cstddef>
@@ -23,24 +24,34 @@ public:
     void ask_secret(std::string_view query, std::string_view user);
     /// All roles that the user is in, by whatever way.
     void ask_roles(std::string_view user);
+    /// Needs no privileges. statuses() has the results in the same order.
+    void ask_statuses(std::span<const role_login> logins);
 
     /// The first row's second column. Nothing: no such user, or he has no password.
     const std::optional<config::secret>& secret() const { return secret_; }
     const std::vector<std::string>& roles() const { return roles_; }
+    const std::vector<role_status>& statuses() const { return statuses_; }
     /// The server has refused the question.
     bool is_refused() const { return is_refused_; }
+    /// After ask_statuses() has failed: a parameter was the cause.
+    bool has_rejected_a_name() const { return has_rejected_a_name_; }
 
 private:
     static constexpr std::size_t role_count_max = 10'000;
 
     void ask(std::string_view query, std::string_view user);
+    void on_answer_message(char type, std::span<const std::byte> body) override;
     error_code on_row(std::span<const std::byte> body) override;
     void on_refusal() override;
 
-    bool asks_roles_ = false;
+    enum class subject : std::uint8_t { secret, roles, statuses };
+    subject subject_ = subject::secret;
+    bool is_status_query_prepared_ = false;
+    bool has_rejected_a_name_ = false;
     bool is_refused_ = false;
     std::optional<config::secret> secret_;
     std::vector<std::string> roles_;
+    std::vector<role_status> statuses_;
 };
 
 }  // namespace pgtorii::core

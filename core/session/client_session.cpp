@@ -170,6 +170,14 @@ session_facts client_session::facts_now() const
     return facts_of(session_);
 }
 
+bool client_session::is_admitted_to(const pool_set& pools, clock::time_point then) const
+{
+    const auto& client = session_.client;
+    return client.is_logged_in && client.began < then &&
+           (pools.contains(client.pool) ||
+            (client.login && pools.contains(client.login->own_pool)));
+}
+
 void client_session::make_room(bool is_told)
 {
     auto& client = session_.client;

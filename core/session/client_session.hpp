@@ -39,6 +39,7 @@ public:
     {
         return session_.client.database() == database;
     }
+    bool is_admitted_to(const pool_set& pools, clock::time_point then) const override;
     void make_room(bool is_told) override;
     bool has_place_since(clock::time_point then) const override
     {

@@ -105,8 +105,8 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
         lose_transaction(session);
         return false;
     }
-    if (has_transaction || lease.is_exclusive) {
-        // What the transaction had done went with its link.
+    if (has_transaction || lease.is_exclusive || outcome.rejects_user()) {
+        // What the transaction had done went with its link. A rejected user must log in again.
         client.send_fatal(told);
         client.is_ending = true;
         return false;

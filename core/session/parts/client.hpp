@@ -104,6 +104,7 @@ public:
         std::string user;
         std::string database;
         std::string application;
+        std::shared_ptr<core::pool> own_pool{};  ///< See client_login::watch_own_role().
     };
     std::unique_ptr<const login_names> login;  ///< Null if the servers get the same names.
     std::string_view login_user() const { return login ? login->user : user(); }

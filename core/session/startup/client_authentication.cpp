@@ -216,7 +216,7 @@ task<bool> client_login::check_clear_text(credential_ptr known)
             co_return false;
         }
     }
-    become(typed);
+    become(known && known->what() == credential::kind::password ? known : typed);
     co_return true;
 }
 
@@ -254,7 +254,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
     bool was_open = false;  // when it was asked; the directory may learn of a server a bit later
     for (;;) {
         runtime::awaited_value<user_facts_ptr> answer{home_.loop, client_.events, event_login};
-        client_.cluster().users.ask(std::string{client_.user()}, answer.deliver(),
+        client_.cluster().users.ask(std::string{client_.user()}, has_question, answer.deliver(),
                                     answer.is_wanted());
         while (!answer.is_there()) {
             if (!co_await wait_for_login_step()) co_return std::nullopt;
@@ -271,6 +271,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
             {.sqlstate = "57P03", .message = "no server is available to look up the user"});
         co_return std::nullopt;
     }
+    is_looked_up_ = has_question && told->credential;
     if (!found.credential) found.credential = told->credential;
     found.roles = told->roles;
     co_return found;

@@ -65,6 +65,7 @@ task<bool> client_login::log_in()
     client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
     home_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
     if (is_for_console) {
+        watch_own_role();
         enter_console(key);
     } else if (!co_await enter(key)) {
         co_return false;
@@ -145,6 +146,7 @@ task<bool> client_login::authenticate(const protocol::startup_result& asked)
 void client_login::become_server_user(const std::string& user)
 {
     has_server_user_ = true;
+    if (user != client_.user()) watch_own_role();
     auto known = home_.login->find_for_servers(user);
     if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
     if (known && !known->can_prove()) known = nullptr;
@@ -199,9 +201,12 @@ task<bool> client_login::enter(const cancel_key& key)
     if (lease_.links.empty()) co_await join_current_pool();
     auto& pool = client_.cluster().links;
     const auto now = home_.loop.now();
-    const auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);
+    auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);
     // The welcome holds for the links that the pool has. A new one may have other parameters.
     if (known && lease_.links.empty()) co_await lease_.open_ahead(must_be_judged_);
+    if (known && lease_.links.empty() && must_be_judged_)
+        co_await verify_password_again(known->told_at);
+    if (client_.pool->is_retired) known = nullptr;
     if (lease_.links.empty()) {
         if (known) {
             if (client_.is_timed_out() && !client_.is_over())
@@ -279,6 +284,7 @@ task<bool> client_login::enter(const cancel_key& key)
 void client_login::send_welcome(const welcome& told, const cancel_key& key,
                                 std::span<const std::byte> notices)
 {
+    watch_role(told);
     home_.replies.authentication_ok();
     home_.replies.raw(notices);
     const std::span made{told.messages};

@@ -28,11 +28,13 @@ inline constexpr const char* unknown_password_hint =
 
 /// Takes a client from the accepted socket to the first ReadyForQuery. client_login.cpp has the
 /// order of the steps: client_startup.cpp (the first packets), client_authentication.cpp (the
-/// user), client_passwords.cpp (the client's answers) and client_admission.cpp (a server).
+/// user), client_passwords.cpp (the client's answers), client_admission.cpp (a server) and
+/// client_revalidation.cpp (later changes).
 ///
 /// Invariants:
 /// - An unauthenticated client learns nothing about users.
-/// - A connection opened with a secret serves only clients that have proven that they know it.
+/// - A connection opened with a secret serves only clients that have proven that they know it,
+///   or another value of its entry in pool_passwd.
 class client_login {
 public:
     /// Returns false if the session is over. The client has then received the error, if any.
@@ -52,6 +54,11 @@ private:
     void enter_console(const cancel_key& key);
     void send_welcome(const welcome& told, const cancel_key& key,
                       std::span<const std::byte> notices);
+
+    runtime::task<> verify_password_again(clock::time_point accepted_at);
+    runtime::task<> log_in_for_verification();
+    void watch_role(const welcome& told);
+    void watch_own_role();
 
     runtime::task<bool> read_startup(protocol::startup_result& asked);
     bool takes_tls() const;
@@ -124,6 +131,7 @@ private:
     scoped_timeout timeout_{client_};  // authentication_timeout
     bool must_be_judged_ = false;      // only a server can verify the password
     bool has_server_user_ = false;     // by server_user_list; servers do not challenge the client
+    bool is_looked_up_ = false;        // auth_query has supplied the credential
     bool was_asked_ = false;           // pgtorii has asked for a password
 };
 

@@ -37,11 +37,8 @@ task<> client_login::refuse_login(protocol::pg_error told, std::string why)
                                     client_.peer_name(), client_.peer_port);
     client_.log(config::message_level::log,
                 {.message = told.message, .detail = detail, .sqlstate = told.sqlstate});
-    if (told.sqlstate == protocol::sqlstate::invalid_password) {
-        if (!client_.settings->auth_query.empty())
-            client_.cluster().users.doubt(std::string{client_.user()});
+    if (told.sqlstate == protocol::sqlstate::invalid_password)
         co_await pause_login(client_.settings->auth_delay);
-    }
     client_.send_fatal(told);
 }
 

@@ -85,6 +85,13 @@ void cluster_context::on_causal_sample()
     for (const auto id : std::exchange(causal_waiters, {})) home_.wake(id, event_causal);
 }
 
+void cluster_context::end_sessions_of(const pool_set& pools, clock::time_point begun_before)
+{
+    home_.for_each_session_in(*this, [&](hosted_session& each) {
+        if (each.is_admitted_to(pools, begun_before)) each.wake(event_end | event_stop);
+    });
+}
+
 void cluster_context::end_sessions_of(std::string_view database)
 {
     home_.for_each_session_in(*this, [database](hosted_session& each) {

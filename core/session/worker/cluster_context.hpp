@@ -3,6 +3,7 @@
 #include "core/catalog/catalog_generations.hpp"
 #include "core/commit/primary_runs.hpp"
 #include "core/links/link_home.hpp"
+#include "core/links/role_monitor.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/session/worker/session_home.hpp"
 #include "core/settings/accepted_roles.hpp"
@@ -56,6 +57,9 @@ struct cluster_services {
     std::function<void()> recall_idle;
     /// Closes the idle connections to a database, for a statement that needs exclusive access.
     std::function<void(const std::string& database)> leave_database;
+    /// See role_monitor::watch().
+    std::function<void(const std::shared_ptr<pool>&, const role_login&, std::uint32_t oid)>
+        watch_role = [](const auto&...) {};
     /// The listening connections. If null, LISTEN pins its session.
     notification_hub* notifications = nullptr;
 };
@@ -99,6 +103,7 @@ public:
     void publish(paused_databases now_paused);
     /// Wakes the sessions in `causal_waiters` and empties it.
     void on_causal_sample();
+    void end_sessions_of(const pool_set& pools, clock::time_point begun_before);
     void end_sessions_of(std::string_view database);
     void signal_session(std::uint32_t pid, session_signal what);
     /// See hosted_session::evict_if_idle.

@@ -4,6 +4,8 @@
 #include "core/statistics/census.hpp"
 
 #include <cstdint>
+#include <memory>
+#include <set>
 #include <string_view>
 
 // Defines how a worker sees and wakes its sessions.
@@ -11,6 +13,7 @@
 namespace pgtorii::core {
 
 class cluster_context;
+struct pool;
 
 /// Lists the events that can wake a session.
 enum session_event : std::uint32_t {
@@ -64,6 +67,9 @@ public:
     virtual session_facts facts_now() const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;
     virtual bool is_of(std::string_view database) const = 0;
+    /// Returns true if the session began before `then`, and has logged in to one of these pools.
+    virtual bool is_admitted_to(const std::set<std::shared_ptr<pool>>& pools,
+                                clock::time_point then) const = 0;
     /// Ends a session that has not logged in, because another client needs its slot.
     virtual void make_room(bool is_told) = 0;
     virtual bool has_place_since(clock::time_point then) const = 0;

@@ -1125,7 +1125,7 @@ def test_a_pin_outlives_a_discard_before_it(cluster):
 
 
 def test_a_session_that_gets_no_link_keeps_no_turn(cluster):
-    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as other:
+    with Gate(cluster, **ONE_LINK, weights=(1, 0), role_check_period=0) as gate, gate.wire() as other:
         cluster.primary.run("CREATE ROLE leaving LOGIN")
         with gate.wire(user="leaving") as client:
             assert client.query("SELECT 1").one == "1"

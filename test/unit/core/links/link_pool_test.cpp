@@ -501,24 +501,31 @@ TEST_CASE("The welcome lives as long as the pool has a link")
     CHECK_FALSE(pool.welcome_of(*home, {}));
 }
 
-TEST_CASE("No link of a secret that has changed is kept, not even one that was in use")
+TEST_CASE("The connections of a changed secret stay only as long as their sessions")
 {
     link_pool pool{limits_of(4)};
     const auto secret = credential::of_password("first");
-    const auto home = pool.find("a", "u", "d", secret);
-    auto link = pool.make(home, 0);
-    auto another = pool.make(home, 0);
+    auto home = pool.find("a", "u", "d", secret);
+    const std::weak_ptr watched = home;
+    pool.put(pool.make(home, 0), {});
+    pool.set_welcome(*home, std::make_shared<const welcome>());
     pool.retire(*secret, "somebody else");
-    pool.put(std::move(link), {});
-    CHECK(pool.parked_count() == 1);
+    CHECK(pool.welcome_of(*home, {}));
     pool.retire(*secret, "u");
-    CHECK(pool.parked_count() == 0);
-    pool.put(std::move(another), {});
-    CHECK(pool.parked_count() == 0);
+    CHECK_FALSE(pool.welcome_of(*home, {}));
+    pool.expire({}, {});
+    CHECK(pool.parked_count() == 1);
+    CHECK(pool.is_in_service(watched, {}));
     // It may become the user's again.
     pool.set_welcome(*home, std::make_shared<const welcome>());
-    pool.put(pool.make(home, 0), {});
+    home.reset();
+    pool.expire({}, {});
     CHECK(pool.parked_count() == 1);
+    CHECK(pool.is_in_service(watched, {}));
+    pool.retire(*secret, "u");
+    CHECK_FALSE(pool.is_in_service(watched, {}));
+    pool.expire({}, {});
+    CHECK(pool.parked_count() == 0);
 }
 
 TEST_CASE("Random schedules of turns and links keep every limit")

@@ -1,0 +1,219 @@
+#include "core/links/role_monitor.hpp"
+
+#include "core/login/user_directory.hpp"
+#include "core/runtime/log.hpp"
+
+#include <boost/asio/post.hpp>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::awaitable;
+
+role_monitor::role_monitor(boost::asio::io_context& control, link_pool& links,
+                           settings_ptr settings, termination terminate)
+    : control_(control),
+      links_(links),
+      settings_(std::move(settings)),
+      terminate_(std::move(terminate)),
+      wake_(control.get_executor()),
+      tasks_(control.get_executor())
+{
+}
+
+void role_monitor::start()
+{
+    tasks_.spawn([this] { return run(); });
+}
+
+void role_monitor::stop()
+{
+    tasks_.stop();
+    close();
+}
+
+void role_monitor::on_view(const ha::cluster_view_ptr& view)
+{
+    const auto before = std::exchange(view_, view);
+    if (connection_ && (connection_->node() != view->primary || !connection_->may_stay(*view)))
+        close();
+    if (!before || view->primary < 0) return;
+    const auto id = static_cast<std::size_t>(view->primary);
+    const bool is_replaced = id < before->nodes.size() &&
+                             before->nodes[id].generation_min != view->nodes[id].generation_min;
+    if (before->primary == view->primary && !is_replaced) return;
+    reconnect_at_ = {};
+    // Only physical replication preserves OIDs.
+    if (!is_replaced &&
+        settings_->backend_clustering_mode == config::clustering_mode::streaming_replication)
+        return;
+    for (auto& each : watched_) each.lockout = lockout{each.login};
+}
+
+void role_monitor::reconfigure(settings_ptr settings)
+{
+    settings_ = std::move(settings);
+    close();
+    failed_at_.clear();
+    next_check_at_ = reconnect_at_ = {};
+    wake_.cancel();
+}
+
+void role_monitor::watch(std::weak_ptr<pool> of, role_login login, std::uint32_t oid)
+{
+    boost::asio::post(control_, [this, of = std::move(of), login = std::move(login), oid] {
+        // Without an OID, only an early check can tell the role from a later one of its name.
+        if (oid == 0 && std::ranges::count(watched_, login, &watched_pool::login) == 0)
+            next_check_at_ = {};
+        else if (watched_.empty())
+            next_check_at_ = clock::now() + settings_->role_check_period;
+        watched_.push_back({of, login, lockout{login, oid}});
+        wake_.cancel();
+    });
+}
+
+awaitable<> role_monitor::run()
+{
+    while (!tasks_.is_stopped()) {
+        const auto now = clock::now();
+        if (watched_.empty() || now < next_check_at_) {
+            wake_.expires_at(watched_.empty() ? clock::time_point::max() : next_check_at_);
+            (void)co_await wake_.async_wait(runtime::tuple_token);
+            continue;
+        }
+        const auto period = settings_->role_check_period;
+        next_check_at_ = now + (period.count() > 0 ? period : std::chrono::minutes{1});
+        const auto logins = select_due(now);
+        if (period.count() == 0 || logins.empty()) {
+            close();
+            continue;
+        }
+        // The login must not use up the grace period.
+        if (!co_await connect()) continue;
+        const auto at = clock::now();
+        statuses found;
+        co_await read(logins, found);
+        apply(found, at);
+        if (is_template_database(login_of_directory(*settings_).database)) close();
+    }
+}
+
+std::vector<role_login> role_monitor::select_due(clock::time_point now)
+{
+    std::erase_if(watched_, [](const watched_pool& each) { return each.of.expired(); });
+    std::erase_if(failed_at_,
+                  [now](const auto& each) { return each.second + failure_pause < now; });
+    std::set<role_login> due;
+    for (auto& each : watched_) {
+        each.is_due = !failed_at_.contains(each.login) &&
+                      links_.is_in_service(each.of, now - settings_->auth_cache_expire);
+        if (each.is_due) due.insert(each.login);
+    }
+    return {due.begin(), due.end()};
+}
+
+awaitable<bool> role_monitor::connect()
+{
+    if (connection_) co_return true;
+    if (tasks_.is_stopped() || !view_->is_valid(view_->primary) || clock::now() < reconnect_at_)
+        co_return false;
+    const auto& primary = view_->nodes[static_cast<std::size_t>(view_->primary)];
+    if (primary.is_closed || primary.addresses.empty()) co_return false;
+    auto login = login_of_directory(*settings_);
+    login.application_name = "pgtorii role check";
+    const auto made =
+        std::make_shared<lookup_connection>(control_.get_executor(), std::move(login), primary);
+    connection_ = made;
+    bool is_open = co_await made->connect(tls_);
+    const bool is_reached = is_open;
+    if (is_open) is_open = co_await made->exchange();
+    if (connection_ != made) {
+        made->close();
+        co_return false;
+    }
+    if (is_open) co_return true;
+    close();
+    // The health check reports a server that is unreachable.
+    if (!is_reached) co_return false;
+    // The first failure may be that of a server that restarts.
+    const bool is_repeated = clock::now() < reconnect_at_ + 2 * settings_->role_check_period;
+    reconnect_at_ = is_repeated ? clock::now() + failure_pause : clock::now();
+    if (is_repeated) log_failure(made->failure());
+    co_return false;
+}
+
+/// A name that is invalid in the database's encoding fails the query. Halving finds it, so that the
+/// other names are still checked.
+awaitable<> role_monitor::read(std::span<const role_login> logins, statuses& found)
+{
+    std::vector<std::span<const role_login>> parts(1, logins);
+    while (!parts.empty() && connection_) {
+        const auto part = parts.back();
+        parts.pop_back();
+        const auto with = connection_;
+        auto& talk = with->talk();
+        talk.ask_statuses(part);
+        const bool is_answered = co_await with->exchange();
+        if (!is_answered || with != connection_) co_return close();
+        if (talk.statuses().size() == part.size()) {
+            for (std::size_t i = 0; i < part.size(); ++i) found[part[i]] = talk.statuses()[i];
+        } else if (part.size() > 1 && talk.has_rejected_a_name()) {
+            parts.push_back(part.first(part.size() / 2));
+            parts.push_back(part.subspan(part.size() / 2));
+        } else {
+            log_failure(fmt::format("Server {}: {}", with->node(), talk.refusal()));
+            for (const auto& each : part) failed_at_[each] = clock::now();
+            if (!talk.has_rejected_a_name()) close();  // the statement may not be prepared
+        }
+    }
+    if (failed_at_.empty()) logged_failure_.clear();
+}
+
+void role_monitor::apply(const statuses& found, clock::time_point at)
+{
+    pool_set locked_out;
+    std::set<role_login> logged;
+    for (auto& each : watched_) {
+        const auto result = found.find(each.login);
+        const auto of = each.of.lock();
+        if (!each.is_due || result == found.end() || !of) continue;
+        const auto& status = result->second;
+        of->can_be_superuser = status.can_be_superuser;
+        const auto state = each.lockout.note(status, at);
+        if (state == lockout::state::none) continue;
+        links_.retire(*of);
+        if (state == lockout::state::suspected) {
+            next_check_at_ = std::min(next_check_at_, at + lockout::grace);
+            continue;
+        }
+        locked_out.insert(of);
+        if (!logged.insert(each.login).second) continue;
+        runtime::log::write(
+            config::message_level::log, {},
+            {.message = fmt::format("terminating all sessions of user \"{}\" in database \"{}\"",
+                                    of->user, of->database),
+             .detail = describe_lockout(each.login, status)});
+    }
+    if (!locked_out.empty()) terminate_(std::move(locked_out), at);
+}
+
+void role_monitor::log_failure(const std::string& detail)
+{
+    if (std::exchange(logged_failure_, detail) == detail) return;
+    runtime::log::write(
+        config::message_level::warning, {},
+        {.message = "could not check for locked-out users",
+         .detail = detail,
+         .hint = "Set auth_user to a role that can log in and read pg_roles and pg_database, or "
+                 "set role_check_period to 0."});
+}
+
+void role_monitor::close()
+{
+    if (const auto open = std::exchange(connection_, nullptr)) open->close();
+}
+
+}  // namespace pgtorii::core

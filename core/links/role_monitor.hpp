@@ -1,0 +1,79 @@
+#pragma once
+
+#include "core/links/link_pool.hpp"
+#include "core/login/lockout.hpp"
+#include "core/login/lookup_connection.hpp"
+#include "core/runtime/task_group.hpp"
+#include "core/settings/shared_settings.hpp"
+
+#include <boost/asio/io_context.hpp>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <vector>
+
+namespace pgtorii::core {
+
+using pool_set = std::set<std::shared_ptr<pool>>;
+
+/// Finds the pools whose users have been locked out. A session may have no process on the primary
+/// that an administrator could terminate. One query in each role_check_period covers all pools that
+/// have sessions or admit clients without a server. Belongs to the control thread, but for watch().
+///
+/// Invariant: only a result from the primary ends sessions, never a failure.
+class role_monitor {
+public:
+    /// Ends the sessions of these pools that began before the given time.
+    using termination = std::function<void(pool_set, clock::time_point)>;
+
+    role_monitor(boost::asio::io_context& control, link_pool& links, settings_ptr settings,
+                 termination terminate);
+
+    void start();
+    void on_view(const ha::cluster_view_ptr& view);
+    void reconfigure(settings_ptr settings);
+    void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+    /// Call it once for a pool, when a client has logged in. See lockout for `oid`. Any thread.
+    void watch(std::weak_ptr<pool> of, role_login login, std::uint32_t oid);
+
+    void stop();
+    runtime::awaitable<> join() { return tasks_.join(); }
+
+private:
+    struct watched_pool {
+        std::weak_ptr<pool> of;
+        role_login login;
+        core::lockout lockout;
+        bool is_due = false;  // the running check covers it
+    };
+    using statuses = std::map<role_login, role_status>;
+    /// After a server's error, which would otherwise fill its log.
+    static constexpr std::chrono::seconds failure_pause{10};
+
+    runtime::awaitable<> run();
+    std::vector<role_login> select_due(clock::time_point now);
+    runtime::awaitable<bool> connect();
+    runtime::awaitable<> read(std::span<const role_login> logins, statuses& found);
+    void apply(const statuses& found, clock::time_point at);
+    void log_failure(const std::string& detail);
+    void close();
+
+    boost::asio::io_context& control_;
+    link_pool& links_;
+    settings_ptr settings_;
+    const termination terminate_;
+    runtime::tls_context_ptr tls_;
+    ha::cluster_view_ptr view_;
+    std::vector<watched_pool> watched_;
+    std::map<role_login, clock::time_point> failed_at_;
+    std::shared_ptr<lookup_connection> connection_;
+    clock::time_point next_check_at_{};
+    clock::time_point reconnect_at_{};
+    std::string logged_failure_;
+    runtime::timer wake_;
+    runtime::task_group tasks_;
+};
+
+}  // namespace pgtorii::core

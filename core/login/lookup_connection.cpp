@@ -1,0 +1,50 @@
+#include "core/login/lookup_connection.hpp"
+
+#include "ha/client/probe_io.hpp"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace pgtorii::core {
+
+lookup_connection::lookup_connection(runtime::executor home, ha::check_login login,
+                                     ha::node_view node)
+    : node_(std::move(node)),
+      connection_(std::make_shared<runtime::control_connection>(home)),
+      talk_(std::move(login))
+{
+}
+
+runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls)
+{
+    const auto error = co_await ha::connect(*connection_, node_.addresses, node_.hostname, tls,
+                                            node_.connect_timeout, clock::now() + answer_limit);
+    if (error) failure_ = fmt::format("Server {}: {}", node_.id, error.message());
+    co_return !error;
+}
+
+runtime::awaitable<bool> lookup_connection::exchange()
+{
+    connection_->limit_to(clock::now() + answer_limit);
+    auto error = co_await ha::converse(*connection_, talk_);
+    connection_->limit_to(clock::time_point::max());
+    if (!error) error = talk_.failure();
+    if (!error) co_return true;
+    const auto& refusal = talk_.refusal();
+    failure_ = fmt::format("Server {}: {}", node_.id, refusal.empty() ? error.message() : refusal);
+    co_return false;
+}
+
+void lookup_connection::close()
+{
+    ha::disconnect(*connection_);
+}
+
+bool lookup_connection::may_stay(const ha::cluster_view& view) const
+{
+    return view.is_current(node_.id, node_.generation) &&
+           !view.nodes[static_cast<std::size_t>(node_.id)].is_closed;
+}
+
+}  // namespace pgtorii::core

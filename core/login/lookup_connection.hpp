@@ -1,0 +1,40 @@
+#pragma once
+
+#include "core/login/user_talk.hpp"
+#include "core/runtime/control_connection.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/view/cluster_view.hpp"
+
+#include <string>
+
+namespace pgtorii::core {
+
+/// A connection of the control thread for queries about users. Its owner may close it while a
+/// coroutine waits for it, so that coroutine must share the ownership.
+class lookup_connection {
+public:
+    lookup_connection(runtime::executor home, ha::check_login login, ha::node_view node);
+
+    // These return false if the connection has failed, and failure() has the reason.
+    runtime::awaitable<bool> connect(runtime::tls_context_ptr tls);
+    /// Completes the login, or the query that talk() has been given.
+    runtime::awaitable<bool> exchange();
+    void close();
+
+    user_talk& talk() { return talk_; }
+    int node() const { return node_.id; }
+    /// Returns the detail of a log message.
+    const std::string& failure() const { return failure_; }
+    /// Returns false if the server is down or replaced, or waits for its connections to close.
+    bool may_stay(const ha::cluster_view& view) const;
+
+private:
+    static constexpr clock::duration answer_limit = std::chrono::seconds(5);
+
+    const ha::node_view node_;
+    const std::shared_ptr<runtime::control_connection> connection_;
+    user_talk talk_;
+    std::string failure_;
+};
+
+}  // namespace pgtorii::core

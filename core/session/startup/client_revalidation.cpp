@@ -1,0 +1,105 @@
+// Keeps a login from outlasting its password or its role.
+
+#include "core/session/startup/client_login.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// How long a server's acceptance of a password holds, if nothing else can verify the password.
+constexpr std::chrono::seconds verified_password_life{1};
+/// A primary that takes longer for a login counts as unavailable.
+constexpr std::chrono::seconds verification_limit{2};
+constexpr std::chrono::milliseconds verification_poll{10};
+
+}  // namespace
+
+/// Has the primary verify the pool's password again if that is due: one client logs in there, and
+/// the others wait for it. The pool loses its welcome if the password is rejected, and keeps it if
+/// the primary is unavailable.
+task<> client_login::verify_password_again(clock::time_point accepted_at)
+{
+    constexpr auto running = clock::time_point::max();
+    const auto of = client_.pool;
+    for (;;) {
+        auto last = of->verified_at.load();
+        if (client_.is_over() || client_.is_timed_out()) co_return;
+        if (last == running) {
+            co_await pause_login(verification_poll);
+            continue;
+        }
+        if (home_.loop.now() < std::max(last, accepted_at) + verified_password_life) co_return;
+        if (of->verified_at.compare_exchange_strong(last, running)) break;
+    }
+    try {
+        co_await log_in_for_verification();
+    } catch (...) {
+        of->verified_at = clock::time_point{};
+        throw;
+    }
+    // A client that leaves early must not renew the acceptance for others.
+    of->verified_at = client_.is_over() ? clock::time_point{} : home_.loop.now();
+}
+
+task<> client_login::log_in_for_verification()
+{
+    auto& links = client_.cluster().links;
+    const auto view = client_.cluster().view;
+    const int node = view->primary;
+    if (!view->is_valid(node) || lease_.lets_nobody_in(node) || lease_.is_held_back()) co_return;
+    if (!lease_.has_turn()) lease_.take_extra_turn();
+    const bool has_slot = lease_.has_turn() || lease_.has_extra_turn();
+    auto made = has_slot ? links.make(client_.pool, node) : nullptr;
+    if (!made) {
+        links.retire(*client_.pool);  // the login waits for a slot
+        co_return lease_.return_turn();
+    }
+    const auto of = client_.pool;
+    auto& link = *lease_.links.emplace_back(std::move(made));
+    timeout_.stop();
+    timeout_.start(verification_limit);
+    const auto outcome = co_await lease_.open(link, {});
+    timeout_.stop();
+    timeout_.start(client_.settings->authentication_timeout);
+    // With changed defaults, the login has led to another pool.
+    if (client_.pool != of || (outcome.what == opening::outcome::ready && !outcome.is_proven))
+        links.retire(*client_.pool);
+    // Keeping it would add a connection to the pool each time.
+    lease_.drop(link);
+    lease_.return_turn();
+}
+
+/// Has the role checks cover the pool. The role's name is the one that the server has reported,
+/// since a proxy may have changed it.
+void client_login::watch_role(const welcome& told)
+{
+    auto& of = *client_.pool;
+    if (of.is_watched || client_.is_replication) return;
+    for (const auto& [name, value] : told.parameters) {
+        if (name != "session_authorization" || of.is_watched.exchange(true)) continue;
+        // Other characters are reported in the client's encoding.
+        const bool is_ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
+        client_.cluster().watch_role(client_.pool, {is_ascii ? value : of.user, of.database},
+                                     of.role_oid);
+    }
+}
+
+/// The same for a client that auth_query has authenticated, and that no server sees under its name.
+void client_login::watch_own_role()
+{
+    if (!is_looked_up_ || client_.is_replication) return;
+    if (client_.login) {
+        auto names = *client_.login;
+        names.own_pool = client_.pool;
+        client_.login = std::make_unique<const client::login_names>(std::move(names));
+    }
+    if (!client_.pool->is_watched.exchange(true))
+        client_.cluster().watch_role(client_.pool, {client_.pool->user, {}}, 0);
+}
+
+}  // namespace pgtorii::core
