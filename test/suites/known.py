@@ -51,6 +51,8 @@ CORE = {
 DRIVERS = {
     "psycopg3": ("test_broken", "test_context_inerror_rollback_no_clobber"),
     "asyncpg": ("test_listen_02", "test_listen_notletters", "test_executemany_server_failure_during_writes"),
+    "python-django": (),
+    "libpgjava": (),
 }
 
 

@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 import harness
@@ -21,17 +22,21 @@ SOURCE_LISTS = Path("/etc/apt/sources.list.d")
 SERVER = f"postgresql-{harness.find_server_programs().parent.name}"
 HEADERS = SERVER.replace("postgresql", "postgresql-server-dev")
 DRIVERS = {"psycopg3": "python3-psycopg", "asyncpg": "python3-asyncpg"}  # source package, and what is installed of it
+# Django and pgjdbc are unpacked, not installed, and are those of one release: their tests are selected by name.
+RELEASE = "trixie"
 
 _trees: dict[str, Path] = {}
 _refusals: dict[str, str] = {}
 
 
 def get_all() -> None:
-    """Gets what the suites need, in the versions that are installed; no other function here uses the network."""
+    """Gets what the suites need; no other function here uses the network."""
     _get(SERVER, SERVER, _unpack_source)
     _get(HEADERS, SERVER, _unpack_package)
     for source, package in DRIVERS.items():
         _get(source, package, _unpack_source)
+    _get_of_release({"python-django": _unpack_source, "libpgjava": _unpack_source,
+                     "libpostgresql-jdbc-java": _unpack_package})
 
 
 def tree_of(name: str) -> Path:
@@ -46,6 +51,7 @@ def _get(name: str, installed: str, unpack) -> None:
         version = _call("dpkg-query", "-W", "-f", "${source:Version}", installed)
         place = HOME / f"{name}_{version}"
         if not place.exists():
+            _add_source_lists()
             with filled(place) as unfinished:
                 unpack(f"{name}={version}", unfinished)
         _trees[name] = place / "tree"
@@ -57,16 +63,44 @@ def _get(name: str, installed: str, unpack) -> None:
             _refusals[name] = str(refusal)
 
 
-def _unpack_source(wanted: str, place: Path) -> None:
-    _add_source_lists()
-    _call("apt-get", "-qq", "source", "--download-only", wanted, where=place)
+def _get_of_release(packages: dict) -> None:
+    with tempfile.TemporaryDirectory() as lists:
+        options = None
+        for name, unpack in packages.items():
+            place = HOME / f"{name}_{RELEASE}"
+            try:
+                if not place.exists():
+                    options = options or _fetch_release_lists(Path(lists))
+                    with filled(place) as unfinished:
+                        unpack(name, unfinished, *options)
+                _trees[name] = place / "tree"
+            except RuntimeError as refusal:
+                _refusals[name] = str(refusal)
+
+
+def _fetch_release_lists(place: Path) -> list[str]:
+    """Returns the options with which apt uses the lists of RELEASE, from the system's mirror, instead of its own."""
+    mirrors = _call("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
+    if not mirrors:
+        raise RuntimeError("apt has no Debian mirror")
+    entry = f"[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirrors[0]} {RELEASE} main"
+    (place / "sources.list").write_text(f"deb {entry}\ndeb-src {entry}\n")
+    (place / "lists" / "partial").mkdir(parents=True, exist_ok=True)
+    options = [f"-oDir::Etc::SourceList={place}/sources.list", "-oDir::Etc::SourceParts=-",
+               f"-oDir::State::Lists={place}/lists", "-oDir::State::Status=/dev/null", f"-oDir::Cache={place}"]
+    _call("apt-get", *options, "-qq", "update")
+    return options
+
+
+def _unpack_source(wanted: str, place: Path, *options: str) -> None:
+    _call("apt-get", *options, "-qq", "source", "--download-only", wanted, where=place)
     (description,) = place.glob("*.dsc")
     _call("dpkg-source", "-x", description, place / "tree")
 
 
-def _unpack_package(wanted: str, place: Path) -> None:
+def _unpack_package(wanted: str, place: Path, *options: str) -> None:
     """Its files alone, not installed: nothing that it depends on comes with it."""
-    _call("apt-get", "-qq", "download", wanted, where=place)
+    _call("apt-get", *options, "-qq", "download", wanted, where=place)
     (archive,) = place.glob("*.deb")
     _call("dpkg-deb", "-x", archive, place / "tree")
 
