@@ -328,8 +328,8 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::repair_bytes_max>(
         "repair_bytes_max", "64kB",
-        "Maximum size of a request that is retried on the primary after a standby rejects it as a "
-        "write (SQLSTATE 25006); 0 disables the retry.")
+        "Maximum size of a request that is retried on the primary after a standby rejects or "
+        "cancels it because of recovery; 0 disables the retry.")
         .in(unit::bytes)
         .range(0, 16777216)
         .at_reload()

@@ -17,7 +17,7 @@ const portal* portals::find(std::string_view name) const
     if (name.empty()) return unnamed_.is_open ? &unnamed_ : nullptr;
     if (named_.empty()) return nullptr;
     const auto found = named_.find(std::string{name});
-    return found == named_.end() ? nullptr : &found->second;
+    return found == named_.end() || !found->second.is_open ? nullptr : &found->second;
 }
 
 std::vector<prepared_ptr> portals::statements_away(int main) const
@@ -36,6 +36,24 @@ bool portals::has_named_on(int node) const
 {
     return std::ranges::any_of(named_,
                                [node](const auto& each) { return each.second.node == node; });
+}
+
+bool portals::has_open_named() const
+{
+    return std::ranges::any_of(named_, [](const auto& each) { return each.second.is_open; });
+}
+
+std::vector<prepared_ptr> portals::lost_statements(bool includes_unnamed) const
+{
+    std::vector<prepared_ptr> found;
+    const auto add_if_lost = [&](std::string_view name, const portal& each) {
+        if (each.node == portal::lost && (includes_unnamed || !name.empty()))
+            found.push_back(each.statement);
+    };
+    add_if_lost({}, unnamed_);
+    for (const auto& [name, each] : named_) add_if_lost(name, each);
+    for (const auto& each : journal_) add_if_lost(each.name, each.was);
+    return found;
 }
 
 void portals::open(std::string_view name, prepared_ptr statement)
@@ -83,6 +101,20 @@ void portals::place(int node)
     unplaced_.clear();
 }
 
+void portals::lose(portal_loss loss)
+{
+    bool has_lost = false;
+    const auto mark = [&](portal& each) {
+        if (each.node != loss.node) return;
+        each = {.statement = each.statement, .node = portal::lost};
+        has_lost = true;
+    };
+    mark(unnamed_);
+    for (auto& each : named_) mark(each.second);
+    for (auto& each : journal_) mark(each.was);
+    if (has_lost) last_loss_ = std::move(loss);
+}
+
 void portals::forget(int node)
 {
     if (unnamed_.node == node) unnamed_ = {};
@@ -100,7 +132,11 @@ void portals::forget_elsewhere(int node)
 
 void portals::keep(char type, std::string_view name)
 {
-    const auto* const known = find(name);
+    const auto* known = &unnamed_;
+    if (!name.empty()) {
+        const auto found = named_.empty() ? named_.end() : named_.find(std::string{name});
+        known = found == named_.end() ? nullptr : &found->second;
+    }
     journal_.push_back(
         {.type = type, .name = std::string{name}, .was = known ? *known : portal{}, .number = 0});
 }
@@ -111,7 +147,7 @@ void portals::note_sent(char type, int node, std::uint32_t number)
     auto& oldest = journal_[sent_count_];
     if (oldest.type != type) return;
     oldest.number = number;
-    if (oldest.was.node == portal::unplaced) oldest.was.node = node;
+    if (oldest.was.is_open && oldest.was.node == portal::unplaced) oldest.was.node = node;
     ++sent_count_;
 }
 
@@ -133,7 +169,7 @@ void portals::note_answered(char type, std::uint32_t number)
 void portals::undo_last()
 {
     auto& last = journal_.back();
-    if (!last.was.is_open) {
+    if (!last.was.is_open && last.was.node != portal::lost) {
         close(last.name);
     } else if (last.name.empty()) {
         unnamed_ = std::move(last.was);

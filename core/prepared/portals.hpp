@@ -16,6 +16,8 @@ namespace pgtorii::core {
 struct portal {
     /// It was bound in the segment that is being read: its server is not decided yet.
     static constexpr int unplaced = -1;
+    /// The client has not closed it, but its server no longer has it.
+    static constexpr int lost = -2;
 
     prepared_ptr statement;
     int node = unplaced;
@@ -23,6 +25,13 @@ struct portal {
     /// The parameters and formats of its Bind if the query cache has answered: no server has the
     /// portal then.
     std::shared_ptr<const std::string> cached_arguments{};
+};
+
+/// Why portals were lost.
+struct portal_loss {
+    int node = -1;
+    std::string cause{};  ///< The server's message, if it has sent one.
+    bool is_recovery_conflict = false;
 };
 
 /// What one great unit has needed is not kept for the small ones that follow: the longest list that
@@ -44,8 +53,11 @@ public:
     bool has_away(int main) const { return !statements_away(main).empty(); }
     /// What those portals run.
     std::vector<prepared_ptr> statements_away(int main) const;
-    bool has_named() const { return !named_.empty(); }
+    bool has_named() const { return !named_.empty() && has_open_named(); }
     bool has_named_on(int node) const;
+    /// Returns the statements of lost portals, including those whose Close is not answered yet.
+    std::vector<prepared_ptr> lost_statements(bool includes_unnamed) const;
+    const portal_loss& last_loss() const { return last_loss_; }
 
     void open(std::string_view name, prepared_ptr statement);
     /// Opens the unnamed portal on `node`, without an entry in the journal.
@@ -60,7 +72,9 @@ public:
     void close_all();
     /// The portals that were opened since the last call are on this server.
     void place(int node);
-    /// Portals of a server are gone with the link to it.
+    /// Marks the portals of a server as lost. They no longer count as open.
+    void lose(portal_loss loss);
+    /// The client may have closed the portals of this server.
     void forget(int node);
     /// A transaction has ended on this server, and with AND CHAIN another has begun: no portal of
     /// before is left on others. Here some may be newer, and the server knows itself which it has.
@@ -89,6 +103,7 @@ private:
         std::uint32_t number = 0;
     };
     void undo_last();
+    bool has_open_named() const;
 
     portal unnamed_;
     std::unordered_map<std::string, portal> named_;
@@ -96,6 +111,7 @@ private:
     std::vector<change> journal_;
     std::size_t answered_count_ = 0;  // at the head of the journal
     std::size_t sent_count_ = 0;      // likewise, the answered ones included
+    portal_loss last_loss_;
 };
 
 }  // namespace pgtorii::core

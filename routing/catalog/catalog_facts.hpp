@@ -40,7 +40,7 @@ struct catalog_facts {
     bool reads_system_catalog = false;
     /// The text names a relation in a temporary schema.
     bool reads_temporary_table = false;
-    /// Also through views, and as a partition: it has no rows on a standby, only an error (0A000).
+    /// Also through views and functions, and as a partition: a standby raises 0A000 for it.
     bool reads_unlogged_table = false;
     /// What each server has of its own, also through views and in functions of users: counters, its
     /// role, a sequence, which runs ahead on a standby.

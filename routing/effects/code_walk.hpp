@@ -13,7 +13,7 @@ struct call_context {
     enum class origin : std::uint8_t { call, read, write };
     origin from = origin::call;
     bool is_in_text = true;  ///< The client's text names it.
-    /// Inside a function, volatility and the kinds of tables do not decide the route.
+    /// Inside a function, volatility and row locks do not decide the route.
     bool is_in_function = false;
     bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
     bool is_deferred = false;      ///< It may run at COMMIT, under another search_path.

@@ -188,8 +188,10 @@ void code_walk::visit_relation(const object_visit& visit)
         std::ranges::copy(relation->tables, std::back_inserter(facts_.tables));
     if (!relation->tree.empty()) facts_.trees.push_back(relation->tree);
     facts_.reads_system_catalog |= visit.context.is_in_text && relation->is_system;
-    if (inner.decides_route()) {
+    // A function could catch the standby's error, and return a wrong result.
+    if (inner.from != origin::write && !inner.is_coercion)
         facts_.reads_unlogged_table |= relation->has_unlogged;
+    if (inner.decides_route()) {
         facts_.reads_foreign_table |= relation->has_foreign;
         facts_.hides_rows |= relation->has_row_security;
     }

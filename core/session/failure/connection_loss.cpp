@@ -244,7 +244,11 @@ task<bool> lose_link(connection_parts session, server_link& link)
         now.why_unknown = found.reason;
     }
     send_results_before_error(client, session.caching(), work);
-    const auto told = error_of_loss(now, node);
+    auto told = error_of_loss(now, node);
+    if (said && !is_main && classify_standby_error(said->sqlstate) == standby_error::conflict) {
+        told = rolled_back_error(node);
+        told.detail += fmt::format(" The standby reported: {}.", said->message);
+    }
     if (ends) {
         const bool is_doubtful = now.may_be_committed && (!is_by_hand || !now.why_unknown.empty());
         client.send_fatal(is_doubtful ? told : said ? *said : state_lost);

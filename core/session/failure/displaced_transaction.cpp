@@ -38,7 +38,7 @@ void displace_transaction(loss_parts session, int node)
     for (const auto& each : session.lease().links) {
         if (!each->residue.has(residue::read_transaction)) continue;
         leave_shared_transaction(session.home(), *each);
-        session.work().portals.forget(each->node());
+        session.work().portals.lose({.node = each->node()});
     }
     session.work().reads.lost_node = node;
     session.transaction().displace();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
+#include "core/session/request/standby_error.hpp"
 
 // Holds helpers that combine a session's server connections with its other parts.
 
@@ -13,11 +14,16 @@ inline bool is_bound(const lease& lease, const pinning& pinning)
     return lease.is_exclusive || pinning.is_certain();
 }
 
-/// Closes a server connection of the session, and forgets the portals there.
+/// Closes a server connection of the session, whose portals are then lost.
 inline void drop_link(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
-    work.lost_error = nullptr;
-    work.portals.forget(link.node());
+    portal_loss loss{.node = link.node()};
+    if (const auto said = std::move(work.lost_error)) {
+        loss.cause = said->message;
+        loss.is_recovery_conflict =
+            classify_standby_error(said->sqlstate) == standby_error::conflict;
+    }
+    work.portals.lose(std::move(loss));
     lease.drop(link);
     client.is_in_message = lease.is_message_under_way();
 }

@@ -1,11 +1,13 @@
 #include "core/session/relay/retry_on_primary.hpp"
 
 #include "core/cache/query_cache.hpp"
+#include "core/session/analyze/extended_messages.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/parts/connections.hpp"
+#include "core/session/parts/internal_messages.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/router.hpp"
 #include "core/session/send/client_messages.hpp"
@@ -22,21 +24,45 @@ namespace {
 
 std::string_view text_of_retried(const unit_at_work& work)
 {
-    if (work.now.is_query()) {
-        const auto body = work.repair.messages().substr(protocol::frame_header::size);
-        return body.substr(0, body.find('\0'));
-    }
+    if (work.now.is_query()) return work.repair.query_text();
     const auto executed = std::ranges::find(work.items, 'E', &unit_item::type);
     if (executed == work.items.end() || !executed->statement) return {};
     return executed->statement->text;
 }
 
-/// Routes a request whose server was lost in a transaction that has only read. Returns false if the
-/// client is gone or has received an error.
+/// Cleans up after a request that has failed on a standby whose connection is still open.
+void leave_standby(connection_parts session, server_link& standby)
+{
+    session.work().parses.for_each([&standby](const prepared_ptr& unconfirmed) {
+        if (unconfirmed) standby.statements[unconfirmed->link_name()] = {.id = unknown_statement};
+    });
+    if (!standby.residue.has(residue::read_transaction)) return;
+    leave_shared_transaction(session.home(), standby);
+    session.work().portals.lose({.node = standby.node()});
+    session.record().tracker.keep_transaction();  // later reads must see what the request writes
+}
+
+/// Records the Bind and Close messages of the request again, for `node`.
+void move_portals(unit_at_work& work, int node)
+{
+    work.portals.forget_journal();
+    for (auto& item : work.items) {
+        if (!item.names_portal || item.is_broken || (item.type != 'B' && item.type != 'C'))
+            continue;
+        const auto name_at =
+            item.offset + protocol::frame_header::size + (item.type == 'C' ? 1U : 0U);
+        item.name = work.repair.messages().substr(name_at, item.name.size());
+        work.portals.close(item.name);
+        apply_item(work, item);
+    }
+    work.portals.place(node);
+}
+
+/// Routes a request of a transaction block to the primary. Returns false if the client is gone or
+/// has received an error.
 task<bool> continue_transaction(connection_parts session, unit_route& route)
 {
-    session.work().reads.lost_node = session.work().now.node();
-    if (!session.lease().main_link()) {
+    if (!session.lease().main_link() && may_move_transaction(session)) {
         displace_transaction(session, session.work().now.node());
         if (!co_await move_transaction(session)) co_return false;
     }
@@ -61,6 +87,8 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     auto& work = session.work();
     auto& client = session.client();
     const auto messages = work.repair.begin_again();
+    if (auto* const standby = session.lease().link_to(work.now.node()))
+        leave_standby(session, *standby);
     session.caching().recorded = nullptr;
     work.way.plain_read = nullptr;  // if it was thought to be one
     client.log(config::message_level::debug1,
@@ -98,7 +126,10 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     if (what.type == unit::kind::query) {
         send_query(session, *link, what, messages);
     } else {
-        if (work.way.is_single_statement) keep_portal(session.transaction(), work, link->node());
+        if (work.way.is_single_statement)
+            keep_portal(session.transaction(), work, link->node());
+        else if (is_in_transaction)
+            move_portals(work, link->node());
         send_extended(session, *link, messages);
     }
     (void)link->flush();  // a failure is found again by the next read

@@ -6,7 +6,7 @@
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/loss.hpp"
-#include "core/session/route/remembered_writes.hpp"
+#include "core/session/replies/retryable_errors.hpp"
 #include "protocol/server_messages.hpp"
 
 #include <algorithm>
@@ -37,35 +37,6 @@ const prepared_ptr* subject_of(unit_at_work& work, const protocol::step& reply)
 {
     if (reply.kind == protocol::expected_kind::parse) return work.parses.find(reply.tag);
     return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
-}
-
-/// Reports a server's error as 40001, because a retry of the transaction will avoid it.
-void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& said,
-                         std::string_view detail, std::string_view hint)
-{
-    auto told = said.to_error();
-    told.sqlstate = "40001";
-    told.detail = detail;
-    told.hint = hint;
-    work.tell_instead(told);
-    client.note_error(told.sqlstate);
-}
-
-/// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
-/// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
-/// Its query goes to the primary from now on, and the client is told that it may try again.
-void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
-                              const server_link& link, const protocol::error_fields& said)
-{
-    const auto away = work.portals.statements_away(link.node());
-    if (away.empty() || client.settings->repair_memory_size == 0) return;
-    for (const auto& each : away) {
-        if (each) remember_write(client, record, each->text);
-    }
-    report_as_retryable(
-        client, work, said,
-        "A cursor that was opened with the extended query protocol is on a standby.",
-        "Retry the transaction. Its cursor will then be opened on the primary.");
 }
 
 /// A server ends the connection. Whether the client hears it in the server's words.
@@ -139,7 +110,7 @@ void on_refusal_of_primary(client& client, const session_record& record, unit_at
         work.tell_instead(refusal);
         return client.note_error(refusal.sqlstate);
     }
-    report_cursor_on_standby(client, record, work, link, said);
+    report_missing_portal(client, record, work, link, said);
 }
 
 /// Returns true if the server has rejected a whole transaction while it parsed the first statement.
@@ -182,6 +153,9 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
+    // A recovery conflict may end the connection, also during an internal query before the request.
+    if (reply.is_fatal && link.node() == work.now.node() && work.repair.is_due_by(code))
+        return on_end(session, link, fields);
     const bool prepares =
         reply.kind == protocol::expected_kind::parse ||
         (reply.kind == protocol::expected_kind::describe_statement && !work.own.is_at_work);
@@ -199,7 +173,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         return false;
     }
     if (reply.is_fatal) return on_end(session, link, fields);
-    if (work.repair.is_due_by(code)) return false;
+    if (work.repair.is_due_by(code, fields.routine.value_or(""))) return false;
     if (work.repair.may_run_again()) release_held(session.client(), work);
     if (reply.kind == protocol::expected_kind::parse && !is_ours) {
         const auto* const refused = work.parses.find(reply.tag);
@@ -226,11 +200,13 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     }
     if (&link == session.lease().main_link())
         on_refusal_of_primary(session.client(), session.record(), work, link, fields);
+    else if (!work.repair.is_due())
+        report_standby_error(session.client(), session.record(), work, fields,
+                             reply.kind == protocol::expected_kind::execute
+                                 ? work.executes.find(reply.tag)
+                                 : subject_of(work, reply));
     if (reply.tag == mark_tag && (code == "42501" || code == "26000"))
         report_refused_mark(session.client(), work, link, fields);
-    // The unnamed portal does not move with its transaction.
-    if (code == "34000" && work.reads.lost_node >= 0 && !work.now.is_query())
-        report_rollback(session.client(), work, work.reads.lost_node);
     // The schema has changed behind our back: what is prepared from now on is another statement.
     const bool is_outdated = code == "0A000" && fields.routine == "RevalidateCachedQuery";
     if (is_outdated) {

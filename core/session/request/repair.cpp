@@ -1,5 +1,8 @@
 #include "core/session/request/repair.hpp"
 
+#include "core/session/request/standby_error.hpp"
+#include "protocol/message.hpp"
+
 namespace pgtorii::core {
 
 namespace {
@@ -39,15 +42,21 @@ bool repair::takes(std::span<const std::byte> reply)
     return true;
 }
 
-/// 25006: it would have written; 40001, outside of a transaction: replay was in the way of its
-/// snapshot.
-bool repair::is_due_by(std::string_view sqlstate)
+bool repair::is_due_by(std::string_view sqlstate, std::string_view routine)
 {
     if (stage_ != stage::possible) return false;
-    tells_write_ = sqlstate == "25006";
-    if (!tells_write_ && sqlstate != "40001") return false;
+    const auto kind = classify_standby_error(sqlstate, routine);
+    if (kind == standby_error::none) return false;
+    tells_write_ = kind == standby_error::refusal;
     stage_ = stage::due;
     return true;
+}
+
+std::string_view repair::query_text() const
+{
+    if (!messages_.starts_with('Q')) return {};
+    const auto body = messages().substr(protocol::frame_header::size);
+    return body.substr(0, body.find('\0'));
 }
 
 std::span<const std::byte> repair::begin_again()

@@ -43,16 +43,18 @@ public:
     }
 
     /// Whether the error only says that this server is a standby: then the unit is to be run again.
-    bool is_due_by(std::string_view sqlstate);
+    bool is_due_by(std::string_view sqlstate, std::string_view routine = {});
     /// Its server is lost.
     void be_due() { stage_ = stage::due; }
     bool is_due() const { return stage_ == stage::due; }
     /// It is sent once more. Returns its messages.
     std::span<const std::byte> begin_again();
     bool runs_again() const { return stage_ == stage::again; }
-    /// A standby has refused it since it writes.
+    /// A standby has refused it since it cannot run during recovery.
     bool has_shown_write() const { return stage_ == stage::again && tells_write_; }
     std::string_view messages() const { return messages_; }
+    /// Returns the text of a Query that was offered, or an empty string.
+    std::string_view query_text() const;
 
 private:
     enum class stage : std::uint8_t {

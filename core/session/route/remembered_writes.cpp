@@ -1,5 +1,7 @@
 #include "core/session/route/remembered_writes.hpp"
 
+#include "core/statistics/census.hpp"
+#include "protocol/message.hpp"
 #include "routing/sql/literal_key.hpp"
 
 namespace pgtorii::core {
@@ -10,6 +12,10 @@ namespace {
 /// for this session.
 std::uint64_t fingerprint(const client& client, const session_record& record, std::string_view sql)
 {
+    // Only the beginning of a longer Query is still known when a standby refuses it.
+    if (sql.size() + protocol::frame_header::size >=
+        static_cast<std::size_t>(client.settings->repair_bytes_max))
+        sql = sql.substr(0, kept_statement_bytes);
     std::string key;
     if (!routing::make_literal_key(sql, key) && !routing::make_comment_key(sql, key)) key = sql;
     for (const auto part : {client.database(), client.user()}) {

@@ -155,8 +155,12 @@ void send_request(send_parts session, server_link& link, const unit& what)
         const bool has_code =
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
-    } else if (is_new && transaction.status() == 'T' && may_repeat_in_transaction(session, what)) {
-        work.repair.offer(bytes, true);
+    } else if (is_new && transaction.status() == 'T') {
+        const bool may_move =
+            link.node() != main && work.way.reason != routing::reason::portal_place;
+        if (may_move ? is_small_request(session.client(), work, what)
+                     : may_repeat_in_transaction(session, what))
+            work.repair.offer(bytes, !may_move);
     }
     session.client().input.consume(bytes.size());
 }

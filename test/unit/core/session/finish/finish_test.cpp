@@ -75,28 +75,28 @@ TEST_CASE_METHOD(
     "When a standby fails in a transaction, ReadyForQuery waits until the primary has failed too")
 {
     begin_transaction();
-    session.work->reads.note_effect();
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
     say(standby, completed("BEGIN", 'T'));
     auto* const link = result_of(checkout);
     REQUIRE(link);
     send_request(session, *link, request);
+    session.work->repair.forget();  // as after the first row
     relay_from(*link);
     const bool is_lost = GENERATE(false, true);
     if (is_lost)
         disconnect(standby);
     else
-        say(standby, failed("25006", 'E'));
+        say(standby, failed("22012", 'E'));
 
     auto end = start(end_request());
-    CHECK(client.received() == (is_lost ? "E(40001)" : "E(25006)"));
+    CHECK(client.received() == (is_lost ? "E(40001)" : "E(22012)"));
     CHECK_THAT(primary.received(), Catch::StartsWith("Q(ROLLBACK TO SAVEPOINT"));
     say(primary, failed("3B001", 'E'));
     CHECK(result_of(end) ==
           (is_lost ? request_outcome::connection_lost : request_outcome::answered));
     CHECK(client.received() == "Z(E)");
-    CHECK(session.client.last_sqlstate() == (is_lost ? "40001" : "25006"));
+    CHECK(session.client.last_sqlstate() == (is_lost ? "40001" : "22012"));
 }
 
 TEST_CASE("At debug3 the end of each request is logged with its own outcome and SQLSTATE")

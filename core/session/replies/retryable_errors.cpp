@@ -1,0 +1,110 @@
+#include "core/session/replies/retryable_errors.hpp"
+
+#include "core/session/replies/loss.hpp"
+#include "core/session/request/standby_error.hpp"
+#include "core/session/route/remembered_writes.hpp"
+
+namespace pgtorii::core {
+
+namespace {
+
+void remember_all(const client& client, const session_record& record,
+                  const std::vector<prepared_ptr>& statements)
+{
+    for (const auto& each : statements) {
+        if (each) remember_write(client, record, each->text);
+    }
+}
+
+/// Remembers the statement that a standby has refused or, if that is not known, all candidates.
+void remember_refused(const client& client, const session_record& record, const unit_at_work& work,
+                      const prepared_ptr* statement)
+{
+    const bool is_known = statement && *statement;
+    const auto facts = is_known ? (*statement)->facts : work.facts;
+    if (facts && facts->first().kind == routing::statement_kind::cursor) {
+        remember_all(client, record, work.portals.statements_away(client.cluster().view->primary));
+    } else if (is_known) {
+        remember_write(client, record, (*statement)->text);
+    } else if (work.now.is_query()) {
+        const auto whole = work.repair.query_text();
+        remember_write(client, record, whole.empty() ? work.running_statement() : whole);
+    } else {
+        for (const auto& each : work.items) {
+            if (each.type == 'E' && each.statement)
+                remember_write(client, record, each.statement->text);
+        }
+        // The Execute may have been in an earlier segment.
+        if (const auto* const unnamed = work.portals.find({}))
+            remember_all(client, record, {unnamed->statement});
+    }
+}
+
+/// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
+/// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
+/// Its query goes to the primary from now on, and the client is told that it may try again.
+void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
+                              const server_link& link, const protocol::error_fields& said)
+{
+    const auto away = work.portals.statements_away(link.node());
+    if (away.empty() || client.settings->repair_memory_size == 0) return;
+    remember_all(client, record, away);
+    report_as_retryable(
+        client, work, said,
+        "A cursor that was opened with the extended query protocol is on a standby.",
+        "Retry the transaction. Its cursor will then be opened on the primary.");
+}
+
+}  // namespace
+
+void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& said,
+                         std::string_view detail, std::string_view hint)
+{
+    auto told = said.to_error();
+    told.sqlstate = "40001";
+    told.detail = detail;
+    told.hint = hint;
+    work.tell_instead(told);
+    client.note_error(told.sqlstate);
+}
+
+void report_standby_error(client& client, const session_record& record, unit_at_work& work,
+                          const protocol::error_fields& said, const prepared_ptr* statement)
+{
+    const auto kind = classify_standby_error(said.sqlstate.value_or(""), said.routine.value_or(""));
+    if (kind == standby_error::none || said.sqlstate == "40001" ||
+        said.routine == "exec_stmt_raise")
+        return;
+    if (kind == standby_error::conflict) {
+        return report_as_retryable(client, work, said,
+                                   "The statement conflicted with recovery on a standby.",
+                                   "Retry the transaction.");
+    }
+    const bool would_fail_again =
+        client.settings->repair_bytes_max == 0 || client.settings->repair_memory_size == 0 ||
+        (record.tracker.is_read_only() && said.routine == "PreventCommandIfReadOnly");
+    if (would_fail_again) return;
+    remember_refused(client, record, work, statement);
+    report_as_retryable(client, work, said,
+                        fmt::format("A standby refused the statement with SQLSTATE {}.",
+                                    said.sqlstate.value_or("")),
+                        "Retry the transaction. The statement will then run on the primary.");
+}
+
+void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
+                           const server_link& primary, const protocol::error_fields& said)
+{
+    const auto lost = work.portals.lost_statements(!work.now.is_query());
+    if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, said);
+    const auto& loss = work.portals.last_loss();
+    // On a standby, a long export would meet the same conflict at each retry.
+    if (loss.is_recovery_conflict) remember_all(client, record, lost);
+    auto told = rolled_back_error(loss.node);
+    told.message = fmt::format("portal on server {} was lost", loss.node);
+    told.detail = loss.cause.empty() ? "The transaction has moved to another server connection."
+                                     : fmt::format("The server reported: {}.", loss.cause);
+    work.tell_instead(told);
+    client.note_error(told.sqlstate);
+}
+
+}  // namespace pgtorii::core

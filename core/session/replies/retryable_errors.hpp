@@ -1,0 +1,23 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+#include "protocol/server_messages.hpp"
+
+// Replaces errors that a single server would not have raised by SQLSTATE 40001.
+
+namespace pgtorii::core {
+
+/// Reports a server's error as 40001, because a retry of the transaction will avoid it.
+void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& said,
+                         std::string_view detail, std::string_view hint);
+
+/// Handles an error of a standby in a request that cannot be retried on the primary. `statement` is
+/// the prepared statement that has failed, or null if that is not known.
+void report_standby_error(client& client, const session_record& record, unit_at_work& work,
+                          const protocol::error_fields& said, const prepared_ptr* statement);
+
+/// Handles error 34000 of the primary: the portal may be lost, or on a standby.
+void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
+                           const server_link& primary, const protocol::error_fields& said);
+
+}  // namespace pgtorii::core
