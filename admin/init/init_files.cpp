@@ -84,8 +84,11 @@ public:
             set(fmt::format("backend_weight{}", i), "1");
             set(fmt::format("backend_application_name{}", i), names[i]);
         }
-        if (cluster.servers.size() > 1)
+        if (cluster.servers.size() > 1) {
             set("causal_reads", "global", "reads see all earlier commits");
+            set("load_balance_read_write_transactions", "off",
+                "only READ ONLY transactions and single statements use standbys");
+        }
     }
 
     /// A tenth of the smallest server's connections is left to direct clients.

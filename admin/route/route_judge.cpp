@@ -2,6 +2,7 @@
 
 #include "core/base/always_assert.hpp"
 #include "routing/rules/choose_node.hpp"
+#include "routing/sql/transaction_time.hpp"
 
 #include <fmt/format.h>
 
@@ -205,6 +206,7 @@ verdict judge::judge_statement(session& of, const event& what)
     const auto& rules = rules_of(of);
     auto traits = of.tracker.traits();
     traits.is_extended = what.is_extended;
+    traits.has_time_literal = routing::may_have_time_literal(what.sql);
     traits.catalog = catalog.get();
     traits.prepared = prepared.get();
     traits.database = of.database;

@@ -412,9 +412,16 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::load_balance_after_set_config>(
         "load_balance_after_set_config", "off",
-        "Load-balances the reads after SELECT set_config(), and after SET LOCAL of the role, "
-        "search_path or a custom setting, even without causal_reads. If off, these statements "
-        "count as writes unless causal_reads is enabled.")
+        "Load-balances the reads after SELECT set_config(), SET LOCAL and SET TRANSACTION "
+        "ISOLATION "
+        "LEVEL READ COMMITTED. If off, these statements count as writes, except that causal_reads "
+        "exempts set_config() and SET LOCAL of the role, search_path or a custom setting.")
+        .at_reload()
+        .ours(),
+    row<&settings::load_balance_read_write_transactions>(
+        "load_balance_read_write_transactions", "on",
+        "Lets standbys and the query cache serve reads in transactions that may write. If off, "
+        "they serve only single statements and READ ONLY transactions.")
         .at_reload()
         .ours(),
     row<&settings::resolve_commits>(

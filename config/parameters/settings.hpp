@@ -436,6 +436,7 @@ struct settings {
     bool allow_empty_custom_settings{};
     bool defer_begin{};
     bool load_balance_after_set_config{};
+    bool load_balance_read_write_transactions{};
     bool resolve_commits{};
     int query_wait_queue_max{};  ///< Clients that wait for a server connection; zero: no limit.
     int min_pool_size{};         ///< Connections of a pool to a server that don't expire.

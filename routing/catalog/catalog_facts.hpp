@@ -45,6 +45,7 @@ struct catalog_facts {
     /// What each server has of its own, also through views and in functions of users: counters, its
     /// role, a sequence, which runs ahead on a standby.
     bool asks_of_server = false;
+    bool reads_transaction_time = false;  ///< now() in a view, a policy or a function.
     /// A function of users may leave a cursor open, or is given one.
     bool uses_cursor = false;
     /// A view locks rows (FOR UPDATE) inside, or code takes an advisory lock for the transaction.

@@ -32,6 +32,7 @@ inline constexpr unsigned reads_setting = 1U << 13U;  ///< Or the role.
 inline constexpr unsigned is_volatile = 1U << 14U;
 inline constexpr unsigned runs_ddl = 1U << 15U;  ///< Fires event triggers.
 inline constexpr unsigned reads_unknown = 1U << 16U;
+inline constexpr unsigned reads_transaction_time = 1U << 17U;
 }  // namespace effect
 
 /// What a statement does to a relation besides reading it, as bits. The first four are those of

@@ -8,6 +8,7 @@
 #include "routing/sql/lexer.hpp"
 #include "routing/sql/plpgsql.hpp"
 #include "routing/sql/set_config.hpp"
+#include "routing/sql/transaction_time.hpp"
 
 namespace pgtorii::routing {
 
@@ -57,6 +58,7 @@ void add_body_statement(const statement_facts& statement, code_summary& into)
     add_names(statement, into);
     into.effects |= effects_of_kind(statement);
     if (statement.tells_moment) into.effects |= effect::varies | effect::reads_setting;
+    if (statement.reads_transaction_time) into.effects |= effect::reads_transaction_time;
     if (statement.has_row_lock) into.effects |= effect::locks_rows;
     if (statement.asks_of_server && !statement.reads_computed_setting)
         into.effects |= effect::reads_server_state;
@@ -113,6 +115,7 @@ void add_function_body(std::string_view language, std::string_view source, code_
     if (language == "sql") parts.emplace().statements.emplace_back(source);
     if (!parts || parts->has_dynamic_sql || has_ambiguous_string(source))
         into.effects |= effect::unknown;
+    if (may_have_time_literal(source)) into.effects |= effect::reads_transaction_time;
     if (parts) {
         if (parts->opens_cursor) into.effects |= effect::uses_cursor;
         analyzer parser{{}};

@@ -2,6 +2,7 @@
 
 #include "routing/catalog/code_summary.hpp"
 #include "routing/sql/builtin_functions.hpp"
+#include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
 #include <array>
@@ -112,6 +113,7 @@ unsigned effects_of_builtin(std::string_view name)
 {
     if (effect_of_builtin(name) == function_effect::runs_query) return effect::unknown;
     if (asks_of_server(name)) return effect::reads_server_state;
+    if (is_transaction_time_function(name)) return effect::reads_transaction_time;
     for (const auto& each : builtin_prefixes) {
         if (name.starts_with(each.prefix)) return each.effects;
     }

@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 #include "routing/sql/builtin_names.hpp"
 #include "routing/sql/custom_settings.hpp"
+#include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -77,6 +78,16 @@ void add_tree_call(oid function, std::string_view rest, code_summary& into)
     }
 }
 
+/// `node` is the rest of the tree from the opening brace of a node.
+bool is_transaction_time(std::string_view node)
+{
+    constexpr std::string_view keyword = "{SQLVALUEFUNCTION :op ";
+    constexpr oid localtimestamp_n = 8;  // the last time in SQLValueFunctionOp, primnodes.h
+    if (node.starts_with(keyword))
+        return leading_oid(node.substr(keyword.size())) <= localtimestamp_n;
+    return node.starts_with("{CONST ") && may_name_moment(constant_argument(node));
+}
+
 unsigned effects_of_node(std::string_view node)
 {
     if (node == "{SQLVALUEFUNCTION") return effect::varies | effect::reads_setting;
@@ -101,6 +112,8 @@ void add_node_tree(std::string_view tree, code_summary& into)
     oid relation = 0;
     for (auto word = take_tree_word(tree); !word.empty(); word = take_tree_word(tree)) {
         if (word.front() == '{') into.effects |= effects_of_node(word);
+        if (is_transaction_time({word.data(), word.size() + tree.size()}))
+            into.effects |= effect::reads_transaction_time;
         if (word.front() == ':') field = word;
         if (!is_digit(word.front())) continue;
         const auto number = leading_oid(word);

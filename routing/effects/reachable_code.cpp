@@ -37,7 +37,8 @@ unsigned effects_of_coercion(unsigned effects)
 {
     using namespace effect;
     if ((effects & sets_state) == 0) effects &= ~unknown;
-    return effects & ~(varies | reads_setting | reads_server_state | reads_unknown);
+    return effects &
+           ~(varies | reads_setting | reads_server_state | reads_unknown | reads_transaction_time);
 }
 
 }  // namespace
@@ -83,6 +84,7 @@ void code_walk::add_effects(unsigned effects, const call_context& context)
         has(takes_transaction_lock) || (context.decides_route() && has(locks_rows));
     facts_.sets_state |= has(sets_state);
     facts_.asks_of_server |= has(reads_server_state);
+    facts_.reads_transaction_time |= has(reads_transaction_time);
     facts_.uses_cursor |= has(uses_cursor);
     facts_.may_answer_otherwise |= has(varies | unknown);
 }

@@ -36,7 +36,8 @@ constexpr refusal_row refusal_rows[] = {
     {cache_refusal::session_state, "session_state",
      "the session has state that is not fully tracked"},
     {cache_refusal::in_transaction, "in_transaction",
-     "the transaction has written, or its isolation level may be above READ COMMITTED"},
+     "the transaction has written or must read from the primary, or its isolation level may be "
+     "above READ COMMITTED"},
     {cache_refusal::partial, "partial", "the request has a row limit or several queries"},
     {cache_refusal::being_written, "being_written", "one of its tables is being written"},
     {cache_refusal::not_replayed, "not_replayed",
@@ -63,27 +64,6 @@ bool starts_alike(std::string_view text, std::string_view with)
 {
     return text.size() >= with.size() &&
            std::equal(with.begin(), with.end(), text.begin(), are_alike);
-}
-
-bool is_letter_at(std::string_view text, std::size_t at)
-{
-    return at < text.size() && lower_case(text[at]) >= 'a' && lower_case(text[at]) <= 'z';
-}
-
-/// Returns true if the byte before `at` is a letter of the same word for certain. A letter may
-/// instead end an escape sequence (E'\tnow') or the length of a parameter.
-bool continues_word(std::string_view text, std::size_t at)
-{
-    if (at == 0 || !is_letter_at(text, at - 1)) return false;
-    const auto escape_bytes = std::min(at, std::string_view{"\\U0000000a"}.size());
-    if (text.substr(at - escape_bytes, escape_bytes).find('\\') != std::string_view::npos)
-        return false;
-    constexpr std::size_t length_bytes = 4;
-    if (at < length_bytes) return true;
-    std::size_t length = 0;
-    for (const char each : text.substr(at - length_bytes, length_bytes))
-        length = length << 8U | static_cast<unsigned char>(each);
-    return length > text.size() - at;
 }
 
 /// By its name as written or as it resolves, with its schema or without.
@@ -117,20 +97,6 @@ cache_wish wish_of(std::string_view sql)
     if (!sql.starts_with("/*")) return cache_wish::none;
     if (starts_alike(sql, "/*FORCE QUERY CACHE*/")) return cache_wish::force;
     return starts_alike(sql, "/*NO QUERY CACHE*/") ? cache_wish::forbid : cache_wish::none;
-}
-
-bool may_name_moment(std::string_view text)
-{
-    constexpr std::array<std::string_view, 4> words{"now", "today", "tomorrow", "yesterday"};
-    for (std::size_t at = 0; at < text.size(); ++at) {
-        const char first = lower_case(text[at]);
-        if (first != 'n' && first != 't' && first != 'y') continue;
-        const bool is_one = std::ranges::any_of(words, [text, at](std::string_view word) {
-            return starts_alike(text.substr(at), word) && !is_letter_at(text, at + word.size());
-        });
-        if (is_one && !continues_word(text, at)) return true;
-    }
-    return false;
 }
 
 cache_refusal judge_caching(const query_facts& text, std::string_view sql,

@@ -3,6 +3,7 @@
 #include "config/parameters/pattern_list.hpp"
 #include "routing/catalog/catalog_facts.hpp"
 #include "routing/sql/statement_facts.hpp"
+#include "routing/sql/transaction_time.hpp"
 
 #include <cstdint>
 #include <string_view>
@@ -54,9 +55,5 @@ struct cache_lists {
 /// when it isn't known. `sql`: literals may name a moment ('today').
 cache_refusal judge_caching(const query_facts& text, std::string_view sql,
                             const catalog_facts* catalog, const cache_lists& lists);
-
-/// Whether a text, or a parameter, may name a moment that PostgreSQL reads as a time: 'now',
-/// 'today', 'tomorrow', 'yesterday'.
-bool may_name_moment(std::string_view text);
 
 }  // namespace pgtorii::routing

@@ -180,7 +180,9 @@ reason writes(const question& asked)
         const bool is_everything = session.written != nullptr && session.written->is_everything();
         return is_everything ? reason::transaction_written : reason::read_balanced;
     }
-    if (session.transaction_written) return reason::transaction_written;
+    if (session.transaction_written)
+        return session.transaction_has_only_set ? reason::transaction_setting
+                                                : reason::transaction_written;
     const bool lasts = mode == write_effect::trans_transaction;
     return lasts && session.session_transaction_written ? reason::session_written
                                                         : reason::read_balanced;
@@ -188,8 +190,15 @@ reason writes(const question& asked)
 
 reason shared_transaction(const question& asked)
 {
-    const bool is_kept = asked.session.in_transaction && !asked.session.transaction_shareable;
-    return is_kept ? reason::transaction_not_shared : reason::read_balanced;
+    const auto& session = asked.session;
+    if (!session.in_transaction) return reason::read_balanced;
+    if (!session.transaction_shareable) return reason::transaction_not_shared;
+    if (!session.transaction_read_only &&
+        !asked.rules.parameters().load_balance_read_write_transactions)
+        return reason::transaction_may_write;
+    // Even a READ ONLY transaction may need the primary later, so the primary's time counts.
+    return reads_transaction_time(asked.facts, session) ? reason::transaction_time
+                                                        : reason::read_balanced;
 }
 
 reason start_of_text(const question& asked)
@@ -435,6 +444,14 @@ const query_facts_ptr& content_of(const query_facts_ptr& facts)
     return inner ? inner : facts;
 }
 
+bool reads_transaction_time(const query_facts& facts, const session_traits& session)
+{
+    const auto* const work = work_of(facts, session.prepared);
+    return session.has_time_literal || facts.first().reads_transaction_time ||
+           (work != nullptr && work->reads_transaction_time) ||
+           (session.catalog != nullptr && session.catalog->reads_transaction_time);
+}
+
 decision decide(const query_facts& facts, const session_traits& session,
                 const ha::cluster_view& view, const rules& rules)
 {
@@ -498,6 +515,7 @@ bool counts_as_write(const query_facts& facts, const rules& rules, const catalog
             statement = content_of(each.kind == sk::prepare ? *each.inner : *prepared);
             if (statement == nullptr) return true;
         }
+        if (rules.is_exempt_setting(each)) return false;
         if (each.kind == sk::set || is_set_by_select(each))
             return each.counts_as_write || !rules.may_balance_after(each);
         if (statement->kind != sk::select && statement->kind != sk::copy_to)

@@ -46,16 +46,19 @@ enum class reason : std::uint8_t {
     replication_delay,
     catalog_unknown,  // the catalog has not been asked for the text's names, or gave no answer
     unlogged_table,
-    table_written,     // dml_adaptive: a table that this reads was written (lately)
-    cold_start,        // dml_adaptive_global: what was written before the start is not known
-    transaction_ddl,   // DDL in this transaction: the rest of it sees what only the primary has
-    prepared_unknown,  // EXECUTE of a statement that the session doesn't know
-    not_replayed,      // causal reads: no standby has replayed what was written
-    portal_place,      // a portal is where it was bound
-    remembered_write,  // repair: a standby has refused this text before
-    asks_of_server,    // what each server has of its own, or whether it is the primary
-    cursor,            // a function may leave a cursor open
-    password_unknown,  // the client has authenticated to one server, and no other can be opened
+    table_written,        // dml_adaptive: a table that this reads was written (lately)
+    cold_start,           // dml_adaptive_global: what was written before the start is not known
+    transaction_ddl,      // DDL in this transaction: the rest of it sees what only the primary has
+    prepared_unknown,     // EXECUTE of a statement that the session doesn't know
+    not_replayed,         // causal reads: no standby has replayed what was written
+    portal_place,         // a portal is where it was bound
+    remembered_write,     // repair: a standby has refused this text before
+    asks_of_server,       // what each server has of its own, or whether it is the primary
+    cursor,               // a function may leave a cursor open
+    password_unknown,     // the client has authenticated to one server, and no other can be opened
+    transaction_setting,  // only a setting has counted as a write
+    transaction_may_write,
+    transaction_time,
     local_command,
 };
 
@@ -74,12 +77,16 @@ struct decision {
 
 /// What the decision needs to know of the session. session_tracker::traits() fills in most of it.
 struct session_traits {
-    bool in_transaction = false;         ///< The last ReadyForQuery told T or E.
-    bool transaction_failed = false;     ///< It told E.
-    bool transaction_written = false;    ///< A statement of this transaction counted as a write.
-    bool transaction_shareable = false;  ///< A standby may join: read committed, no savepoint.
-    bool transaction_has_ddl = false;    ///< DDL was seen in this transaction.
-    bool session_written = false;        ///< Any write since the session began.
+    bool in_transaction = false;            ///< The last ReadyForQuery told T or E.
+    bool transaction_failed = false;        ///< It told E.
+    bool transaction_written = false;       ///< A statement of this transaction counted as a write.
+    bool transaction_shareable = false;     ///< A standby may join: read committed, no savepoint.
+    bool transaction_has_ddl = false;       ///< DDL was seen in this transaction.
+    bool transaction_has_only_set = false;  ///< Only settings have counted as its writes.
+    bool transaction_read_only = false;
+    /// A constant or parameter may be 'now' or the like. Needed only in a transaction.
+    bool has_time_literal = false;
+    bool session_written = false;  ///< Any write since the session began.
     bool session_transaction_written =
         false;                      ///< A write inside an explicit transaction, likewise.
     bool session_pinned = false;    ///< Temporary tables, set_config and other state of one link.
@@ -127,6 +134,9 @@ inline bool is_plain_read(const query_facts& facts, const catalog_facts* catalog
     return facts.is_plain_read && !facts.matches_query_pattern && catalog != nullptr &&
            is_plain(*catalog);
 }
+
+/// Returns true if the statement may depend on now(), which differs between servers.
+bool reads_transaction_time(const query_facts& facts, const session_traits& session);
 
 /// What one rule says of a statement.
 struct rule_verdict {

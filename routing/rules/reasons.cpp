@@ -57,6 +57,11 @@ constexpr reason_row reason_rows[] = {
     {reason::cursor, "cursor", "the query calls a function that may leave a cursor open"},
     {reason::password_unknown, "password_unknown",
      "the session is neither pooled nor balanced, because pgtorii does not know its password"},
+    {reason::transaction_setting, "transaction_setting",
+     "the transaction has changed a setting, which counts as a write"},
+    {reason::transaction_may_write, "transaction_may_write", "the transaction is not READ ONLY"},
+    {reason::transaction_time, "transaction_time",
+     "the query may use the start time of its transaction"},
     {reason::local_command, "local_command", "answered by pgtorii itself"},
 };
 

@@ -2,6 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "routing/sql/builtin_functions.hpp"
+#include "routing/sql/builtin_names.hpp"
 #include "routing/sql/text_outline.hpp"
 
 #include <algorithm>
@@ -55,6 +56,17 @@ bool rules::may_balance_after(const statement_facts& setting) const
     if (parameters_.causal_reads == config::causality::off) return false;
     return !is_set_by_select(setting) || !has_function_lists() ||
            !may_write_by_lists(parameters_, "set_config");
+}
+
+bool rules::is_exempt_setting(const statement_facts& facts) const
+{
+    if (!parameters_.load_balance_after_set_config) return false;
+    if (facts.kind == statement_kind::set_transaction) {
+        return facts.name == "transaction" && facts.begin_isolation == isolation::read_committed &&
+               !facts.begin_uncommitted && !facts.begin_read_write;
+    }
+    return facts.change == setting_change::set_local && !is_transaction_setting(facts.name) &&
+           !facts.changes_default_isolation;
 }
 
 bool rules::has_function_lists() const
@@ -217,6 +229,7 @@ rules make_rules(const config::settings& settings)
     taken.backend_clustering_mode = settings.backend_clustering_mode;
     taken.load_balance_mode = settings.load_balance_mode;
     taken.load_balance_after_set_config = settings.load_balance_after_set_config;
+    taken.load_balance_read_write_transactions = settings.load_balance_read_write_transactions;
     taken.causal_reads = settings.causal_reads;
     taken.allow_sql_comments = settings.allow_sql_comments;
     taken.ignore_leading_white_space = settings.ignore_leading_white_space;

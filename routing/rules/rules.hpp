@@ -23,6 +23,7 @@ struct routing_parameters {
         config::clustering_mode::streaming_replication;
     bool load_balance_mode = true;
     bool load_balance_after_set_config = false;
+    bool load_balance_read_write_transactions = true;
     config::causality causal_reads = config::causality::off;
     bool allow_sql_comments = false;
     bool ignore_leading_white_space = true;
@@ -56,6 +57,9 @@ public:
     /// Returns true if reads may leave the primary after this SET LOCAL or SELECT set_config().
     /// Pgpool-II counts both as writes, and applications rely on the current rows that follow.
     bool may_balance_after(const statement_facts& setting) const;
+    /// Returns true for another SET LOCAL, or a SET TRANSACTION, that only
+    /// load_balance_after_set_config exempts from counting as a write.
+    bool is_exempt_setting(const statement_facts& facts) const;
 
     /// What the functions of `facts` say: read_balanced when they keep nothing on the primary, else
     /// function_list or writing_function. Without the catalog's answer

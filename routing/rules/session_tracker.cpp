@@ -144,7 +144,10 @@ void session_tracker::sent(const query_facts& facts, const rules& rules,
     unit_.writes = unit_.writes || writes;
     for (const auto& each : facts.statements) {
         if (each.changes_schema) unit_.changes_schema = true;
-        if (!each.counts_as_write && (each.kind == sk::set || is_set_by_select(each)))
+        const bool sets = each.kind == sk::set || is_set_by_select(each);
+        if (writes && !sets && each.kind != sk::set_transaction && each.kind != sk::begin)
+            unit_.writes_data = true;
+        if ((sets && !each.counts_as_write) || rules.is_exempt_setting(each))
             has_chosen_tenant_ = unit_.chooses_tenant = true;
         note_end(each, writes);
         const auto* const work = work_of(each, context.prepared);
@@ -161,7 +164,7 @@ void session_tracker::sent_unknown()
 {
     begin_unit();
     ++unit_.statements;
-    unit_.writes = true;
+    unit_.writes = unit_.writes_data = true;
     unit_.may_commit = unit_.may_commit || !unit_.is_open;
     unit_.is_read = is_read_only_ = false;
     tables().of_unit.add_everything();
@@ -254,7 +257,8 @@ void session_tracker::change_transaction(const statement_facts& facts)
 {
     const bool is_level = facts.begin_isolation != isolation::unspecified;
     if (is_level) isolation_ = facts.begin_isolation;
-    if (is_level || facts.begin_deferrable || facts.begin_not_deferrable)
+    const bool is_exempt = unit_.chooses_tenant && unit_.statements == 1;  // see sent()
+    if ((is_level && !is_exempt) || facts.begin_deferrable || facts.begin_not_deferrable)
         is_plain_ = is_shareable_ = false;
     modes_.change(facts);
 }
@@ -334,6 +338,7 @@ void session_tracker::ready(char status)
     }
     if (is_open) {
         if (!is_in_block_) is_shareable_ = false;  // begun by what nobody has told of
+        if (unit_.writes) has_only_set_ = !unit_.writes_data && (has_only_set_ || !is_written_);
         is_written_ = is_written_ || unit_.writes;
         has_ddl_ = has_ddl_ || unit_.changes_schema;
         if (tables_) tables_->written.add(tables_->of_unit);
@@ -365,6 +370,8 @@ session_traits session_tracker::traits() const
     known.transaction_written = is_written_;
     known.transaction_shareable = is_shareable_;
     known.transaction_has_ddl = has_ddl_;
+    known.transaction_has_only_set = has_only_set_;
+    known.transaction_read_only = is_read_only_;
     known.session_written = session_written_;
     known.session_transaction_written = session_transaction_written_;
     known.session_pinned = is_pinned() || has_passing_table_;

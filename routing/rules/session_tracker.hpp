@@ -155,6 +155,7 @@ private:
         std::uint32_t statements = 0;
         bool is_over = true;
         bool writes = false;
+        bool writes_data = false;  // not only by settings, which count as writes
         bool is_read = true;
         bool may_commit = false;
         bool is_open = false;
@@ -184,6 +185,7 @@ private:
     // The transaction.
     bool has_passing_table_ = false;  // a temporary one, which ends with it
     bool is_written_ = false;
+    bool has_only_set_ = false;  // valid while is_written_
     bool has_chosen_tenant_ = false;
     bool is_read_only_ = false;  // as of the last statement sent
     bool has_ddl_ = false;

@@ -180,6 +180,7 @@ struct statement_facts {
     /// Names the time, the user or the like without a call (CURRENT_DATE, USER), or a sample of
     /// rows: the answer is another one each time.
     bool tells_moment = false;
+    bool reads_transaction_time = false;  ///< now(), CURRENT_DATE and the like, but no constants.
     /// SELECT last_value FROM x, or SELECT * FROM x without any condition: x may be a sequence.
     bool may_read_sequence = false;
     /// One of `fields` may follow a value that is no row: (x).f, or x.f with a function x in FROM.

@@ -5,6 +5,7 @@
 #include "routing/sql/builtin_names.hpp"
 #include "routing/sql/custom_settings.hpp"
 #include "routing/sql/statement_reader.hpp"
+#include "routing/sql/transaction_time.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -154,6 +155,9 @@ void statement_reader::visit_field(std::string_view key, const tree_element& val
         add_relation(parent, false);  // only RangeVar has this field
     } else if (key == "SQLValueFunction" || key == "RangeTableSample") {
         facts_.tells_moment = true;
+        if (std::string_view op; value["op"].get(op) == simdjson::SUCCESS)
+            facts_.reads_transaction_time |=
+                op.ends_with("DATE") || op.find("TIME") != std::string_view::npos;
     } else if (key == "SetToDefault") {
         facts_.uses_defaults = true;
     } else if (key == "LockingClause") {
@@ -257,6 +261,7 @@ void statement_reader::add_function(const tree_object& call)
     const auto effect = may_be_builtin ? effect_of_builtin(name.last()) : function_effect::unknown;
     if (name.last() == "pg_prepared_statement") facts_.lists_statements = true;
     if (may_be_builtin && asks_of_server(name.last())) facts_.asks_of_server = true;
+    facts_.reads_transaction_time |= may_be_builtin && is_transaction_time_function(name.last());
     if (may_be_builtin && name.last() == "current_setting") {
         const auto setting = constant_setting_name(call);
         facts_.reads_computed_setting |= !setting;

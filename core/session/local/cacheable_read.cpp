@@ -199,6 +199,10 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
     if (const auto& transaction = session.transaction(); transaction.is_open()) {
         // A named portal would have to stay open on a server.
         if (read.has_named_portal && transaction.status() != 'I') return cache_refusal::partial;
+        // A cached result takes no lock.
+        if (!session.client().settings->load_balance_read_write_transactions &&
+            transaction.status() != 'I' && !record.tracker.is_read_only())
+            return cache_refusal::in_transaction;
         const bool is_free = transaction.status() != 'E' && !transaction.may_have_written() &&
                              !record.tracker.traits().transaction_written;
         if (!is_free || !is_read_committed(record, session.lease()))

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
+#include "core/session/route/transaction_rules.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>
@@ -47,6 +48,16 @@ place place_of(route_parts session, const prepared_ptr& statement)
     return work.judged_place;
 }
 
+place place_of_bind(route_parts session, const unit_item& bind, bool has_end)
+{
+    const auto found = place_of(session, bind.statement);
+    const bool is_alone = !session.work().way.is_pipeline && session.transaction().status() == 'I';
+    if (is_alone || found.what != place::kind::balanced) return found;
+    const auto why = judge_bind(session, bind, has_end);
+    if (why == reason::read_balanced) return found;
+    return {.what = place::kind::main, .why = {target::primary, why}};
+}
+
 /// A failed transaction accepts Close, and the Bind of a statement that ends the failure.
 bool is_allowed_after_failure(const unit_item& item)
 {
@@ -58,7 +69,7 @@ bool is_allowed_after_failure(const unit_item& item)
 }
 
 /// Where one message of a unit has to be served.
-place place_of(route_parts session, const unit_item& item)
+place place_of(route_parts session, const unit_item& item, bool has_end)
 {
     const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
     if (item.is_broken) return main;
@@ -82,7 +93,7 @@ place place_of(route_parts session, const unit_item& item)
     const auto* const opened = session.work().portals.find(item.name);
     // A name that is taken: the server that has the portal refuses another one.
     const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
-    if (item.type == 'B' && !is_taken) return place_of(session, item.statement);
+    if (item.type == 'B' && !is_taken) return place_of_bind(session, item, has_end);
     if (!opened) return main;
     if (opened->node == portal::unplaced) return {};
     if (is_still_failed(session.transaction(), session.work()) && !is_allowed_after_failure(item)) {
@@ -123,7 +134,7 @@ place read_segment(route_parts session, unit& what, bool& has_work)
         if (!is_next) {
             auto& item = items.emplace_back();
             read_item(session, header, at, item);
-            auto wish = place_of(session, item);
+            auto wish = place_of(session, item, what.has_end);
             // Where the primary's node is meant by its number, it is the primary all the same.
             if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
                 wish.what = place::kind::main;

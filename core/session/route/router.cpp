@@ -4,6 +4,7 @@
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/route/remembered_writes.hpp"
+#include "core/session/route/transaction_rules.hpp"
 #include "routing/rules/choose_node.hpp"
 
 #include <algorithm>
@@ -99,11 +100,7 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
         (is_primary_in_doubt(session.lease(), session.effects()) &&
          (work.way.has_audited ||
           !may_check_primary(session.record(), session.transaction(), session.lease())));
-    // A set_config() that did not count as a write does so once a reload has removed the reason.
     const auto& settings = *session.client().settings;
-    const bool keeps_primary =
-        (settings.causal_reads == config::causality::off) & !settings.load_balance_after_set_config;
-    known.transaction_written |= keeps_primary & session.record().tracker.has_chosen_tenant();
     known.password_unknown = session.lease().is_exclusive;
     known.is_extended = is_extended;
     known.in_pipeline = is_extended && work.way.is_pipeline &&
@@ -123,6 +120,7 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
         known.database = session.client().database();
         known.now = home.loop.now();
     }
+    if (known.in_transaction) add_transaction_traits(session, sql, known);
     return known;
 }
 

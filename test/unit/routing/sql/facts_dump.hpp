@@ -65,6 +65,7 @@ inline std::string dump(const statement_facts& facts)
     add(facts.begin_uncommitted);
     add(facts.chain);
     add(facts.tells_moment);
+    add(facts.reads_transaction_time);
     add(facts.lists_statements);
     add(facts.runs_texts);
     add(facts.creates_from_query);

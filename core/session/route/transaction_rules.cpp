@@ -1,0 +1,68 @@
+#include "core/session/route/transaction_rules.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "protocol/byte_reader.hpp"
+#include "routing/sql/transaction_time.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+namespace {
+
+bool may_have_time_parameter(const client& client, const unit_item& bind)
+{
+    return routing::may_name_moment(
+        protocol::as_text(client.input.bytes().subspan(bind.offset, bind.total)));
+}
+
+}  // namespace
+
+void add_transaction_traits(analysis_parts session, std::string_view sql,
+                            routing::session_traits& known)
+{
+    const auto& work = session.work();
+    const auto& settings = *session.client().settings;
+    auto& tracker = session.record().tracker;
+    // A setting that did not count as a write does so once a reload has removed the reason.
+    if (tracker.has_chosen_tenant() && !known.transaction_written &&
+        settings.causal_reads == config::causality::off && !settings.load_balance_after_set_config)
+        known.transaction_written = known.transaction_has_only_set = true;
+    const auto& first = work.facts->first();
+    // Later reads must see what the statement writes.
+    if (known.is_remembered_write && first.kind != routing::statement_kind::explain_route)
+        tracker.keep_transaction();
+    if (first.destination == routing::destination::all || routing::writes_rows(first) ||
+        known.balanced_node == session.transaction().node())
+        return;
+    known.has_time_literal =
+        routing::may_have_time_literal(sql) ||
+        (known.is_extended && work.way.is_single_statement &&
+         may_have_time_parameter(session.client(),
+                                 *std::ranges::find(work.items, 'B', &unit_item::type)));
+}
+
+routing::reason judge_bind(analysis_parts session, const unit_item& bind, bool has_end)
+{
+    using enum routing::reason;
+    const auto& client = session.client();
+    if (session.transaction().status() != 'I')
+        return may_have_time_parameter(client, bind) ? transaction_time : read_balanced;
+    // One server runs all statements that arrive together.
+    if (has_end && !(session.transaction().is_in_unit() && session.work().now.has_executed))
+        return read_balanced;
+    if (!has_end && !client.settings->load_balance_read_write_transactions)
+        return transaction_may_write;
+    const auto& facts = bind.statement->facts;
+    const auto prepared = prepared_facts(session.record(), *facts);
+    routing::session_traits known;
+    known.prepared = prepared.get();
+    if (client.pool)
+        known.catalog = facts_of(session, routing::content_of(prepared ? prepared : facts));
+    known.has_time_literal = routing::may_have_time_literal(bind.statement->text) ||
+                             may_have_time_parameter(client, bind);
+    return routing::reads_transaction_time(*facts, known) ? transaction_time : read_balanced;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,17 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+// Routing rules for statements that share a transaction with others.
+
+namespace pgtorii::core {
+
+/// Completes the traits of a statement in a transaction block.
+void add_transaction_traits(analysis_parts session, std::string_view sql,
+                            routing::session_traits& known);
+
+/// Returns why the Bind of a read in a transaction block or a pipeline needs the primary, or
+/// read_balanced. `has_end`: the Sync of its request has arrived.
+routing::reason judge_bind(analysis_parts session, const unit_item& bind, bool has_end);
+
+}  // namespace pgtorii::core
