@@ -3,6 +3,7 @@
 #include "config/parameters/settings.hpp"
 #include "core/base/tally.hpp"
 #include "core/cache/admission.hpp"
+#include "core/cache/recent_writers.hpp"
 #include "core/cache/result_store.hpp"
 #include "core/cache/table_versions.hpp"
 #include "routing/rules/caching.hpp"
@@ -47,6 +48,7 @@ public:
     table_versions tables;
     result_store results;
     std::unique_ptr<shared_results> shared;  ///< Then `results` stays empty; null: no memcached.
+    recent_writers writers;                  ///< Their notifications announce no unknown writes.
 
     void count_hit(int worker) { of(worker).hits.add(); }
     void count_miss(int worker, routing::cache_refusal why)

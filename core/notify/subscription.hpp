@@ -20,6 +20,7 @@ struct notification {
     std::uint32_t sender = 0;
     std::string channel;
     std::string payload;
+    mutable bool is_write_noted = false;  ///< Only for note_notified_write(), which is atomic.
 
     /// Parses a message body. Returns nullopt if it is malformed.
     static std::optional<notification> read(std::string_view body);

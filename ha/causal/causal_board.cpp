@@ -40,6 +40,15 @@ std::uint64_t causal_board::request()
     return ticket;
 }
 
+std::uint64_t causal_board::request_for_notification()
+{
+    const auto ticket = request();
+    auto known = notified_.load();
+    while (known < ticket && !notified_.compare_exchange_weak(known, ticket)) {
+    }
+    return ticket;
+}
+
 void causal_board::want()
 {
     if (!wanted_.load()) wanted_.store(true);

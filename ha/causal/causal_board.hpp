@@ -54,6 +54,10 @@ public:
     /// A ticket for this moment; wakes the sampler. Every sample that is begun after this call
     /// satisfies it, and none that was begun before.
     std::uint64_t request();
+    /// Works like request(), for a commit that a notification announces to any number of sessions.
+    std::uint64_t request_for_notification();
+    /// Returns the newest such ticket, or zero.
+    std::uint64_t notified_ticket() const { return notified_.load(); }
     /// Somebody waits, or would have liked to read at a standby: the sampler goes on for a while.
     void want();
     /// The newest ticket of anybody.
@@ -106,6 +110,7 @@ private:
 
     std::function<void()> wake_;
     std::atomic<std::uint64_t> requested_{0};
+    std::atomic<std::uint64_t> notified_{0};
     std::atomic<bool> wanted_{false};
     std::atomic<bool> is_asleep_{true};
     cell floor_;                                 // the number: tickets that it satisfies

@@ -1,6 +1,7 @@
 #include "core/session/checkout/shared_channels.hpp"
 
 #include "core/notify/notification_hub.hpp"
+#include "core/session/cache/notified_writes.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
@@ -35,6 +36,7 @@ constexpr std::string_view shareable_channels_sql =
 void send_notifications(client& client, const std::vector<notification_ptr>& batch)
 {
     for (const auto& each : batch) {
+        note_notified_write(client, *each);
         const auto sender = each->sender == client.pid ? each->sender ^ 1U : each->sender;
         client.home.replies.notification_response(sender, each->channel, each->payload);
         if (client.home.replies.size() >= delivery_bytes) client.send_replies();

@@ -31,6 +31,14 @@ void causal_reads::take_newest_ticket()
     floor_.reset();
 }
 
+void causal_reads::take_notified_ticket()
+{
+    const auto notified = client_.cluster().causal.notified_ticket();
+    if (notified <= ticket_) return;
+    ticket_ = notified;
+    floor_.reset();
+}
+
 bool causal_reads::has_replayed(int node)
 {
     auto& board = client_.cluster().causal;

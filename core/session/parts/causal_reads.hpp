@@ -27,15 +27,19 @@ public:
     /// Records that a possible write has ended on the primary.
     void note_touched();
     /// Makes a read see all sessions' earlier writes: in `global` mode, and after a setting that
-    /// would keep the read on the primary without causal reads. Not to be called again after a
-    /// wait, so that later writes cannot delay the read.
+    /// would keep the read on the primary without causal reads. Otherwise it must see those that
+    /// notifications have announced. Not to be called again after a wait, so that later writes
+    /// cannot delay the read.
     void take_ticket(const routing::session_tracker& tracker)
     {
         using enum config::causality;
         const auto mode = client_.settings->causal_reads;
-        if (mode == global || (mode == session && tracker.has_chosen_tenant() &&
-                               !client_.settings->load_balance_after_set_config))
+        if (mode == off) return;
+        if (mode == global ||
+            (tracker.has_chosen_tenant() && !client_.settings->load_balance_after_set_config))
             take_newest_ticket();
+        else
+            take_notified_ticket();
     }
     /// Returns true if a standby has replayed all that the session's reads must see.
     bool has_replayed(int node);
@@ -47,6 +51,7 @@ public:
 private:
     bool may_read_elsewhere() const;
     void take_newest_ticket();
+    void take_notified_ticket();
 
     client& client_;
     const lease& lease_;

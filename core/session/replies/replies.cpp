@@ -4,6 +4,7 @@
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/cache/notified_writes.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_log.hpp"
 #include "core/session/parts/statement_statistics.hpp"
@@ -167,6 +168,7 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
 {
     if (body.size() < sizeof link.backend_pid) return true;
     const auto sender = protocol::read_uint32(body.data());
+    note_notified_write(client, sender);
     if (sender != link.backend_pid && sender != client.pid) return true;
     // Somebody else who has the client's number by chance gets another.
     const auto shown = sender == link.backend_pid ? client.pid : link.backend_pid;

@@ -1,5 +1,6 @@
 #include "core/session/send/client_messages.hpp"
 
+#include "core/cache/query_cache.hpp"
 #include "core/runtime/log_text.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
@@ -125,6 +126,8 @@ void act_on(send_parts session, server_link& link, const routing::verdict& found
     }
     if (found.touches_data) session.transaction().note_write();
     note_written(session, found);
+    if (found.touches_data && session.cluster().cache)
+        session.cluster().cache->writers.add(link.backend_pid, session.home().loop.now());
 }
 
 /// A FunctionCall is about to be sent.
