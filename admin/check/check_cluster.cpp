@@ -59,6 +59,7 @@ public:
         check_roles();
         check_rights();
         for (const auto* each : servers_) check_standby(*each);
+        for (const auto* each : servers_) check_feedback(each);
         return std::move(found_);
     }
 
@@ -94,6 +95,17 @@ private:
             say(severity::warning, each, fmt::format("{}: {}", shortage->message, why),
                 advice + shortage->hint);
         }
+    }
+
+    void check_feedback(server standby)
+    {
+        if (!standby->replication.lacks_feedback || standby->replication.has_unlimited_delay ||
+            !of_.values.load_balance_mode || of_.node(standby->node).weight <= 0)
+            return;
+        say(severity::warning, standby,
+            "hot_standby_feedback is off, so long reads and cursors on this standby can fail with "
+            "SQLSTATE 40001",
+            "Set hot_standby_feedback = on in its postgresql.conf, and reload it.");
     }
 
     /// Servers of another cluster than most are.

@@ -66,6 +66,7 @@ struct replication_facts {
     std::string synchronous_commit{};
     std::string reload_error{};                ///< See ha::reload_error_query.
     bool has_unlimited_delay = false;          ///< max_standby_streaming_delay is -1.
+    bool lacks_feedback = false;               ///< A standby with hot_standby_feedback off.
     std::optional<std::string> slot_name{};    ///< primary_slot_name
     std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots
     std::vector<slot_facts> slots{};

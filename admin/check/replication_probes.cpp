@@ -58,6 +58,10 @@ runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& 
     const auto slot = co_await server.ask(
         "SELECT setting FROM pg_catalog.pg_settings WHERE name = 'primary_slot_name'");
     if (server.cause().empty() && !server.row().empty()) facts.slot_name = slot;
+    const auto feedback =
+        co_await server.ask("SELECT pg_catalog.current_setting('hot_standby_feedback') WHERE "
+                            "pg_catalog.pg_is_in_recovery()");
+    facts.lacks_feedback = feedback == "off";
     const auto list = co_await server.ask(slot_list_query);
     facts.slots = slots_in(list);
     facts.reload_error = co_await server.ask(ha::reload_error_query);

@@ -208,6 +208,11 @@ private:
         if (found_.servers.empty()) {
             found_.is_superuser = row[1] == "on";
             found_.keeps_md5 = row[2] == "md5";
+        } else if (servers_.ask(at, "SHOW hot_standby_feedback")[0] == "off") {
+            found_.warnings.push_back(fmt::format(
+                "hot_standby_feedback is off on {}, so long reads and cursors there can fail with "
+                "SQLSTATE 40001: turn it on in postgresql.conf",
+                at.text()));
         }
         found_.servers.push_back({.where = at,
                                   .application_name = {},

@@ -18,7 +18,7 @@ struct found_server {
 
 struct survey {
     std::vector<found_server> servers;  ///< The primary first.
-    std::vector<std::string> warnings;  ///< Of standbys that were not found.
+    std::vector<std::string> warnings;  ///< Of standbys that were not found or need a setting.
     std::string role;                   ///< A name that no role and no schema has yet.
     bool is_superuser = false;          ///< The user of the connection string.
     bool keeps_md5 = false;             ///< password_encryption
