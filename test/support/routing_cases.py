@@ -247,13 +247,17 @@ def status(client: wire.Wire) -> str:
     return client.query("SHOW server_version").status
 
 
+# In a transaction, now() goes to the primary. A computed string shows the time of the server that reads.
+READER_TIME = "reverse('won')::timestamptz"
+
+
 def begun(settings: dict[str, str], reader: int = STANDBY) -> Effect:
     """A transaction is open, with these settings, on both servers if reads may go to the standby."""
     def is_there(player: Player):
         assert status(player.client) == "T", "no transaction is open"
-        node, first = player.read("now()")
+        node, first = player.read(READER_TIME)
         assert node == reader, f"a read went to node {node}"
-        assert player.read("now()") == (node, first), "the standby is in no transaction"
+        assert player.read(READER_TIME) == (node, first), "the standby is in no transaction"
         for name, wanted in settings.items():
             expression = f"setting_here('{name}')"
             assert player.read(expression)[1] == wanted, f"{name} differs where reads go"
@@ -267,14 +271,14 @@ def ended() -> Effect:
     """No transaction is open on either server."""
     def is_there(player: Player):
         assert status(player.client) == "I", "a transaction is still open"
-        assert player.read("now()") != player.read("now()"), "the standby is still in the transaction"
+        assert player.read(READER_TIME) != player.read(READER_TIME), "the standby is still in the transaction"
         assert player.read_on_primary("now()") != player.read_on_primary("now()"), "the primary is still in it"
     return Effect(is_there)
 
 
 def chained(player: Player) -> None:
     assert status(player.client) == "T", "no transaction is open"
-    assert player.read("now()")[1] != player.earlier, "it is still the same transaction"
+    assert player.read(READER_TIME)[1] != player.earlier, "it is still the same transaction"
 
 
 def savepoint_works(player: Player) -> None:
@@ -356,7 +360,7 @@ EFFECTS = (
     (r"START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY",
      begun({**READ_ONLY, **REPEATABLE}, reader=PRIMARY)),
     (r"COMMIT|END|ROLLBACK|ABORT", ended()),
-    (r"COMMIT AND CHAIN", Effect(chained, remember="now()")),
+    (r"COMMIT AND CHAIN", Effect(chained, remember=READER_TIME)),
     (r"SAVEPOINT a", Effect(savepoint_works)),
     (r"RELEASE SAVEPOINT a", Effect(savepoint_is_gone)),
     (r"ROLLBACK TO a", Effect(error_is_forgotten)),

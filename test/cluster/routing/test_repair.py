@@ -202,16 +202,10 @@ def test_a_session_that_starts_read_only_is_not_helped_to_write(cluster):
                 assert client.query(statement()).kinds == "TDCZ"
 
 
-def test_a_transaction_that_may_write_fails_as_it_should(cluster):
-    """Inside a transaction nothing is run twice: the reader's error fails all of it."""
+def test_a_transaction_that_may_write_goes_on(cluster):
     with new_gate(cluster) as gate, gate.wire() as client:
         client.query("BEGIN")
-        answer = client.query(statement())
-        if answer.error:
-            assert answer.error["C"] == "25006" and answer.status == "E"
-            assert client.query("COMMIT").tags == ["ROLLBACK"]
-        else:
-            assert answer.kinds == "TDCZ" and client.query("COMMIT").tags == ["COMMIT"]
+        assert client.query(statement()).kinds == "TDCZ" and client.query("COMMIT").tags == ["COMMIT"]
         assert client.query("SELECT 1").one == "1"
 
 
@@ -220,15 +214,15 @@ def test_a_reply_that_has_begun_is_not_taken_back(cluster):
     # Unless it is trusted, a function with EXECUTE runs on the primary when its unit is sent in parts.
     with new_gate(cluster, pin_unknown_functions="trust") as gate, gate.wire() as client:
         before = last_taken(cluster)
-        for answer in (client.query(late), client.ask(parse(late), bind(), execute(), SYNC)):
-            assert answer.error and answer.error["C"] == "25006" and answer.status == "I"
+        for answer in (client.query(statement(late)), client.ask(parse(statement(late)), bind(), execute(), SYNC)):
+            assert answer.error and answer.error["C"] == "40001" and answer.status == "I"
             assert len(answer.rows) == 280
         assert last_taken(cluster) == before
         assert client.query("SELECT 1").one == "1"
         # In parts: the second part fails, when the first is long with the client.
         client.send(parse(late), bind(), execute(rows=5), FLUSH)
         assert len(client.answer(until="s").rows) == 5
-        assert client.ask(execute(), SYNC).error["C"] == "25006"
+        assert client.ask(execute(), SYNC).error["C"] == "40001"
 
 
 def test_a_second_refusal_is_passed_on(cluster):
@@ -261,7 +255,7 @@ def test_several_statements_are_not_repaired(cluster):
                        client.ask(parse("SELECT count(*) FROM big"), bind(), execute(), one, SYNC)):
             assert answer.status == "I"
             # It may well be known to write beforehand; but no row comes from here and no error from there.
-            assert answer.error is None or (answer.error["C"] == "25006" and last_taken(cluster) == before)
+            assert answer.error is None or (answer.error["C"] == "40001" and last_taken(cluster) == before)
             before = last_taken(cluster)
         assert client.query("SELECT 1").one == "1"
 
@@ -285,7 +279,7 @@ def test_the_limit_of_bytes(cluster):
                 answer = exchange(f"{statement()} /* {'x' * length} */")
                 assert (answer.error is None) == repaired, (limit, length, answer.kinds)
                 if not repaired:
-                    assert answer.error["C"] == "25006"
+                    assert answer.error["C"] == ("25006" if limit == "0" else "40001")
 
 
 def test_the_memory_is_bounded(cluster):
