@@ -12,12 +12,18 @@ constexpr std::size_t move_count_min = 1024;
 
 }  // namespace
 
-const portal* portals::find(std::string_view name) const
+const portal* portals::find_entry(std::string_view name) const
 {
-    if (name.empty()) return unnamed_.is_open ? &unnamed_ : nullptr;
+    if (name.empty()) return &unnamed_;
     if (named_.empty()) return nullptr;
     const auto found = named_.find(std::string{name});
-    return found == named_.end() || !found->second.is_open ? nullptr : &found->second;
+    return found == named_.end() ? nullptr : &found->second;
+}
+
+const portal* portals::find(std::string_view name) const
+{
+    const auto* const known = find_entry(name);
+    return known && known->is_open ? known : nullptr;
 }
 
 std::vector<prepared_ptr> portals::statements_away(int main) const
@@ -41,6 +47,12 @@ bool portals::has_named_on(int node) const
 bool portals::has_open_named() const
 {
     return std::ranges::any_of(named_, [](const auto& each) { return each.second.is_open; });
+}
+
+prepared_ptr portals::lost_statement(std::string_view name) const
+{
+    const auto* const known = find_entry(name);
+    return known && known->node == portal::lost ? known->statement : nullptr;
 }
 
 std::vector<prepared_ptr> portals::lost_statements(bool includes_unnamed) const
@@ -132,11 +144,7 @@ void portals::forget_elsewhere(int node)
 
 void portals::keep(char type, std::string_view name)
 {
-    const auto* known = &unnamed_;
-    if (!name.empty()) {
-        const auto found = named_.empty() ? named_.end() : named_.find(std::string{name});
-        known = found == named_.end() ? nullptr : &found->second;
-    }
+    const auto* const known = find_entry(name);
     journal_.push_back(
         {.type = type, .name = std::string{name}, .was = known ? *known : portal{}, .number = 0});
 }

@@ -57,6 +57,8 @@ public:
     bool has_named_on(int node) const;
     /// Returns the statements of lost portals, including those whose Close is not answered yet.
     std::vector<prepared_ptr> lost_statements(bool includes_unnamed) const;
+    /// Returns null unless the portal of this name is lost.
+    prepared_ptr lost_statement(std::string_view name) const;
     const portal_loss& last_loss() const { return last_loss_; }
 
     void open(std::string_view name, prepared_ptr statement);
@@ -103,6 +105,7 @@ private:
         std::uint32_t number = 0;
     };
     void undo_last();
+    const portal* find_entry(std::string_view name) const;
     bool has_open_named() const;
 
     portal unnamed_;

@@ -49,7 +49,10 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
     }
     if (item.names_portal && item.type != 'B') {
         const auto* const opened = work.portals.find(item.name);
-        if (opened) item.statement = opened->statement;
+        if (opened)
+            item.statement = opened->statement;
+        else
+            item.statement = work.portals.lost_statement(item.name);
         if (opened && opened->cached_arguments && item.type != 'C')
             item.make_more().cached_arguments = opened->cached_arguments;
         item.is_lost_portal = !opened && item.name.empty();

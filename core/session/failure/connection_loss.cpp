@@ -9,6 +9,7 @@
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/replies/marked_replies.hpp"
+#include "core/session/replies/retryable_errors.hpp"
 #include "core/session/replies/transaction_replay.hpp"
 
 #include <algorithm>
@@ -188,6 +189,9 @@ task<bool> lose_link(connection_parts session, server_link& link)
     const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
     const auto said = std::exchange(work.lost_error, nullptr);
+    const bool is_conflict =
+        said && !is_main && classify_standby_error(said->sqlstate) == standby_error::conflict;
+    if (is_conflict) remember_interrupted_fetch(client, session.record(), work);
     const auto lost_at = session.home().loop.now();
     leave_writes(session, link);
     bool is_by_hand = false;
@@ -245,7 +249,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
     }
     send_results_before_error(client, session.caching(), work);
     auto told = error_of_loss(now, node);
-    if (said && !is_main && classify_standby_error(said->sqlstate) == standby_error::conflict) {
+    if (is_conflict) {
         told = rolled_back_error(node);
         told.detail += fmt::format(" The standby reported: {}.", said->message);
     }

@@ -74,6 +74,8 @@ task<bool> continue_transaction(connection_parts session, unit_route& route)
 
 task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
+    // A recovery conflict may have been reported right behind the answer to the previous request.
+    if (work.lost_error) (void)work.repair.is_due_by(work.lost_error->sqlstate);
     const bool is_down =
         work.repair.may_run_again() && co_await is_gone(client, lease, link.node());
     if (client.is_over() || (!is_down && !work.repair.is_due())) co_return false;

@@ -8,14 +8,6 @@ namespace pgtorii::core {
 
 namespace {
 
-void remember_all(const client& client, const session_record& record,
-                  const std::vector<prepared_ptr>& statements)
-{
-    for (const auto& each : statements) {
-        if (each) remember_write(client, record, each->text);
-    }
-}
-
 /// Remembers the statement that a standby has refused or, if that is not known, all candidates.
 void remember_refused(const client& client, const session_record& record, const unit_at_work& work,
                       const prepared_ptr* statement)
@@ -23,7 +15,8 @@ void remember_refused(const client& client, const session_record& record, const 
     const bool is_known = statement && *statement;
     const auto facts = is_known ? (*statement)->facts : work.facts;
     if (facts && facts->first().kind == routing::statement_kind::cursor) {
-        remember_all(client, record, work.portals.statements_away(client.cluster().view->primary));
+        remember_writes(client, record,
+                        work.portals.statements_away(client.cluster().view->primary));
     } else if (is_known) {
         remember_write(client, record, (*statement)->text);
     } else if (work.now.is_query()) {
@@ -36,7 +29,7 @@ void remember_refused(const client& client, const session_record& record, const 
         }
         // The Execute may have been in an earlier segment.
         if (const auto* const unnamed = work.portals.find({}))
-            remember_all(client, record, {unnamed->statement});
+            remember_writes(client, record, {unnamed->statement});
     }
 }
 
@@ -48,7 +41,7 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
 {
     const auto away = work.portals.statements_away(link.node());
     if (away.empty() || client.settings->repair_memory_size == 0) return;
-    remember_all(client, record, away);
+    remember_writes(client, record, away);
     report_as_retryable(
         client, work, said,
         "A cursor that was opened with the extended query protocol is on a standby.",
@@ -68,10 +61,19 @@ void report_as_retryable(client& client, unit_at_work& work, const protocol::err
     client.note_error(told.sqlstate);
 }
 
+void remember_interrupted_fetch(const client& client, const session_record& record,
+                                const unit_at_work& work)
+{
+    if (work.way.reason == routing::reason::portal_place)
+        remember_writes(client, record,
+                        work.portals.statements_away(client.cluster().view->primary));
+}
+
 void report_standby_error(client& client, const session_record& record, unit_at_work& work,
                           const protocol::error_fields& said, const prepared_ptr* statement)
 {
     const auto kind = classify_standby_error(said.sqlstate.value_or(""), said.routine.value_or(""));
+    if (kind == standby_error::conflict) remember_interrupted_fetch(client, record, work);
     if (kind == standby_error::none || said.sqlstate == "40001" ||
         said.routine == "exec_stmt_raise")
         return;
@@ -98,7 +100,7 @@ void report_missing_portal(client& client, const session_record& record, unit_at
     if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, said);
     const auto& loss = work.portals.last_loss();
     // On a standby, a long export would meet the same conflict at each retry.
-    if (loss.is_recovery_conflict) remember_all(client, record, lost);
+    if (loss.is_recovery_conflict) remember_writes(client, record, lost);
     auto told = rolled_back_error(loss.node);
     told.message = fmt::format("portal on server {} was lost", loss.node);
     told.detail = loss.cause.empty() ? "The transaction has moved to another server connection."

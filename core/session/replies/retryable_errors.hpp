@@ -11,6 +11,11 @@ namespace pgtorii::core {
 void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& said,
                          std::string_view detail, std::string_view hint);
 
+/// Called after a recovery conflict. If the request fetched from a portal, the retry will open that
+/// portal on the primary.
+void remember_interrupted_fetch(const client& client, const session_record& record,
+                                const unit_at_work& work);
+
 /// Handles an error of a standby in a request that cannot be retried on the primary. `statement` is
 /// the prepared statement that has failed, or null if that is not known.
 void report_standby_error(client& client, const session_record& record, unit_at_work& work,

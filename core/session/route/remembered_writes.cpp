@@ -46,4 +46,12 @@ void remember_write(const client& client, const session_record& record, std::str
         static_cast<std::size_t>(client.settings->repair_memory_size));
 }
 
+void remember_writes(const client& client, const session_record& record,
+                     const std::vector<prepared_ptr>& statements)
+{
+    for (const auto& each : statements) {
+        if (each) remember_write(client, record, each->text);
+    }
+}
+
 }  // namespace pgtorii::core
