@@ -80,7 +80,7 @@ def test_clients_of_a_server_user_authenticate_as_themselves(cluster):
             with gate.session(dbname="shop", user="ann", password="a") as ann, \
                     gate.session(dbname="shop", user="bob", password="b") as bob:
                 assert ann.one(WHO) == bob.one(WHO) == "app@shop"
-                assert ann.one("SELECT pg_backend_pid()") == bob.one("SELECT pg_backend_pid()")
+                assert ann.one("SELECT pg_backend_pid() + 0") == bob.one("SELECT pg_backend_pid() + 0")
                 ann.run("BEGIN; SELECT 'private'")
                 assert "private" not in str(bob.rows("SHOW POOL_POOLS"))
                 assert "private" in str(ann.rows("SHOW POOL_POOLS"))
@@ -118,6 +118,6 @@ def test_servers_see_the_address_of_the_client(cluster):
             for given, client in clients.items():
                 wanted = f"{given} - 127.0.0.1:{client.socket.getsockname()[1]}"
                 assert client.query(name).one == client.parameters["application_name"] == wanted
-                pids.add(client.query("SELECT pg_backend_pid()").one)
+                pids.add(client.query("SELECT pg_backend_pid() + 0").one)
         assert len(pids) == 1
         assert gate.one(name, host=str(gate.directory)) == "test - [local]"

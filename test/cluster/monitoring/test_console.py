@@ -147,9 +147,9 @@ def test_pause_holds_transactions_and_resume_lets_them_go():
 def test_kill_and_reconnect():
     with served() as (_, gate), gate.session() as own:
         console = Console(gate)
-        before = own.one("SELECT pg_backend_pid()")
+        before = own.one("SELECT pg_backend_pid() + 0")
         console.ask("RECONNECT")
-        assert own.one("SELECT pg_backend_pid()") != before
+        assert own.one("SELECT pg_backend_pid() + 0") != before
         console.ask("KILL postgres")
         with contextlib.suppress(psycopg2.OperationalError):
             own.one("SELECT 1")
@@ -224,12 +224,12 @@ def test_a_paused_database_disturbs_no_other():
     with served() as (cluster, gate), gate.session() as busy:
         cluster.primary.run('CREATE DATABASE "Other"')
         with gate.session(dbname="Other") as other:
-            pid = other.one("SELECT pg_backend_pid()")
+            pid = other.one("SELECT pg_backend_pid() + 0")
             busy.run("BEGIN")
             busy.run("SELECT 1")
             console = Console(gate)
             pause = paused_by(console, "PAUSE postgres", is_cancelled=True)
-            assert {other.one("SELECT pg_backend_pid()") for _ in range(50)} == {pid}
+            assert {other.one("SELECT pg_backend_pid() + 0") for _ in range(50)} == {pid}
             console.connection.cancel()
             pause.join()
             harness.wait_until(lambda: "pgtorii_paused 0" in Web(gate, None).get("/metrics").text,

@@ -9,7 +9,7 @@ from gate import Gate
 from scenario import scenario
 
 STANDBYS = 0
-PID = "SELECT pg_backend_pid()"
+PID = "SELECT pg_backend_pid() + 0"
 
 
 def wait_until_closed(cluster, pid: int) -> None:

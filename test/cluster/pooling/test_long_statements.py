@@ -28,7 +28,8 @@ def test_a_long_statement_pins_nothing(cluster):
         stage.define(TABLES)
         client, other = stage.client(), stage.client()
         run(client, request)
-        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid()"), other.query("SHOW POOL_PINS").rows
+        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
+            other.query("SHOW POOL_PINS").rows
         expect(other, "SHOW POOL_PINS", "")
         expect(other, "SELECT count(*) FROM notes", "1")
 
@@ -48,7 +49,8 @@ def test_a_long_prepared_statement_follows_its_client_to_another_connection(clus
         client, other = stage.client(), stage.client()
         execution = wire.bind(statement="long") + wire.execute() + wire.SYNC
         run(client, wire.parse(insert(size), "long") + execution)
-        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid()"), other.query("SHOW POOL_PINS").rows
+        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
+            other.query("SHOW POOL_PINS").rows
         run(other, "BEGIN", "UPDATE t SET v = 2")
         run(client, execution)
         expect(client, "SELECT length(v) FROM notes", f"{size},{size}")

@@ -49,7 +49,7 @@ def login_trigger(cluster, run=None):
 def process_of(gate: Gate, **start_up) -> str:
     """The server process of a client that leaves at once."""
     with gate.wire(user="app", **start_up) as client:
-        return client.query(ON_PRIMARY + "SELECT pg_backend_pid()").one
+        return client.query(ON_PRIMARY + "SELECT pg_backend_pid() + 0").one
 
 
 def is_pooled(gate: Gate, **start_up) -> bool:

@@ -6,7 +6,7 @@ from gate import Gate
 from wire import SYNC, bind, execute, parse
 
 ON_PRIMARY = "SELECT pg_backend_pid() FROM t WHERE i = 1 FOR UPDATE"
-ON_STANDBY = "SELECT pg_backend_pid()"
+ON_STANDBY = "SELECT pg_backend_pid() + 0"
 
 # With one place for all, a session gets it only after the one before has been cleaned up: no waiting, no guessing.
 ONE_PLACE = {"num_init_children": 1, "max_pool": 1}

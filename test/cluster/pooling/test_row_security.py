@@ -121,7 +121,7 @@ def test_short_sessions_with_the_same_names_reuse_connections(cluster):
         for uid in range(10):
             with stage.client() as client:
                 run(client, "BEGIN", ("SELECT set_config('app.uid', $1, true)", str(uid)))
-                processes.add(ask(client, ON_PRIMARY + "SELECT pg_backend_pid()").one)
+                processes.add(ask(client, ON_PRIMARY + "SELECT pg_backend_pid() + 0").one)
                 run(client, "COMMIT")
         assert len(processes) <= 2, "the pool, and one for the catalog"
 

@@ -248,13 +248,13 @@ def test_a_transaction_that_has_begun_sees_nobody_elses_name(cluster):
         with Gate(cluster, **mode, weights=(1, 0)) as gate:
             with gate.session() as first:
                 first.run("SET shop.tenant = '1'")
-                pid = first.one("SELECT pg_backend_pid()")
+                pid = first.one("SELECT pg_backend_pid() + 0")
             with gate.session() as other:
                 for part in begin:
                     other.run(part)
                 other.run("SET LOCAL work_mem = '7MB'")
                 assert other.one(TENANT) is None
-                assert other.one("SELECT pg_backend_pid()") != pid
+                assert other.one("SELECT pg_backend_pid() + 0") != pid
                 assert other.one("SHOW work_mem") == "7MB"
                 names = ("transaction_isolation", "transaction_read_only", "transaction_deferrable")
                 assert [other.one(f"SHOW {name}") for name in names] == ["repeatable read", "on", "on"]
@@ -313,7 +313,7 @@ def test_sessions_with_the_same_custom_settings_share_links(cluster):
                     client.run("BEGIN")
                     client.run(f"SET LOCAL shop.tenant = '{number}'")
                     assert client.one(TENANT) == str(number)
-                    pids.add(client.one("SELECT pg_backend_pid()"))
+                    pids.add(client.one("SELECT pg_backend_pid() + 0"))
                     client.run("COMMIT")
             assert len(pids) < 4  # a look-up may have left one
 
@@ -323,13 +323,13 @@ def test_a_session_sees_its_own_name_on_each_link(cluster):
         client.run("BEGIN")
         client.run("SET LOCAL shop.tenant = '1'")
         client.run("ROLLBACK")
-        pid = client.one("SELECT pg_backend_pid()")
+        pid = client.one("SELECT pg_backend_pid() + 0")
         for each in others:
             each.run("BEGIN")
             each.run("SELECT FROM place FOR SHARE")
         assert client.one(f"{TENANT} FOR SHARE") == ""
         assert client.one(TENANT) == ""
-        assert client.one("SELECT pg_backend_pid()") != pid
+        assert client.one("SELECT pg_backend_pid() + 0") != pid
 
 
 # Transactions on a standby -------------------------------------------------------------------------------------------

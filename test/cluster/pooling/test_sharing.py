@@ -167,7 +167,7 @@ def test_a_name_that_the_server_has_never_heard(cluster):
 def test_a_transaction_that_begins_with_more_than_its_begin(cluster):
     """Its link can't be exchanged any more, and nor may it know a setting that another session has told."""
     setting = "SELECT current_setting('own.setting', true)"
-    pid = "SELECT pg_backend_pid()"
+    pid = "SELECT pg_backend_pid() + 0"
     begin, ask = (parse(sql) + bind() + execute() for sql in ("BEGIN", pid))
     again = close_statement("s") + parse(pid, "s")
     with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as teller:

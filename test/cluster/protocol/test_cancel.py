@@ -176,7 +176,8 @@ def test_a_request_that_the_server_has_not_read_in_time_hits_nobody(cluster):
     """It may be read at any time after: nothing runs on that connection again."""
     running = "SELECT pg_backend_pid(), pg_sleep(3)"
     for mode in ("session", "transaction"):
-        with Gate(cluster, weights=(1, 0, 0), pool_mode=mode, health_check_period=0, sr_check_period=0) as gate:
+        with Gate(cluster, weights=(1, 0, 0), pool_mode=mode, health_check_period=0, sr_check_period=0,
+                  backend_pid_source="server") as gate:
             staying, leaving = gate.wire(), gate.wire()
             for client in (staying, leaving):
                 client.send(wire.query(running))

@@ -233,7 +233,7 @@ def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
     def story(stage):
         stage.define(stages.TENANTS)
         migration, other = stage.client(), stage.client()
-        pid = ON_PRIMARY + "SELECT pg_backend_pid()"
+        pid = ON_PRIMARY + "SELECT pg_backend_pid() + 0"
         run(migration, *SERIES, "DO 'BEGIN SET search_path = s1; SET work_mem = 777; END'")
         for _ in range(stages.READS):
             expect(migration, READ, "s1")

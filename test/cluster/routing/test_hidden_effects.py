@@ -78,7 +78,7 @@ def test_a_function_that_is_never_called_pins_nobody(cluster):
             expect(client, "SELECT inet_server_port() FROM t", str(cluster.standbys[0].port))
         expect(client, "SHOW POOL_PINS", "")
         if "pool_mode" in stage.settings:
-            assert not keeps_link(client, stage.client(user="app"), ON_PRIMARY + "SELECT pg_backend_pid()")
+            assert not keeps_link(client, stage.client(user="app"), ON_PRIMARY + "SELECT pg_backend_pid() + 0")
 
     update, insert = "EXECUTE format('UPDATE %I SET %I = 1', a, b)", "INSERT INTO audit VALUES (NEW.v)"
     play(cluster, story, UNCACHED, {"a dynamic UPDATE": (update, insert)}, variants={
