@@ -397,6 +397,13 @@ constexpr parameter pgtorii_rows[] = {
         "kept only briefly, and only for users and databases that have needed this before.")
         .at_reload()
         .ours(),
+    row<&settings::backend_pid_source>(
+        "backend_pid_source", "auto",
+        "What SELECT pg_backend_pid() returns. session: the session ID. server: the ID of the "
+        "server process. auto: the session ID if pool_mode shares connections, otherwise the ID of "
+        "the server process.")
+        .at_reload()
+        .ours(),
     row<&settings::allow_empty_custom_settings>(
         "allow_empty_custom_settings", "off",
         "Lets a session use a server connection on which another session has defined a custom "

@@ -93,6 +93,7 @@ enum class pool_mode : std::uint8_t { session, transaction, statement };
 /// What to do with a session that has called a function of users in a pool mode that shares
 /// connections: the function may have left anything on the connection.
 enum class unknown_function_policy : std::uint8_t { audit, pin, trust };
+enum class pid_source : std::uint8_t { automatic, session, server };
 enum class temp_table_check : std::uint8_t { catalog, trace, none };
 enum class catalog_node : std::uint8_t { primary, load_balance_node };
 /// How the server log is written: as Pgpool-II's, or as a JSON object for each entry.
@@ -432,6 +433,7 @@ struct settings {
     string_list user_pool_mode_list;      ///< "name:mode"; comes before the next.
     string_list database_pool_mode_list;  ///< "name:mode"; comes before pool_mode.
     unknown_function_policy pin_unknown_functions{};
+    pid_source backend_pid_source{};
     bool pin_sequence_numbers{};
     bool allow_empty_custom_settings{};
     bool defer_begin{};

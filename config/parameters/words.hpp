@@ -122,6 +122,11 @@ inline constexpr word unknown_function_policies[] = {
     named("pin", unknown_function_policy::pin),
     named("trust", unknown_function_policy::trust),
 };
+inline constexpr word pid_sources[] = {
+    named("auto", pid_source::automatic),
+    named("session", pid_source::session),
+    named("server", pid_source::server),
+};
 inline constexpr word temp_table_checks[] = {
     named("catalog", temp_table_check::catalog), named("on", temp_table_check::catalog, true),
     named("trace", temp_table_check::trace),     named("none", temp_table_check::none),
@@ -194,6 +199,8 @@ consteval std::span<const word> words_of()
         return word_lists::pool_modes;
     else if constexpr (std::is_same_v<Enum, unknown_function_policy>)
         return word_lists::unknown_function_policies;
+    else if constexpr (std::is_same_v<Enum, pid_source>)
+        return word_lists::pid_sources;
     else if constexpr (std::is_same_v<Enum, temp_table_check>)
         return word_lists::temp_table_checks;
     else if constexpr (std::is_same_v<Enum, tls_version>)

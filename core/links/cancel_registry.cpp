@@ -31,6 +31,13 @@ void draw(std::span<std::byte> into)
     ::OPENSSL_cleanse(given.data(), given.size());
 }
 
+/// No Unix system has IDs above Linux's PID_MAX_LIMIT. Those of Windows are multiples of four.
+constexpr bool may_be_process_id(std::uint32_t number)
+{
+    constexpr std::uint32_t pid_max_limit = 1U << 22U;
+    return number <= pid_max_limit || number % 4 == 0;
+}
+
 }  // namespace
 
 cancel_key cancel_registry::add(session_key whose, std::size_t secret_bytes)
@@ -53,7 +60,7 @@ cancel_key cancel_registry::add(session_key whose, std::size_t secret_bytes)
     for (;;) {
         draw(std::as_writable_bytes(std::span{&key.pid, 1}));
         key.pid &= 0x7fffffff;
-        if (key.pid == 0) continue;
+        if (may_be_process_id(key.pid)) continue;
         const std::lock_guard guard{mutex_};
         if (sessions_.try_emplace(key.pid, std::move(made)).second) return key;
     }
@@ -63,6 +70,27 @@ void cancel_registry::remove(std::uint32_t pid)
 {
     const std::lock_guard guard{mutex_};
     sessions_.erase(pid);
+    const auto [first, last] = aliases_by_session_.equal_range(pid);
+    for (auto each = first; each != last; ++each) sessions_by_alias_.erase(each->second);
+    aliases_by_session_.erase(first, last);
+}
+
+bool cancel_registry::add_alias(std::uint32_t backend_pid, std::uint32_t session_id)
+{
+    const std::lock_guard guard{mutex_};
+    const auto [place, is_new] = sessions_by_alias_.try_emplace(backend_pid, session_id);
+    if (is_new) aliases_by_session_.emplace(session_id, backend_pid);
+    return place->second == session_id;
+}
+
+std::optional<cancel_registry::named_session> cancel_registry::find_session(std::uint32_t pid) const
+{
+    const std::lock_guard guard{mutex_};
+    const auto alias = sessions_by_alias_.find(pid);
+    const auto found = sessions_.find(alias == sessions_by_alias_.end() ? pid : alias->second);
+    if (found == sessions_.end()) return std::nullopt;
+    return named_session{{.worker = found->second.worker, .session = found->second.session},
+                         found->first};
 }
 
 std::optional<session_key> cancel_registry::find(std::uint32_t pid,

@@ -17,8 +17,7 @@ namespace pgtorii::core {
 /// The cancel key that a session was given: random bits, never a server's, so that it says nothing
 /// about servers and a former user of a link can't cancel the next one's queries.
 struct cancel_key {
-    std::uint32_t pid =
-        0;  ///< Positive, as clients expect of a process id. No two sessions' equal.
+    std::uint32_t pid = 0;  ///< The session ID: positive, unique, and never the ID of a process.
     std::vector<std::byte> secret;
 };
 
@@ -32,6 +31,16 @@ public:
     /// The session that was given this key. Secrets are compared in constant time.
     std::optional<session_key> find(std::uint32_t pid, std::span<const std::byte> secret) const;
     std::size_t size() const;
+
+    /// Lets the ID of a server process name a session until that ends. Returns false if it names
+    /// another one, which has it from another server.
+    bool add_alias(std::uint32_t backend_pid, std::uint32_t session_id);
+    struct named_session {
+        session_key key;
+        std::uint32_t id = 0;
+    };
+    /// Finds a session by its ID or an alias. The caller must check the privileges.
+    std::optional<named_session> find_session(std::uint32_t pid) const;
 
 private:
     using short_secret = std::array<std::byte, 4>;
@@ -51,6 +60,8 @@ private:
 
     mutable std::mutex mutex_;
     std::unordered_map<std::uint32_t, entry> sessions_;  // by pid
+    std::unordered_map<std::uint32_t, std::uint32_t> sessions_by_alias_;
+    std::unordered_multimap<std::uint32_t, std::uint32_t> aliases_by_session_;
 };
 
 }  // namespace pgtorii::core

@@ -161,8 +161,31 @@ void client_session::signal(std::uint32_t pid, session_signal what)
 {
     if (session_.client.pid != pid) return;
     // A statement whose client is gone can be canceled only with its session.
-    const bool ends = what == session_signal::terminate || session_.client.is_gone;
-    wake(ends ? event_end | event_stop : event_cancel);
+    const bool ends = what != session_signal::cancel || session_.client.is_gone;
+    const std::uint32_t events = ends ? event_end | event_stop : event_cancel;
+    session_.client.note(events);  // as_process() may be called before the session runs
+    if (what == session_signal::terminate_backend) {
+        // The sender may terminate these processes, so no other session must get them.
+        for (auto& link : session_.lease.links) link->residue.add(residue::late_cancel);
+        if (session_.work) session_.work->use_process_ids().is_terminated = true;
+    }
+    wake(events);
+}
+
+std::optional<session_process> client_session::as_process() const
+{
+    const auto& client = session_.client;
+    if (!client.is_logged_in || client.wants_console()) return std::nullopt;
+    session_process process{.key = client.identity(),
+                            .id = client.pid,
+                            .role = std::string{client.user()},
+                            .backend_pids = {},
+                            .is_canceling = client.wants_cancel && !session_.idle_time.is_now()};
+    for (const auto& link : session_.lease.links) {
+        process.backend_pids[link->node()] = link->backend_pid;
+        process.is_canceling |= link->cancels_under_way > 0;
+    }
+    return process;
 }
 
 session_facts client_session::facts_now() const

@@ -30,6 +30,7 @@ public:
     void on_view_changed() override;
     void evict_if_idle(int node, node_wait awaited) override;
     void signal(std::uint32_t pid, session_signal what) override;
+    std::optional<session_process> as_process() const override;
     session_facts facts_now() const override;
     bool is_in(const cluster_context& cluster) const override
     {

@@ -6,6 +6,7 @@
 #include "routing/sql/fingerprint.hpp"
 #include "routing/sql/lexer.hpp"
 #include "routing/sql/pgpool_command.hpp"
+#include "routing/sql/process_ids.hpp"
 #include "routing/sql/repetition.hpp"
 #include "routing/sql/route_command.hpp"
 #include "routing/sql/set_config.hpp"
@@ -263,8 +264,9 @@ void summarize(query_facts& facts)
     const bool is_common = kind == statement_kind::select || kind == statement_kind::insert ||
                            kind == statement_kind::update || kind == statement_kind::delete_ ||
                            kind == statement_kind::set || begins_or_ends(facts.first());
-    facts.is_self_contained =
-        is_common && !facts.is_multi() && !facts.names_statements && !facts.runs_hidden_code;
+    facts.uses_process_ids = std::ranges::any_of(facts.statements, may_use_process_ids);
+    facts.is_self_contained = is_common && !facts.is_multi() && !facts.names_statements &&
+                              !facts.runs_hidden_code && !facts.uses_process_ids;
 }
 
 }  // namespace

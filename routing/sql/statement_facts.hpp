@@ -282,6 +282,7 @@ struct query_facts {
     /// One query, data change, SET, BEGIN, COMMIT or ROLLBACK, which names no prepared statement
     /// and calls no unknown function.
     bool is_self_contained = false;
+    bool uses_process_ids = false;  ///< See may_use_process_ids(). It is then not self-contained.
 
     // For the text rule; the first character counts, not the first token.
     bool starts_with_blank = false;

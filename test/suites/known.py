@@ -49,7 +49,7 @@ CORE = {
 
 # Of the drivers' suites: names of test functions.
 DRIVERS = {
-    "psycopg3": ("test_broken", "test_context_inerror_rollback_no_clobber"),
+    "psycopg3": (),
     "asyncpg": ("test_listen_02", "test_listen_notletters", "test_executemany_server_failure_during_writes"),
     "python-django": (),
     "libpgjava": (),

@@ -3,6 +3,7 @@
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
+#include "core/session/analyze/process_lookups.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -126,6 +127,7 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     if (!facts.is_plain_read) {
         for (const auto& each : facts.statements) need_statement(client, record, work, each);
         if (facts.runs_hidden_code) need_statements_of_sql(record, work);
+        if (facts.uses_process_ids) look_up_for_query(client, record, work, sql);
     }
     return {analyzed_request::kind::query, sql};
 }

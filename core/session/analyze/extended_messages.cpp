@@ -4,6 +4,7 @@
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
+#include "core/session/analyze/process_lookups.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -102,6 +103,8 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
             else if (item.statement->facts && item.statement->facts->first().calls_set_config)
                 item.make_more().bound = bind_settings(
                     *item.statement, body, session.client().text_rules.ascii_safe_encoding);
+            else if (item.statement->facts && item.statement->facts->uses_process_ids)
+                look_up_for_bind(session.client(), session.work(), item, body);
         }
         break;
     case 'D':

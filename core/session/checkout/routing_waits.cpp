@@ -1,5 +1,6 @@
 #include "core/session/checkout/routing_waits.hpp"
 
+#include "core/session/analyze/process_lookups.hpp"
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
@@ -46,6 +47,8 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         if (must_check_state(session, route)) {
             co_await check_state_for_request(session, route);
+        } else if (awaits_session_lookup(work)) {
+            client.note(co_await client.wait());
         } else if (work.question) {
             ++work.lookup_count;
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);

@@ -3,6 +3,7 @@
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/pin_rules.hpp"
+#include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/parts/internal_messages.hpp"
 
@@ -273,6 +274,16 @@ bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
         if (names_statements(item)) {
             write_before();
             replay_named(session.home(), session.record(), session.transaction(), link, item);
+        }
+        if (facts->uses_process_ids && item.type == 'E') {
+            write_before();
+            send_signal_checks(session.home(), session.work(), link, item);
+        } else if (facts->uses_process_ids && item.type == 'B') {
+            if (const auto replacement = rewrite_for_bind(session, link, item)) {
+                write_before();
+                replay_statement(session, link, *replacement);
+                return true;
+            }
         }
     }
     if (needs_statement(session.record(), link, item) || stale_name(link, item) ||

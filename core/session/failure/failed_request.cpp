@@ -26,6 +26,12 @@ bool ends_before_sending(refusal_parts session)
     return true;
 }
 
+/// PostgreSQL then sends 57P01 in any case. resolve_commits promises 08007 for an unknown outcome.
+bool is_terminated_by_sql(const unit_at_work& work)
+{
+    return work.process_ids && work.process_ids->is_terminated && !work.commit.is_enabled();
+}
+
 }  // namespace
 
 void skip_request(refusal_parts session, const unit& what)
@@ -95,7 +101,8 @@ void abandon_request(refusal_parts session)
 void report_shutdown(refusal_parts session)
 {
     if (session.lease().is_message_under_way()) return;
-    const bool is_in_doubt = session.record().tracker.unit_may_commit();
+    const bool is_in_doubt =
+        session.record().tracker.unit_may_commit() && !is_terminated_by_sql(session.work());
     session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
 }
 

@@ -4,6 +4,7 @@
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/finish/catalog_checks.hpp"
 #include "core/session/finish/commit_barrier.hpp"
+#include "core/session/finish/signal_wait.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
@@ -126,6 +127,10 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
     auto& now = session.work->now;
     auto* const link = relayed.link;
     bool is_lost = relayed.now == relay_state::status::link_lost;
+    if (now.awaits_signals()) {
+        co_await wait_for_signals(session, is_lost ? nullptr : link);
+        if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
+    }
     if (now.awaits_catalog_check()) {
         co_await check_catalog(session, is_lost ? nullptr : link);
         // The request has been answered. The loss is found like that of an idle connection.

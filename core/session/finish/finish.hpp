@@ -14,7 +14,8 @@ namespace pgtorii::core {
 inline bool must_settle(const unit_at_work& work, const relay_state& relayed)
 {
     return relayed.now != relay_state::status::done || work.now.awaits_catalog_check() ||
-           work.now.awaits_abort() || work.now.commit_wait.is_holding();
+           work.now.awaits_abort() || work.now.awaits_signals() ||
+           work.now.commit_wait.is_holding();
 }
 /// Ends a relayed request of which must_settle() is true.
 runtime::task<request_outcome> settle_request(session_state& session, relay_state relayed);

@@ -5,6 +5,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/pin_rules.hpp"
+#include "core/session/analyze/process_lookups.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -106,7 +107,7 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
     client.input.consume(there);
 }
 
-/// One message of an open-ended unit. False: it ends the session.
+/// One message of an open-ended unit. False: it ends the session, or has to wait.
 bool forward_message(send_parts session, server_link& link, protocol::frame_header header)
 {
     auto& work = session.work();
@@ -145,13 +146,14 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
             client.input.consume(there);
             return true;
         }
-        client.log_received(present.first(there));
         unit_item item;
         if (is_whole) {
             read_item(session, header, 0, item);
         } else {
             item = read_item_head(client, session.record(), work, header);
         }
+        if (work.process_ids && awaits_session_lookup(work)) return false;
+        client.log_received(present.first(there));
         if (work.now.has_executed) item.reason = routing::reason::multi_statement;
         apply_item(work, item);
         work.portals.place(link.node());

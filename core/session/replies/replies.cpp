@@ -12,6 +12,7 @@
 #include "core/session/replies/held_replies.hpp"
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
+#include "core/session/replies/session_signals.hpp"
 #include "core/session/replies/statement_effects.hpp"
 #include "core/session/replies/transaction_end.hpp"
 #include "protocol/byte_reader.hpp"
@@ -56,9 +57,11 @@ constexpr bool ends_hold(char type)
 }
 
 /// Returns true if the client receives the notice.
-bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body, bool is_ours)
+bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body,
+               const protocol::step& reply, bool is_ours)
 {
     const auto notice = protocol::read_error(body);
+    if (signal_for_warning(client, work, notice, reply)) return false;
     const bool is_internal = is_ours || work.own.is_at_work;
     // The message may be translated. The routine has only warnings.
     if (notice.routine == "SyncRepWaitForLSN") {
@@ -236,10 +239,12 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
         if (facts.text_length > 0) text = text.substr(0, facts.text_length);
         apply(facts, text, facts.assignments);
+        signal_for_query(session.client(), work, index, protocol::as_text(body));
     } else {
         work.executes.answered(what.tag, [&](const prepared_ptr& statement) {
             if (statement && statement->facts)
                 apply(statement->facts->first(), statement->text, statement->assignments());
+            signal_for_portal(session.client(), work, statement, protocol::as_text(body));
         });
     }
 }
@@ -351,11 +356,12 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         // With a limit of one row, set_config() has run although its statement never completes.
         work.executes.answered(reply.tag, [&](const prepared_ptr& run) {
             if (!is_ours && run && run->facts) apply_assignments(session, run->assignments());
+            signal_for_portal(session.client(), work, run, {});
         });
         return !is_ours;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return on_notice(session.client(), work, body, is_ours);
+    case 'N': return on_notice(session.client(), work, body, reply, is_ours);
     case 'A':
         if (auto* const listener = session.lease().listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));

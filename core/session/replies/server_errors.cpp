@@ -97,6 +97,14 @@ void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                         "Run the transaction again.");
 }
 
+void report_refused_signal(client& client, unit_at_work& work, const protocol::error_fields& said)
+{
+    const auto refusal = signal_refusal(said.message.value_or(""));
+    if (!refusal) return;
+    work.tell_instead(*refusal);
+    client.note_error(refusal->sqlstate);
+}
+
 void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
                            const server_link& link, const protocol::error_fields& said)
 {
@@ -188,6 +196,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     }
     work.now.fail();
     session.client().note_error(code);
+    if (code == "22P02" && work.process_ids) report_refused_signal(session.client(), work, fields);
     note_failure(session.client(), session.record(), work, subject_of(work, reply));
     session.record().tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));

@@ -113,6 +113,10 @@ public:
         always_assert(awaits_catalog_check_);
         awaits_catalog_check_ = false;
     }
+    /// ReadyForQuery waits until the request's signals have reached other sessions.
+    bool awaits_signals() const { return awaits_signals_; }
+    void hold_ready_for_signals() { awaits_signals_ = true; }
+    void begin_signal_wait() { awaits_signals_ = has_signaled = false; }
 
     core::commit_wait commit_wait;
 
@@ -130,6 +134,7 @@ public:
     bool has_carried_begin = false;  ///< A deferred BEGIN has been sent in front of it.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
+    bool has_signaled = false;         ///< It has canceled or terminated another session.
     bool settings_changed = false;
     bool name_is_reset = false;  ///< application_name has been reset.
 
@@ -143,8 +148,10 @@ private:
     bool is_record_behind_ = false;
     bool has_failed_ = false;
     bool has_failed_on_main_ = false;
-    bool awaits_abort_ = false;
-    bool awaits_catalog_check_ = false;
+    // One instruction tests all of these.
+    bool awaits_abort_ : 1 = false;
+    bool awaits_catalog_check_ : 1 = false;
+    bool awaits_signals_ : 1 = false;
 };
 
 }  // namespace pgtorii::core

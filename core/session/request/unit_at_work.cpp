@@ -74,6 +74,7 @@ void unit_at_work::clear()
     }
     clear_list(needed_statements);
     portals.clear();
+    process_ids.reset();
     names.clear();
     repair.forget();
     timer.clear();

@@ -5,6 +5,7 @@
 #include "core/prepared/prepared_statements.hpp"
 #include "core/prepared/unit_names.hpp"
 #include "core/runtime/deadlines.hpp"
+#include "core/session/request/process_id_state.hpp"
 #include "core/session/request/read_history.hpp"
 #include "core/session/request/repair.hpp"
 #include "core/session/request/request_progress.hpp"
@@ -185,6 +186,12 @@ struct unit_at_work {
     sent_notes<prepared_ptr> described;
 
     core::portals portals;
+    std::unique_ptr<process_id_state> process_ids;  ///< Null unless a statement has used one.
+    process_id_state& use_process_ids()
+    {
+        if (!process_ids) process_ids = std::make_unique<process_id_state>();
+        return *process_ids;
+    }
 
     prepared_ptr judged;  ///< The statement of the last item, and where it may go.
     place judged_place;

@@ -9,6 +9,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/custom_setting_names.hpp"
+#include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/checkout/statement_replay.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -208,6 +209,20 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
     if (changes_record(session.record(), item)) work.now.sent_record_change();
 }
 
+/// Returns false if the Query is to be sent as it is.
+[[gnu::noinline]] bool send_rewritten_query(send_parts session, server_link& link,
+                                            std::span<const std::byte> bytes)
+{
+    const auto text = protocol::as_text(bytes.subspan(protocol::frame_header::size));
+    const auto sql = rewrite_query(session, link, text.substr(0, text.find('\0')));
+    if (!sql) return false;
+    session.work().commit.give_up();
+    link.ledger.expect(protocol::expected_kind::query);
+    session.home().replies.query(*sql);
+    send_built(session.home(), link);
+    return true;
+}
+
 }  // namespace
 
 void note_sent(send_parts session, server_link& link, const routing::query_facts_ptr& facts,
@@ -330,7 +345,8 @@ void send_query(send_parts session, server_link& link, const unit& what,
             must_discard_sequences(session, link, work.facts))
             send_internal_query(session.home(), link, "DISCARD SEQUENCES");
         note_sent(session, link, work.facts);
-        work.now.has_effects = routing::has_session_effects(*work.facts);
+        work.now.has_effects =
+            !work.facts->is_plain_read && routing::has_session_effects(*work.facts);
         if (work.now.has_effects) work.effects_text = sql;
         if (!work.facts->is_parsed) {
             client.log(config::message_level::log,
@@ -357,7 +373,10 @@ void send_query(send_parts session, server_link& link, const unit& what,
         close_stale_names(session.home(), session.record(), work, link);
     }
     end_unnamed(session.record(), work);
-    if (!work.commit.is_enabled() || !what.is_whole || !send_marked_query(session, link, bytes)) {
+    const bool is_sent =
+        (work.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
+        (work.commit.is_enabled() && what.is_whole && send_marked_query(session, link, bytes));
+    if (!is_sent) {
         link.ledger.expect(protocol::expected_kind::query);
         link.send(bytes);
     }

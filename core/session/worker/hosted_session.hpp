@@ -1,10 +1,12 @@
 #pragma once
 
 #include "core/base/clock.hpp"
+#include "core/session/request/process_id_rewrite.hpp"
 #include "core/statistics/census.hpp"
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string_view>
 
@@ -49,7 +51,11 @@ enum class node_wait : std::uint8_t {
 };
 
 /// Tells what an administrator does to a session, as with PostgreSQL's functions of these names.
-enum class session_signal : std::uint8_t { cancel, terminate };
+enum class session_signal : std::uint8_t {
+    cancel,
+    terminate,
+    terminate_backend,  ///< By SQL: the client gets 57P01 even during a write.
+};
 
 /// Is the interface of a session to its worker. Only that worker may use it.
 class hosted_session {
@@ -63,6 +69,8 @@ public:
     virtual void evict_if_idle(int node, node_wait awaited) = 0;
     /// Does nothing unless this is the session whose client was given `pid`.
     virtual void signal(std::uint32_t pid, session_signal what) = 0;
+    /// Returns nullopt for a client that has not logged in to a database.
+    virtual std::optional<session_process> as_process() const = 0;
     /// Describes the session for the session list.
     virtual session_facts facts_now() const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;

@@ -67,6 +67,25 @@ std::shared_ptr<census_taking> start_census(const gate_services& services,
     return taking;
 }
 
+inquiry_ptr ask_session(const gate_services& services, session_key asker, session_key target,
+                        std::optional<session_signal> signal)
+{
+    auto inquiry = std::make_shared<session_inquiry>();
+    services.run_on(target.worker, [=](session_home& there) {
+        auto* const session = there.find(target.session);
+        auto found = session ? session->as_process() : std::nullopt;
+        if (found && signal) {
+            session->signal(found->id, *signal);
+            found = session->as_process();
+        }
+        there.services.run_on(asker.worker, [inquiry, asker, found](session_home& back) {
+            *inquiry = {.is_answered = true, .session = found};
+            back.wake(asker.session, event_census);
+        });
+    });
+    return inquiry;
+}
+
 void reset_query_statistics(const gate_services& services)
 {
     for (int worker = 0; worker < services.worker_count; ++worker)

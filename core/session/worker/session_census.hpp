@@ -1,5 +1,7 @@
 #pragma once
 
+#include "core/session/request/process_id_state.hpp"
+#include "core/session/worker/hosted_session.hpp"
 #include "core/statistics/census.hpp"
 
 #include <atomic>
@@ -41,6 +43,11 @@ private:
 std::shared_ptr<census_taking> start_census(const gate_services& services,
                                             const std::function<void()>& on_complete,
                                             census_scope scope);
+
+/// Asks the worker of a session to describe it, after a signal if one is given. The answer wakes
+/// the asking session with event_census.
+inquiry_ptr ask_session(const gate_services& services, session_key asker, session_key target,
+                        std::optional<session_signal> signal = {});
 
 /// Resets the query statistics of all workers, before any later census. Any thread.
 void reset_query_statistics(const gate_services& services);

@@ -19,7 +19,7 @@ TEST_CASE("A cancel key finds its own session, and nothing else does")
         given.push_back(keys.add({static_cast<int>(session % 7), session}, bytes));
         const auto& key = given.back();
         CHECK(key.secret.size() == bytes);
-        CHECK(key.pid > 0);
+        CHECK(key.pid > 4'194'304);
         CHECK(key.pid <= 0x7fff'ffff);
         CHECK(pids.insert(key.pid).second);
     }
@@ -48,4 +48,22 @@ TEST_CASE("A cancel key finds its own session, and nothing else does")
     }
     CHECK(keys.size() == 0);
     keys.remove(1);
+}
+
+TEST_CASE("the ID of a server process names one session until that ends")
+{
+    pgtorii::core::cancel_registry keys;
+    const auto first = keys.add({.worker = 0, .session = 1}, 4).pid;
+    const auto second = keys.add({.worker = 1, .session = 1}, 4).pid;
+    const auto named = [&keys](std::uint32_t pid) {
+        const auto found = keys.find_session(pid);
+        return found ? found->id : 0;
+    };
+    CHECK(keys.add_alias(77, first));
+    CHECK_FALSE(keys.add_alias(77, second));
+    CHECK(named(77) == first);
+    CHECK(named(second) == second);
+    keys.remove(first);
+    CHECK(named(77) == 0);
+    CHECK(keys.add_alias(77, second));
 }

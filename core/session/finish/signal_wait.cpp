@@ -1,0 +1,69 @@
+#include "core/session/finish/signal_wait.hpp"
+
+#include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/internal_query.hpp"
+#include "core/session/worker/session_census.hpp"
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+constexpr std::chrono::seconds signal_wait_limit{5};
+constexpr std::chrono::milliseconds signal_poll_interval{2};
+
+/// Ends a server process of a terminated session, which no other session can get any more. The
+/// session itself can only send a cancel request, which a function may catch.
+task<> terminate_process(query_parts session, server_link& link, std::uint32_t pid,
+                         std::chrono::milliseconds timeout)
+{
+    const auto sql = fmt::format(
+        "SELECT pg_catalog.pg_terminate_backend(pid{}) FROM pg_catalog.pg_stat_get_activity({})",
+        timeout.count() > 0 ? fmt::format(", {}", timeout.count()) : "", pid);
+    (void)co_await run_internal(session, link, sql);
+}
+
+task<> wait_for_signal(query_parts session, server_link* link, process_id_state::sent_signal sent,
+                       const runtime::deadline& limit)
+{
+    auto& client = session.client();
+    const auto& signal = sent.signal;
+    runtime::deadline pause{client.events, event_pause};
+    while (!client.is_over() && !limit.has_passed()) {
+        if (!sent.receipt->is_answered) {
+            client.note(co_await client.wait());
+            continue;
+        }
+        const auto& target = sent.receipt->session;
+        if (!target || (!signal.terminates && !target->is_canceling)) break;
+        // In a transaction, a failure of the query would abort the client's work.
+        if (signal.terminates && link && link->status == 'I' && link->ledger.is_idle()) {
+            if (const auto pid = target->backend_pid(link->node()); pid != 0)
+                co_await terminate_process(session, *link, pid, signal.timeout);
+            link = nullptr;
+        }
+        session.home().loop.arm(pause, signal_poll_interval);
+        while (!pause.has_passed()) client.note(co_await client.wait());
+        sent.receipt = ask_session(session.home().services, client.identity(), signal.target.key);
+    }
+}
+
+}  // namespace
+
+task<> wait_for_signals(loss_parts session, server_link* link)
+{
+    auto& work = session.work();
+    work.now.begin_signal_wait();
+    runtime::deadline limit{session.client().events, event_pause};
+    session.home().loop.arm(limit, signal_wait_limit);
+    const auto sent = std::exchange(work.process_ids->sent, {});
+    for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
+    if (work.now.awaits_catalog_check()) co_return;  // that sends ReadyForQuery
+    session.home().replies.ready_for_query(session.transaction().status());
+    pass(session.client(), session.caching(), work, session.home().replies.take());
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,250 @@
+"""pg_cancel_backend() and pg_terminate_backend() act on the session whose process ID they are given."""
+
+import struct
+
+import harness
+import wire
+from gate import Gate
+
+LONG_READ = "SELECT count(*) FROM many a, many b, many c, many d"
+LONG_WRITE = "INSERT INTO t SELECT 2 FROM pg_sleep(600)"
+SERVER_PID = "SELECT pg_backend_pid() FROM t FOR KEY SHARE"
+
+
+def prepare(cluster):
+    cluster.run("""
+        CREATE TABLE t (i int); INSERT INTO t VALUES (0);
+        CREATE TABLE many AS SELECT generate_series(1, 2000);
+        GRANT ALL ON t, many TO PUBLIC;
+        CREATE ROLE ann LOGIN; CREATE ROLE "o'bob" LOGIN; CREATE ROLE heir LOGIN IN ROLE ann;
+        CREATE ROLE member LOGIN NOINHERIT IN ROLE ann; CREATE ROLE signaler LOGIN IN ROLE pg_signal_backend""")
+
+
+def gates(cluster, **settings):
+    for mode in ("session", "transaction"):
+        with Gate(cluster, weights=(0, 1, 0), pool_mode=mode, worker_threads=2, **settings) as gate:
+            yield gate
+
+
+def running(server, sql):
+    return server.count_backends(f"state = 'active' AND query = $q${sql}$q$")
+
+
+def start(cluster, client, sql):
+    server = cluster.servers[1] if sql == LONG_READ else cluster.primary
+    client.send(wire.query(sql))
+    harness.wait_until(lambda: running(server, sql), f"{sql} runs")
+    return server
+
+
+def outcome(answer):
+    return answer.error["C"] if answer.error else answer.rows
+
+
+def assert_terminated(client):
+    error = client.answer("E").error
+    assert (error["S"], error["C"]) == ("FATAL", "57P01"), error
+    assert client.is_closed()
+
+
+def cancel_forms(pid):
+    """Each form is a list of messages. The client waits for the replies after a Flush."""
+    call, text = "SELECT pg_cancel_backend($1)", str(pid)
+    run = [wire.describe_portal(), wire.execute(), wire.SYNC]
+    return [[wire.query(sql)] for sql in (
+        f"SELECT pg_cancel_backend({pid});",
+        f"/* é */ select PG_CATALOG.pg_cancel_backend(('{pid}'::int4))",
+        f"SELECT * FROM pg_cancel_backend(CAST({pid} AS integer))",
+        f"SELECT pg_cancel_backend({pid}) FROM t",
+        f"BEGIN; SELECT pg_cancel_backend({pid}); COMMIT",
+        f"EXECUTE by_sql({pid})",
+    )] + [
+        [wire.parse(f"{call};"), wire.bind(text), *run],
+        [wire.parse(f"SELECT pg_cancel_backend({pid})"), wire.bind(), *run],
+        [wire.parse(call, types=(23,)), wire.bind(struct.pack("!i", pid)), *run],
+        [wire.bind(text, statement="named"), *run],
+        [wire.bind(text, statement="named", portal="p"), wire.describe_portal("p"), wire.execute("p", 1), wire.SYNC],
+        [wire.parse(call), wire.describe_statement(), wire.FLUSH, wire.bind(text), *run],
+        [wire.parse("BEGIN"), wire.bind(), wire.execute(), wire.parse(call), wire.bind(text), *run[:2],
+         wire.parse("COMMIT"), wire.bind(), wire.execute(), wire.SYNC],
+    ]
+
+
+def test_each_form_cancels_a_read_on_a_standby(cluster):
+    for gate in gates(cluster):
+        with gate.wire(user="ann") as target, gate.wire(user="ann") as caller:
+            caller.ask(wire.parse("SELECT pg_cancel_backend($1)", "named"), wire.SYNC)
+            caller.query("PREPARE by_sql(int) AS SELECT pg_cancel_backend($1)")
+            for form in cancel_forms(target.pid):
+                start(cluster, target, LONG_READ)
+                first = form.index(wire.FLUSH) + 1 if wire.FLUSH in form else 0
+                if first:
+                    caller.send(*form[:first]).answer("T")
+                answer = caller.ask(*form[first:])
+                assert (outcome(answer), answer.notices) == ([("t",)], []), (form, answer)
+                assert any(each.body[2:].startswith(b"pg_cancel_backend\0") for each in answer.messages), form
+                assert outcome(target.answer()) == "57014", form
+            for value, result in (("1", "f"), (None, None)):
+                assert caller.ask(wire.bind(value, statement="named"), wire.execute(), wire.SYNC).rows == [(result,)]
+
+
+def test_a_canceled_write_does_not_commit(cluster):
+    for gate in gates(cluster):
+        with gate.wire() as target, gate.wire() as holder:
+            holder.query("BEGIN; SELECT FROM t FOR UPDATE")
+            start(cluster, target, "UPDATE t SET i = 1")
+            holder.send(wire.ask("SELECT pg_cancel_backend($1);", str(target.pid)), wire.query("COMMIT"))
+            assert (holder.answer().one, holder.answer().tags) == ("t", ["COMMIT"])
+            assert outcome(target.answer()) == "57014"
+            assert holder.query("SELECT i FROM t FOR UPDATE").one == "0"
+
+
+def test_the_result_of_pg_backend_pid_names_the_session(cluster):
+    for gate in gates(cluster):
+        with gate.wire() as target, gate.wire() as caller:
+            for client in (caller, target):
+                client.ask(wire.parse("SELECT pg_backend_pid() AS pid", "own"), wire.SYNC)
+                pid = client.ask(wire.bind(statement="own"), wire.execute(), wire.SYNC).one
+                assert client.query("SELECT pg_backend_pid()").one == pid
+            for sql in (LONG_READ, LONG_WRITE):
+                start(cluster, target, sql)
+                assert caller.query(f"SELECT pg_cancel_backend({pid})").one == "t"
+                assert outcome(target.answer()) == "57014"
+            assert caller.query(f"SELECT pg_terminate_backend({pid})").one == "t"
+            assert_terminated(target)
+
+
+def test_backend_pid_source(cluster):
+    for mode, source, is_session_id in (("session", "auto", False), ("session", "session", True),
+                                        ("transaction", "auto", True), ("transaction", "server", False)):
+        with Gate(cluster, pool_mode=mode, backend_pid_source=source) as gate, gate.wire() as client:
+            assert (client.query("SELECT pg_backend_pid()").one == str(client.pid)) == is_session_id
+            assert client.query("SELECT count(*) > 0 FROM pg_locks WHERE pid = pg_backend_pid()").one == "t"
+
+
+def test_a_terminated_session_ends_wherever_it_is(cluster):
+    stubborn = "DO 'BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN PERFORM pg_sleep(600); END'"
+    for gate in gates(cluster):
+        with gate.wire() as caller:
+            for sql in (LONG_READ, LONG_WRITE, stubborn):
+                with gate.wire() as target:
+                    server = start(cluster, target, sql)
+                    assert caller.ask(wire.ask("SELECT pg_terminate_backend($1)", str(target.pid))).one == "t"
+                    assert_terminated(target)
+                    harness.wait_until(lambda server=server, sql=sql: not running(server, sql), "the statement ends")
+            assert caller.query(f"SELECT pg_terminate_backend({target.pid})").one == "f"
+            with gate.wire() as target:
+                target.query("BEGIN")
+                target.send(wire.query("COPY t FROM STDIN"), wire.message(b"d", b"3\n")).answer("G")
+                assert caller.ask(wire.ask("SELECT pg_terminate_backend($1)", str(target.pid))).one == "t"
+                assert_terminated(target)
+
+            lock = "BEGIN; SELECT FROM t FOR UPDATE"
+            cases = [("", "({})"), ("BEGIN", "({})"), ("", "(pid) FROM pg_stat_activity WHERE pid = {}"),
+                     (lock, "(a.pid) FROM pg_stat_activity a WHERE a.pid = {} AND state <> 'active'"),
+                     (lock, "({}); UPDATE t SET i = 0")]
+            if int(caller.query("SHOW server_version_num").one) >= 140000:
+                cases.append((lock, "({}, 60000)"))
+            for before, call in cases:
+                with gate.wire() as target:
+                    if before:
+                        target.query(before)
+                    assert outcome(caller.query("SELECT pg_terminate_backend" + call.format(target.pid))) == [("t",)]
+                    assert_terminated(target)
+            assert caller.query("SELECT i FROM t FOR UPDATE NOWAIT").one == "0"
+
+
+def test_a_session_signals_itself(cluster):
+    for gate in gates(cluster):
+        for argument in ("{}", "pg_backend_pid()"):
+            with gate.wire() as client:
+                pid = argument.format(client.pid)
+                assert outcome(client.query(f"SELECT pg_cancel_backend({pid}), pg_sleep(20)")) == "57014"
+                assert_terminated(client.send(wire.query(f"SELECT pg_terminate_backend({pid})")))
+
+
+def test_a_connection_that_has_changed_hands_is_left_alone(cluster):
+    with Gate(cluster, weights=(1, 0, 0), pool_mode="transaction", num_init_children=2, worker_threads=1) as gate, \
+            gate.wire() as target, gate.wire() as other, gate.wire() as caller:
+        caller.query("BEGIN; SELECT FROM t FOR NO KEY UPDATE")
+        pid, process = target.query("SELECT pg_backend_pid()").one, target.query(SERVER_PID).one
+        start(cluster, other, "UPDATE t SET i = 0 RETURNING pg_backend_pid()")
+        assert caller.query(f"SELECT pg_cancel_backend({pid})").one == "t"
+        target.send(wire.query("SELECT 1"))
+        harness.wait_until(lambda: any(pid in row and "Idle" not in row
+                                       for row in caller.query("SHOW POOL_PROCESSES").rows), "it waits for the pool")
+        assert caller.query(f"SELECT pg_cancel_backend({pid})").one == "t"
+        assert outcome(target.answer()) == "57014"
+        assert caller.query(f"SELECT pg_terminate_backend({pid})").one == "t"
+        assert_terminated(target)
+        caller.query("COMMIT")
+        assert other.answer().one == process
+
+
+def test_the_privileges_are_those_of_a_direct_connection(cluster):
+    def outcomes(port):
+        found = []
+        users = ("ann", "o'bob", "heir", "member", "signaler", "postgres")
+        targets = [wire.Wire(port).log_in(user=each, database="postgres") for each in ("ann", "o'bob", "postgres")]
+        targets[2].query("SET ROLE ann")
+        for user, role in [(each, "NONE") for each in users] + [("member", "ann"), ("postgres", "ann")]:
+            with wire.Wire(port).log_in(user=user, database="postgres") as caller:
+                caller.query(f"SET ROLE {role}")
+                for each in targets:
+                    found.append(outcome(caller.query(f"SELECT pg_cancel_backend({each.pid})")))
+                    found.append(outcome(caller.ask(wire.ask("SELECT pg_cancel_backend($1)", str(each.pid)))))
+        for each in targets:
+            each.close()
+        return found
+
+    expected = outcomes(cluster.primary.port)
+    assert "42501" in expected
+    assert [("t",)] in expected
+    for gate in gates(cluster):
+        assert outcomes(gate.port) == expected
+
+
+def test_a_call_that_fails_or_is_not_evaluated_has_no_effect(cluster):
+    with Gate(cluster) as gate, gate.wire(user="ann") as target, gate.wire() as caller:
+        call = f"SELECT pg_terminate_backend({target.pid})"
+        for sql, expected in (
+            (f"{call} WHERE false", []),
+            (f"{call} WHERE false UNION SELECT false", [("f",)]),
+            (f"SELECT 1 / 0; {call}", "22012"),
+            (f"SET ROLE member; {call}; SELECT 1", "42501"),
+            (f"REVOKE EXECUTE ON FUNCTION pg_terminate_backend FROM PUBLIC; SET ROLE ann; {call}", "42501"),
+        ):
+            assert outcome(caller.query(sql)) == expected, sql
+            assert not caller.query("SET work_mem = '5MB'; SELECT 1; SELECT 2").error
+        assert not caller.ask(wire.parse(call), wire.bind(), wire.SYNC).error
+        caller.query("BEGIN; SET LOCAL ROLE member")
+        answer = caller.ask(wire.ask(call))
+        assert (outcome(answer), answer.status) == ("42501", "E")
+        assert outcome(caller.ask(wire.ask(call))) == outcome(caller.query(call)) == "25P02"
+        assert target.query("SELECT 1").one == "1"
+
+
+def test_a_client_of_a_server_user_has_that_role(cluster):
+    with Gate(cluster, database_alias_list="shop:postgres", server_user_list="shop:ann",
+              files={"pool_passwd": "member:TEXTm\nann:TEXTa\n"}) as gate, wire.Wire(gate.port) as target, \
+            gate.wire() as caller:
+        assert not target.prove("m", user="member", database="shop").error
+        call = f"SELECT pg_terminate_backend({target.query('SELECT pg_backend_pid()').one})"
+        assert outcome(caller.query(f"SET ROLE member; {call}")) == "42501"
+        assert outcome(caller.query(f"SET ROLE ann; {call}")) == [("t",)]
+        assert_terminated(target)
+
+
+def test_system_views_find_the_process_of_a_session(cluster):
+    for gate in gates(cluster):
+        with gate.wire() as holder, gate.wire() as waiter, gate.wire() as caller:
+            process = holder.query(f"BEGIN; {SERVER_PID}").one
+            found = caller.ask(wire.ask("SELECT pid FROM pg_stat_activity WHERE pid = $1", str(holder.pid)))
+            assert found.one == process
+            assert holder.query(f"SELECT DISTINCT pid FROM pg_locks l WHERE l.pid IN (1, {holder.pid})").one == process
+            start(cluster, waiter, "DELETE FROM t")
+            blocks = f"SELECT {holder.pid} = ANY (pg_blocking_pids({waiter.pid}))"
+            harness.wait_until(lambda caller=caller, blocks=blocks: caller.query(blocks).one == "t", "it is blocked")
+            assert caller.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'active' AND "
+                                f"query LIKE '%DELETE FROM t%' AND pid <> {caller.pid}").one == "t"
+            assert_terminated(waiter)
