@@ -1,11 +1,10 @@
 #include "core/settings/date_style.hpp"
 
 #include "core/base/ascii.hpp"
-#include "routing/sql/lexer.hpp"
+#include "core/base/sql_text.hpp"
 
 #include <algorithm>
 #include <initializer_list>
-#include <vector>
 
 namespace pgtorii::core {
 
@@ -18,33 +17,15 @@ struct date_style {
     bool names_default = false;  // the other parts are reset, not kept
 };
 
-/// Returns the words of a statement and of its quoted texts, in lower case.
-std::vector<std::string> split_date_style(std::string_view set)
-{
-    constexpr std::string_view separators = " \t\n\r\f\v,;='\"$";
-    std::vector<std::string> words;
-    routing::lexer tokens{set};
-    for (auto token = tokens.next(); token.kind != routing::token_kind::end;
-         token = tokens.next()) {
-        for (auto at = token.text.find_first_not_of(separators); at != std::string_view::npos;) {
-            const auto end = token.text.find_first_of(separators, at);
-            words.push_back(lower_case(token.text.substr(at, end - at)));
-            at = token.text.find_first_not_of(separators, end);
-        }
-    }
-    return words;
-}
-
-/// Follows check_datestyle() of PostgreSQL, for a statement that a server has accepted.
-std::optional<date_style> read_date_style(std::string_view set)
+/// Follows check_datestyle() of PostgreSQL, for a value that a server has accepted.
+date_style read_date_style(std::string_view value)
 {
     date_style style;
     bool implies_dmy = false;
-    for (const auto& word : split_date_style(set)) {
+    for (const auto& word : split_identifiers(lower_case(value))) {
         const auto is_any_of = [&word](std::initializer_list<std::string_view> names) {
             return std::ranges::find(names, word) != names.end();
         };
-        if (word.find('\\') != std::string::npos) return std::nullopt;
         if (is_any_of({"iso", "sql", "german"}) || word.starts_with("postgres")) {
             style.output = word.starts_with("postgres") ? "postgres" : word;
             implies_dmy = word == "german";
@@ -57,8 +38,6 @@ std::optional<date_style> read_date_style(std::string_view set)
         } else if (word == "default") {
             style.names_default = true;
             implies_dmy = false;
-        } else if (!is_any_of({"set", "session", "local", "datestyle", "to"})) {
-            return std::nullopt;
         }
     }
     if (implies_dmy && style.order.empty()) style.order = "dmy";
@@ -67,21 +46,20 @@ std::optional<date_style> read_date_style(std::string_view set)
 
 }  // namespace
 
-std::optional<std::string> complete_date_style(std::string_view set, std::string_view previous,
-                                               bool is_local)
+std::string complete_date_style(std::string_view value, std::string_view previous, bool is_local)
 {
-    auto style = read_date_style(set);
-    if (!style) return std::nullopt;
-    if (style->names_default) return std::string{set};
-    const auto kept = read_date_style(previous);
-    if (!kept) return std::nullopt;
-    if (style->output.empty()) style->output = kept->output;
-    if (style->order.empty()) style->order = kept->order;
+    auto style = read_date_style(value);
+    if (!style.names_default && !previous.empty()) {
+        previous.remove_suffix(1);
+        const auto kept = read_date_style(previous.substr(previous.find('\'') + 1));
+        if (style.output.empty()) style.output = kept.output;
+        if (style.order.empty()) style.order = kept.order;
+    }
     // "default" fills in the parts that no word before it has named.
-    auto value = style->output.empty() ? style->order : style->output;
-    if (!value.empty()) value += ", ";
-    value += style->output.empty() || style->order.empty() ? "default" : style->order;
-    return std::string{is_local ? "SET LOCAL" : "SET"} + " DateStyle TO '" + value + "'";
+    auto list = style.output.empty() ? style.order : style.output;
+    if (!list.empty()) list += ", ";
+    list += style.output.empty() || style.order.empty() ? "default" : style.order;
+    return std::string{is_local ? "SET LOCAL" : "SET"} + " DateStyle TO '" + list + "'";
 }
 
 }  // namespace pgtorii::core

@@ -38,23 +38,16 @@ std::string reset_of(std::string_view name)
     return sql + '"';
 }
 
-/// SET ... FROM CURRENT: the text doesn't tell the value.
-bool keeps_present_value(std::string_view set)
+/// Applications tag statements with comments, which would make equal settings look different.
+std::string_view without_outer_comments(std::string_view sql)
 {
-    constexpr std::string_view last = "current";
-    while (!set.empty() && (set.back() == ';' || routing::is_blank(set.back())))
-        set.remove_suffix(1);
-    if (set.size() < last.size() ||
-        !equals_ignoring_case(set.substr(set.size() - last.size()), last)) {
-        return false;
-    }
-    routing::lexer tokens{set};
-    std::string_view before;
+    routing::lexer tokens{sql};
+    const auto first = tokens.next().text;
+    auto last = first;
     for (auto each = tokens.next(); each.kind != routing::token_kind::end; each = tokens.next()) {
-        if (each.text.end() == set.end()) break;
-        before = each.text;
+        if (each.text != ";") last = each.text;
     }
-    return equals_ignoring_case(before, "from");
+    return tokens.has_comment() ? std::string_view{first.begin(), last.end()} : sql;
 }
 
 }  // namespace
@@ -68,20 +61,24 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
     case statement_kind::rollback_to_savepoint: leave_savepoint(facts.name, false); return;
     default: break;
     }
-    if (facts.change != setting_change::none && !routing::is_set_by_select(facts))
-        note_change(facts.change, facts.name, text, in_transaction);
+    if (facts.change == setting_change::none || routing::is_set_by_select(facts)) return;
+    const auto sql =
+        facts.is_from_current ? std::nullopt : std::optional{without_outer_comments(text)};
+    note_change(facts.change, facts.name, sql, facts.value, in_transaction);
 }
 
 void session_settings::assigned(const routing::assignment& made)
 {
     const auto count_before = change_count_;
-    note_change(made.change, made.name, made.sql, true);
+    note_change(made.change, made.name, made.sql, made.date_style, true);
     if (change_count_ != count_before)
         record_->uncommitted.back().is_call = !is_of_texts(made.name);
 }
 
+/// `text` is nullopt if no statement can repeat the change.
 void session_settings::note_change(setting_change kind, const std::string& name,
-                                   std::string_view text, bool in_transaction)
+                                   std::optional<std::string_view> text, std::string_view style,
+                                   bool in_transaction)
 {
     // Servers report it, and it is brought by what they report.
     if (name == "application_name") return;
@@ -89,22 +86,18 @@ void session_settings::note_change(setting_change kind, const std::string& name,
     const bool is_local = kind == setting_change::set_local ||
                           (kind == setting_change::set && routing::is_transaction_setting(name));
     if (is_local && !in_transaction) return;
-    if (text.size() > text_bytes_max || keeps_present_value(text)) {
-        if (is_local && name.find('.') != std::string::npos)
+    if (!text || text->size() > text_bytes_max) {
+        if (is_local && (!text || name.find('.') != std::string::npos))
             is_overfull_ = true;
         else
             is_certain_ = false;
         return;
     }
     // A local setting is replayed only within its transaction, in order.
-    change made{is_local ? setting_change::set_local : kind, name, std::string{text},
+    change made{is_local ? setting_change::set_local : kind, name, std::string{*text},
                 is_local ? nullptr : origin_of(name)};
-    if (name == "datestyle" && kind != setting_change::reset) {
-        if (auto complete = complete_date_style(text, statement_now(name), is_local))
-            made.sql = std::move(*complete);
-        else
-            is_certain_ = false;
-    }
+    if (name == "datestyle" && kind != setting_change::reset)
+        made.sql = complete_date_style(style, statement_now(name), is_local);
     if (in_transaction && kind != setting_change::discard_all) {
         if (kind == setting_change::reset_all || is_of_texts(name))
             text_settings_are_known_ = false;
@@ -210,7 +203,7 @@ bool session_settings::transaction_changes_parsing() const
 
 bool session_settings::can_record(std::string_view sql) const
 {
-    return is_certain() && sql.size() <= text_bytes_max && !keeps_present_value(sql) &&
+    return is_certain() && sql.size() <= text_bytes_max &&
            kept().uncommitted.size() + routing::assignment_count_max <= entry_count_max;
 }
 

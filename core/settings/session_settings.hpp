@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -166,7 +167,8 @@ private:
     record& changeable();
     static bool moves_names(const change& what);
     void follow_observed(const change& what);
-    void note_change(routing::setting_change kind, const std::string& name, std::string_view text,
+    void note_change(routing::setting_change kind, const std::string& name,
+                     std::optional<std::string_view> text, std::string_view style,
                      bool in_transaction);
     void note_savepoint(const std::string& name);
     void note_uncommitted(change&& made);

@@ -165,6 +165,7 @@ std::optional<assignment> assignment_of(const set_config_call& call,
     if (!is_assignable(made.name) || names_temp || text.find('\0') != std::string_view::npos)
         return std::nullopt;
     made.sql = sql_of_assignment(made.name, value->bytes, *is_local);
+    if (made.name == "datestyle") made.date_style = value->bytes.value_or("default");
     if (!*is_local) made.change = value->bytes ? setting_change::set : setting_change::reset;
     return made;
 }

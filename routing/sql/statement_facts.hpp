@@ -117,8 +117,9 @@ struct set_config_call {
 /// What such a call does, once its arguments are known.
 struct assignment {
     setting_change change = setting_change::set_local;
-    std::string name{};  ///< In lower case.
-    std::string sql{};   ///< Does the same on another server connection.
+    std::string name{};        ///< In lower case.
+    std::string sql{};         ///< Does the same on another server connection.
+    std::string date_style{};  ///< The value, if the setting is DateStyle.
 };
 
 struct query_facts;
@@ -137,12 +138,13 @@ struct statement_facts {
     setting_change change = setting_change::none;
     std::string name;  ///< Of the setting (folded to lower case; "role", "session_authorization"),
                        ///< of the cursor (none: all of them), or see the kinds.
-    /// Of pgpool_set; of explain_route the text that is explained.
+    /// Of pgpool_set and of SET DateStyle; of explain_route the text that is explained.
     std::string value;
     /// DROP DATABASE and others that PostgreSQL refuses while anybody is connected to the database
     /// that `name` tells.
     bool wants_database_alone = false;
     bool has_value = false;
+    bool is_from_current = false;   ///< SET ... FROM CURRENT: only the server knows the value.
     bool creates_temp = false;      ///< Creates a temporary table, view or sequence.
     bool drops_at_commit = false;   ///< That ends with its transaction.
     bool calls_set_config = false;  ///< set_config(): a setting may change inside a SELECT.

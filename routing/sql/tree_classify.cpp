@@ -61,6 +61,17 @@ std::string_view database_wanted_alone(std::string_view type, const tree_object&
     return {};
 }
 
+/// Returns the arguments of a SET as one list.
+std::string listed_value(const tree_object& set)
+{
+    tree_array arguments;
+    if (set["args"].get(arguments) != simdjson::SUCCESS) return "default";
+    std::string list;
+    for (const tree_element each : arguments)
+        list.append(list.empty() ? "" : ", ").append(constant_text(each));
+    return list;
+}
+
 }  // namespace
 
 void statement_reader::classify_transaction(const tree_object& node)
@@ -106,6 +117,8 @@ void statement_reader::classify_set(const tree_object& node)
 {
     const auto how = text_in(node, "kind");
     facts_.name = lower_case(text_in(node, "name"));
+    facts_.is_from_current = how == "VAR_SET_CURRENT";
+    if (facts_.name == "datestyle") facts_.value = listed_value(node);
     if (how == "VAR_SET_MULTI") {
         facts_.kind = statement_kind::set_transaction;
         classify_options(node, "args");

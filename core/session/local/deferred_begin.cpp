@@ -136,6 +136,7 @@ void route_setting_to_standby(route_parts session, const unit& what, unit_route&
 
     const auto& first = statement->facts->first();
     if (!session.client().rules()->may_balance_after(first)) return;
+    if (first.is_from_current) return;
     const auto may_assign = [&](const routing::assignment& each) {
         return may_set_on_standby(session, each.change, each.name, each.sql);
     };

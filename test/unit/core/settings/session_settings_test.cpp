@@ -1,5 +1,7 @@
 #include "core/settings/session_settings.hpp"
 
+#include "routing/sql/analyze.hpp"
+
 #include <catch2/catch.hpp>
 
 #include <memory>
@@ -234,25 +236,25 @@ TEST_CASE("A text is read by settings of its time")
     CHECK(start == nullptr);
     record.completed(setting(setting_change::set, "work_mem"), "SET work_mem = 1", false);
     CHECK(record.text_settings_now() == nullptr);
-    record.completed(setting(setting_change::set, "datestyle"), "SET DateStyle = a", true);
+    record.completed(setting(setting_change::set, "timezone"), "SET TimeZone = a", true);
     const auto inside = record.text_settings_now();
     REQUIRE(inside);
     record.rolled_back();
     CHECK(record.text_settings_now() == nullptr);
     CHECK(session_settings::statements_between(inside, record.text_settings_now()) ==
-          texts{"RESET datestyle"});
+          texts{"RESET timezone"});
     CHECK(session_settings::statements_between(record.text_settings_now(), inside) ==
-          texts{"SET DateStyle = a"});
+          texts{"SET TimeZone = a"});
     CHECK(session_settings::statements_between(inside, inside).empty());
     constexpr auto until_its_end = session_settings::reach::transaction;
     CHECK(session_settings::statements_between(inside, start, until_its_end) ==
-          texts{"SET LOCAL datestyle TO DEFAULT"});
+          texts{"SET LOCAL timezone TO DEFAULT"});
     for (const std::string_view sql :
-         {"/* a */ set SESSION DateStyle = a", "SET local DateStyle = a", "SET DateStyle = a"}) {
-        record.completed(setting(setting_change::set, "datestyle"), sql, true);
+         {"/* a */ set SESSION TimeZone = a", "SET local TimeZone = a", "SET TimeZone = a"}) {
+        record.completed(setting(setting_change::set, "timezone"), sql, true);
         CHECK(session_settings::statements_between(start, record.text_settings_now(),
                                                    until_its_end) ==
-              texts{"SET LOCAL DateStyle = a"});
+              texts{"SET LOCAL TimeZone = a"});
         record.rolled_back();
     }
     record.completed(setting(setting_change::set, "search_path"), "SET search_path = p", true);
@@ -414,11 +416,11 @@ TEST_CASE("SET ... FROM CURRENT does not tell the value")
 {
     session_settings record;
     const auto make = [&record](std::string_view text) {
-        record.completed(setting(setting_change::set, "search_path"), text, false);
+        record.completed(pgtorii::routing::analyze(text, {})->first(), text, false);
     };
     make("SET search_path = current");
     CHECK(record.is_certain());
-    make("SET search_path FROM CURRENT ;");
+    make("SET search_path FROM CURRENT /* x */;");
     CHECK_FALSE(record.is_certain());
 }
 
