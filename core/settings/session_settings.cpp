@@ -18,26 +18,6 @@ using routing::statement_kind;
 
 namespace {
 
-/// Its bytes depend on the client's encoding.
-bool is_ascii(std::string_view text)
-{
-    return std::ranges::none_of(text, [](char each) { return (each & 0x80) != 0; });
-}
-
-/// Each part in quotes, since it may be a keyword: "app"."user".
-std::string reset_of(std::string_view name)
-{
-    std::string sql = "RESET \"";
-    for (const char each : name) {
-        if (each == '.') {
-            sql += "\".\"";
-        } else {
-            sql.push_back(each);
-        }
-    }
-    return sql + '"';
-}
-
 /// Applications tag statements with comments, which would make equal settings look different.
 std::string_view without_outer_comments(std::string_view sql)
 {
@@ -162,7 +142,7 @@ void session_settings::forget_earlier(const change& made)
         const auto& each = changes[at - 1];
         if (each.kind == setting_change::none || each.kind == setting_change::reset_all) return;
         if (made.name == "search_path" && each.name == named_object) return;
-        if (made.name == "client_encoding" && !is_ascii(each.sql)) return;
+        if (made.name == "client_encoding" && !is_ascii_sql(each.sql)) return;
         if (each.name != made.name) continue;
         const bool is_local = each.kind == setting_change::set_local;
         if (made.kind == setting_change::set_local && !is_local) return;
@@ -289,7 +269,7 @@ void session_settings::apply(const change& what)
     case setting_change::reset:
         // What was set under another encoding would be read as something else.
         if (what.name == "client_encoding" && std::ranges::any_of(entries, [](const auto& each) {
-                return !is_ascii(each.second.sql);
+                return !is_ascii_sql(each.second.sql);
             }))
             is_certain_ = false;
         // SET SESSION AUTHORIZATION also resets the role.

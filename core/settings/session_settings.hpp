@@ -93,6 +93,9 @@ public:
     /// What brings a link from one of them to another, in order; empty when they are equal.
     static std::vector<std::string> statements_between(const link_settings_ptr& from,
                                                        const link_settings_ptr& to);
+    /// Returns true if transactions are certain to have the same defaults under both.
+    static bool have_same_characteristics(const link_settings_ptr& one,
+                                          const link_settings_ptr& other);
 
     /// The part of the record by which names in SQL resolve (search_path, role, session user, the
     /// encoding of the names), in order: a fresh link that runs these finds what the session finds.

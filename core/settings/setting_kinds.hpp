@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <string>
 #include <string_view>
 
 namespace pgtorii::core {
@@ -29,5 +30,57 @@ inline constexpr std::string_view characteristics = "session characteristics";
 
 /// Names of text search configurations are looked up when they are set.
 inline constexpr std::string_view named_object = "default_text_search_config";
+
+/// PostgreSQL lets everybody set these, wherever names lead: the ones that clients set most. Of any
+/// other it may ask who wants it (PGC_SUSET, and whatever an extension brings).
+inline constexpr auto everybodys =
+    std::to_array<std::string_view>({"bytea_output",
+                                     "check_function_bodies",
+                                     "client_encoding",
+                                     "client_min_messages",
+                                     "datestyle",
+                                     "default_transaction_deferrable",
+                                     "default_transaction_isolation",
+                                     "default_transaction_read_only",
+                                     "extra_float_digits",
+                                     "idle_in_transaction_session_timeout",
+                                     "idle_session_timeout",
+                                     "intervalstyle",
+                                     "jit",
+                                     "lock_timeout",
+                                     "maintenance_work_mem",
+                                     "plan_cache_mode",
+                                     "role",
+                                     "row_security",
+                                     "search_path",
+                                     "session characteristics",
+                                     "session_authorization",
+                                     "standard_conforming_strings",
+                                     "statement_timeout",
+                                     "synchronous_commit",
+                                     "timezone",
+                                     "transaction_timeout",
+                                     "work_mem"});
+static_assert(std::ranges::is_sorted(everybodys));
+
+/// Returns true if the statement reads the same in every client encoding.
+inline bool is_ascii_sql(std::string_view text)
+{
+    return std::ranges::none_of(text, [](char each) { return (each & 0x80) != 0; });
+}
+
+/// Each part in quotes, since it may be a keyword: "app"."user".
+inline std::string reset_of(std::string_view name)
+{
+    std::string sql = "RESET \"";
+    for (const char each : name) {
+        if (each == '.') {
+            sql += "\".\"";
+        } else {
+            sql.push_back(each);
+        }
+    }
+    return sql + '"';
+}
 
 }  // namespace pgtorii::core

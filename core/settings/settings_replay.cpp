@@ -10,8 +10,6 @@
 #include "routing/sql/text_outline.hpp"
 
 #include <algorithm>
-#include <array>
-#include <span>
 #include <utility>
 
 namespace pgtorii::core {
@@ -20,37 +18,6 @@ using routing::as_lasting;
 using routing::setting_change;
 
 namespace {
-
-/// PostgreSQL lets everybody set these, wherever names lead: the ones that clients set most. Of any
-/// other it may ask who wants it (PGC_SUSET, and whatever an extension brings).
-constexpr auto everybodys = std::to_array<std::string_view>({"bytea_output",
-                                                             "check_function_bodies",
-                                                             "client_encoding",
-                                                             "client_min_messages",
-                                                             "datestyle",
-                                                             "default_transaction_deferrable",
-                                                             "default_transaction_isolation",
-                                                             "default_transaction_read_only",
-                                                             "extra_float_digits",
-                                                             "idle_in_transaction_session_timeout",
-                                                             "idle_session_timeout",
-                                                             "intervalstyle",
-                                                             "jit",
-                                                             "lock_timeout",
-                                                             "maintenance_work_mem",
-                                                             "plan_cache_mode",
-                                                             "role",
-                                                             "row_security",
-                                                             "search_path",
-                                                             "session characteristics",
-                                                             "session_authorization",
-                                                             "standard_conforming_strings",
-                                                             "statement_timeout",
-                                                             "synchronous_commit",
-                                                             "timezone",
-                                                             "transaction_timeout",
-                                                             "work_mem"});
-static_assert(std::ranges::is_sorted(everybodys));
 
 /// SET [SESSION | LOCAL] ... as SET LOCAL ...
 std::string as_local(std::string_view set)
@@ -67,17 +34,6 @@ std::string as_local(std::string_view set)
         skip(second);
     }
     return "SET LOCAL" + std::string{rest};
-}
-
-/// Whether any may become a constant in the cached plans of prepared statements and functions:
-/// one of users' own ("app.user") by an IMMUTABLE function that reads it all the same, the time
-/// zone and the date style by a literal.
-bool may_be_in_plans(std::span<const session_settings::setting> settings)
-{
-    return std::ranges::any_of(settings, [](const session_settings::setting& each) {
-        return each.name.find('.') != std::string::npos || each.name == "timezone" ||
-               each.name == "datestyle";
-    });
 }
 
 }  // namespace
@@ -208,35 +164,6 @@ bool session_settings::is_in_order()
 {
     (void)link_settings();
     return is_in_order_;
-}
-
-std::vector<std::string> session_settings::statements_between(const link_settings_ptr& from,
-                                                              const link_settings_ptr& to)
-{
-    std::vector<std::string> statements;
-    static const std::vector<setting> none;
-    const auto& there = from ? *from : none;
-    const auto& wanted = to ? *to : none;
-    if (from == to || there == wanted) return statements;
-    // What was set in the same order is there; anything else may depend on what has to go.
-    const bool is_start =
-        there.size() <= wanted.size() && std::equal(there.begin(), there.end(), wanted.begin());
-    if (!is_start) {
-        // RESET ALL leaves the identity alone; and another one may not be allowed what follows.
-        const auto may_be_identity = [](const setting& each) {
-            return is_of_identity(each.name) || each.name == "*";
-        };
-        if (std::ranges::any_of(there, may_be_identity)) {
-            statements.emplace_back("RESET SESSION AUTHORIZATION");
-            statements.emplace_back("RESET ROLE");
-        }
-        statements.emplace_back("RESET ALL");
-    }
-    const auto added = std::span{wanted}.subspan(is_start ? there.size() : 0);
-    for (const auto& each : added) statements.push_back(each.sql);
-    if (may_be_in_plans(added) || (!is_start && may_be_in_plans(there)))
-        statements.emplace_back("DISCARD PLANS");
-    return statements;
 }
 
 const session_settings::text_settings_ptr& session_settings::text_settings_now()

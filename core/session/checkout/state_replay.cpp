@@ -56,36 +56,82 @@ bool must_fix_transaction(const transaction& transaction, const unit_at_work& wo
     return changes_it && transaction.has_read_elsewhere();
 }
 
+constexpr std::string_view isolation_query = "SHOW default_transaction_isolation";
+
+link_isolation isolation_named(std::string_view level)
+{
+    if (level == "serializable") return link_isolation::serializable;
+    return level == "repeatable read" ? link_isolation::repeatable_read
+                                      : link_isolation::read_committed;
+}
+
 /// The isolation of transactions on a standby, asked once for each link and set of settings. False:
 /// it couldn't be asked.
 task<bool> learn_isolation(query_parts session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
     if (link.residue.has(residue::read_transaction)) co_return true;
-    if (!co_await run_internal(session, link, "SHOW default_transaction_isolation"))
-        co_return false;
-    link.isolation = session.work().own.value == "serializable" ? link_isolation::serializable
-                     : session.work().own.value == "repeatable read"
-                         ? link_isolation::repeatable_read
-                         : link_isolation::read_committed;
+    if (!co_await run_internal(session, link, isolation_query)) co_return false;
+    link.isolation = isolation_named(session.work().own.value);
     co_return true;
 }
 
-/// Joins the leading statements that a server cannot refuse, so that they take one round trip.
-void join_resets(const client& client, std::vector<std::string>& statements)
+/// Returns true if the connection will have another application_name than the client.
+bool lacks_name_after(const client& client, const server_link& link,
+                      const std::vector<std::string>& statements)
 {
-    const auto end = std::ranges::find_if_not(statements, [](std::string_view each) {
-        return each == "RESET SESSION AUTHORIZATION" || each == "RESET ROLE" ||
-               each == "RESET ALL" || each == "DISCARD PLANS";
+    const bool resets = std::ranges::any_of(statements, [](std::string_view each) {
+        return each == "RESET ALL" || each == "DISCARD ALL";
     });
-    if (end == statements.begin()) return;
-    const bool resets_name = std::find(statements.begin(), end, "RESET ALL") != end;
-    for (auto each = statements.begin() + 1; each != end; ++each)
-        statements.front() += "; " + *each;
-    statements.erase(statements.begin() + 1, end);
-    // RESET ALL brings back the name of the client that has opened the connection.
-    if (resets_name && !client.application_name().empty())
-        statements.front() += "; " + name_statement(client);
+    if (!resets) return lacks_name(client, link);
+    return std::ranges::any_of(link.parameters, [&client](const auto& at_login) {
+        return at_login.first == "application_name" && at_login.second != client.application_name();
+    });
+}
+
+/// Runs the statements and the rest of the session's setup in one round trip. Each is a Query of
+/// its own, because it may change how the server reads the next.
+task<bool> replay_together(replay_parts session, server_link& link,
+                           const std::vector<std::string>& statements)
+{
+    auto& home = session.home();
+    const auto& names = session.record().custom_names;
+    const bool is_idle = link.status == 'I';
+    const auto defining = is_idle ? link.custom_names.statement_for(names) : std::string{};
+    const bool asks_isolation = is_idle && link.isolation == link_isolation::unknown &&
+                                link.node() != session.lease().main_node();
+    link.is_corked = true;
+    for (const auto& each : statements) send_internal_query(home, link, each);
+    if (lacks_name_after(session.client(), link, statements))
+        send_internal_query(home, link, name_statement(session.client()));
+    if (!defining.empty()) send_internal_query(home, link, defining);
+    if (asks_isolation) send_internal_query(home, link, isolation_query);
+    link.is_corked = false;
+    const bool has_succeeded = co_await finish_internal(session, link);
+    if (!defining.empty()) link.custom_names.add_known(names);
+    if (has_succeeded && asks_isolation) link.isolation = isolation_named(session.work().own.value);
+    co_return has_succeeded;
+}
+
+/// After a failure, starts from the defaults and awaits each statement, to find the one that the
+/// server refuses. There is none if the cause was a setting of the previous session.
+task<bool> replay_singly(replay_parts session, server_link& link, bool discards_all)
+{
+    auto& settings = session.record().settings;
+    link.settings = session_settings::with_unknown(link.settings);
+    // The reset would destroy state that is not recorded.
+    if (link.is_broken() || link.status != 'I' || !settings.is_certain() ||
+        link.residue.has(residue::unknown_state))
+        co_return false;
+    link.settings_version = server_link::unknown_version;
+    auto statements = session_settings::statements_between(link.settings, settings.link_settings());
+    statements.emplace(statements.begin(), discards_all ? "DISCARD ALL" : "DISCARD PLANS");
+    for (const auto& each : statements) {
+        if (co_await run_internal(session, link, each)) continue;
+        session.work().own.refused_setting = each;
+        co_return false;
+    }
+    co_return true;
 }
 
 /// Other sessions have left statements there that the unit at hand may mean. False: the link is
@@ -159,19 +205,16 @@ task<bool> replay_settings(replay_parts session, server_link& link)
         co_return true;
     }
     const bool discards_plans = statements.back() == "DISCARD PLANS";
-    join_resets(session.client(), statements);
-    for (const auto& statement : statements) {
-        if (!co_await run_internal(session, link, statement)) {
-            session.work().own.refused_setting = statement;
-            co_return false;
-        }
-        if (statement == "DISCARD ALL") link.statements.clear();
-    }
+    const bool discards_all = statements.front() == "DISCARD ALL";
+    if (!is_others || !session_settings::have_same_characteristics(link.settings, settings))
+        link.isolation = link_isolation::unknown;
+    bool is_replayed = co_await replay_together(session, link, statements);
+    if (!is_replayed) is_replayed = co_await replay_singly(session, link, discards_all);
+    if (!is_replayed) co_return false;
+    if (discards_all) link.statements.clear();
     if (discards_plans) link.note_plans_discarded();
     link.settings_version = wanted;
     link.settings = settings;
-    if (statements.front() != "DISCARD PLANS") link.isolation = link_isolation::unknown;
-    co_await replay_names(session, link);
     co_return true;
 }
 

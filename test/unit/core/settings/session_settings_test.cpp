@@ -99,11 +99,13 @@ TEST_CASE("A link of another session is brought from its settings to this one's"
     CHECK(between(none, ab) == texts{"SET a = 1", "SET b = 2"});
     CHECK(between(a, ab) == texts{"SET b = 2"});
     CHECK(between(ab, none) == texts{"RESET ALL"});
-    CHECK(between(ab, a) == texts{"RESET ALL", "SET a = 1"});
-    CHECK(between(ab, ba) == texts{"RESET ALL", "SET b = 2", "SET a = 1"});
+    CHECK(between(ab, a) == texts{"RESET \"b\""});
+    CHECK(between(ab, ba).empty());
     CHECK(between(a, role) == texts{"SET ROLE r"});
-    CHECK(between(role, ab) == texts{"RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL",
-                                     "SET a = 1", "SET b = 2"});
+    CHECK(between(role, ab) == texts{"RESET ROLE", "SET b = 2"});
+    // The role may lack the privilege to reset the setting.
+    CHECK(between(role, record_of({{"role", "SET ROLE r"}})) ==
+          texts{"RESET SESSION AUTHORIZATION", "RESET ROLE", "RESET ALL", "SET ROLE r"});
 
     session_settings record;
     record.completed(setting(setting_change::set, "a"), "SET a = 1", false);
@@ -432,7 +434,7 @@ TEST_CASE("A link whose custom settings change forgets its plans")
     other.completed(setting(setting_change::set, "a.b"), "SET a.b = 2", false);
     const auto between =
         session_settings::statements_between(one.link_settings(), other.link_settings());
-    CHECK(between == texts{"RESET ALL", "SET a.b = 2", "DISCARD PLANS"});
+    CHECK(between == texts{"SET a.b = 2", "DISCARD PLANS"});
     CHECK(session_settings::statements_between(one.link_settings(), {}) ==
           texts{"RESET ALL", "DISCARD PLANS"});
 }
