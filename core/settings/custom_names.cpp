@@ -61,6 +61,7 @@ bool is_blind(const routing::statement_facts& facts, bool has_begun)
     case statement_kind::show: return !is_custom(facts.name);
     case statement_kind::select:
         return facts.change != routing::setting_change::none ||
+               (facts.only_defines_settings && facts.has_resolved_names) ||
                (!has_begun && reads_nothing_of_users(facts));
     default: return false;
     }
@@ -80,7 +81,7 @@ bool custom_names::add(const routing::statement_facts& told, session_key teller)
     const auto add_one = [&](std::string_view name) {
         if (!name.empty() && !is_custom(name)) return;
         tells_any = true;
-        add(name, teller);
+        if (!name.empty() || !told.has_resolved_names) add(name, teller);
     };
     if (told.change != routing::setting_change::none && is_custom(told.name)) add_one(told.name);
     for (const auto& name : told.told_settings) add_one(name);

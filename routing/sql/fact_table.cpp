@@ -48,13 +48,18 @@ std::size_t bytes_of(const query_facts& facts)
             total += names->capacity() * sizeof(std::string);
             for (const auto& name : *names) add(name);
         }
-        for (const auto& call : statement.set_config_calls)
+        for (const auto& call : statement.set_config_calls) {
             total += sizeof call + 2 * call.name.text.size() + call.value.text.size() +
                      call.is_local.text.size();
+            for (const auto& part : call.name_parts) {
+                for (const auto& each : part.sources)
+                    total += sizeof part + sizeof each + each.text.size();
+            }
+        }
         for (const auto& each : statement.assignments) total += sizeof each + each.sql.capacity();
         if (statement.inner) total += bytes_of(*statement.inner);
     }
-    for (const auto& variant : {facts.if_assigned, facts.if_local})
+    for (const auto& variant : {facts.if_assigned, facts.if_local, facts.if_named})
         total += variant ? bytes_of(*variant) : 0;
     return total;
 }

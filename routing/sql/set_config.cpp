@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 #include "core/base/sql_text.hpp"
 #include "routing/sql/lexer.hpp"
+#include "routing/sql/listed_names.hpp"
 
 #include <algorithm>
 #include <array>
@@ -215,6 +216,59 @@ void make_setting(statement_facts& facts)
     facts.told_settings.clear();
 }
 
+std::optional<std::vector<std::string>> texts_of_part(const set_config_call::name_part& part,
+                                                      std::span<const bound_value> parameters)
+{
+    std::vector<std::string> texts;
+    for (const auto& source : part.sources) {
+        const auto value = value_of_argument(source, parameters);
+        if (!value) return std::nullopt;
+        if (part.what != set_config_call::name_part::kind::text) return listed_names(part, *value);
+        if (!value->bytes || !is_string(*value)) return std::nullopt;
+        texts.emplace_back(*value->bytes);
+    }
+    return texts;
+}
+
+std::optional<std::vector<std::string>> names_of_call(const set_config_call& call,
+                                                      std::span<const bound_value> parameters)
+{
+    constexpr std::size_t name_bytes_max = 255;
+    if (call.name_parts.empty()) return std::nullopt;
+    std::vector<std::string> names(1);
+    for (const auto& part : call.name_parts) {
+        const auto texts = texts_of_part(part, parameters);
+        if (!texts || texts->size() >= assignment_count_max) return std::nullopt;
+        std::vector<std::string> longer;
+        for (const auto& start : names) {
+            for (const auto& each : *texts) {
+                if (start.size() + each.size() > name_bytes_max ||
+                    std::ranges::any_of(each, is_high))
+                    return std::nullopt;
+                longer.push_back(start + lower_case(each));
+            }
+        }
+        names = std::move(longer);
+    }
+    return names;
+}
+
+/// Adds the names that the statement computes from constants.
+void resolve_setting_names(statement_facts& facts)
+{
+    const bool may_read_settings = !facts.relations.empty() || facts.calls_unknown_function ||
+                                   facts.runs_texts || !facts.operators.empty() ||
+                                   !facts.cast_types.empty() ||
+                                   std::ranges::any_of(facts.functions, [](std::string_view name) {
+                                       return name.ends_with("current_setting");
+                                   });
+    if (may_read_settings) facts.only_defines_settings = false;
+    if (!facts.calls_set_config || facts.keeps_custom_setting) return;
+    const auto found = computed_custom_names(facts.set_config_calls);
+    facts.has_resolved_names = found.are_all;
+    facts.told_settings.insert(facts.told_settings.end(), found.names.begin(), found.names.end());
+}
+
 }  // namespace
 
 bool is_local(const set_config_call& call, std::span<const bound_value> parameters)
@@ -236,17 +290,20 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
     return all;
 }
 
-std::vector<std::string> bound_custom_names(std::span<const set_config_call> calls,
-                                            std::span<const bound_value> parameters)
+computed_names computed_custom_names(std::span<const set_config_call> calls,
+                                     std::span<const bound_value> parameters)
 {
-    std::vector<std::string> names;
+    computed_names found{.are_all = calls.size() < assignment_count_max};
     for (const auto& call : calls) {
-        if (call.name.what != argument_kind::parameter) continue;
-        auto name = lower_case(
-            value_of_argument(call.name, parameters).value_or(bound_value{}).bytes.value_or(""));
-        if (name.find('.') != std::string::npos) names.push_back(std::move(name));
+        if (call.name.what == argument_kind::constant) continue;
+        auto names = names_of_call(call, parameters);
+        found.are_all = found.are_all && names;
+        if (!names) continue;
+        for (auto& each : *names) {
+            if (each.find('.') != std::string::npos) found.names.push_back(std::move(each));
+        }
     }
-    return names;
+    return found;
 }
 
 std::string as_lasting(std::string_view set)
@@ -277,10 +334,12 @@ void resolve_set_config(std::string_view sql, query_facts& facts)
     const bool has_escapes = has_escape_string(sql);
     for (auto& each : facts.statements) {
         const auto& calls = each.set_config_calls;
-        if ((has_escapes && has_foreign_bytes(calls)) || mixes_parameter_types(calls))
+        if ((has_escapes && has_foreign_bytes(calls)) || mixes_parameter_types(calls) ||
+            each.asks_of_server)
             each.only_calls_set_config = false;
         if (each.only_calls_set_config) each.assignments = assignments_of(calls);
         if (!each.assignments.empty()) make_setting(each);
+        resolve_setting_names(each);
     }
     const auto& first = facts.first();
     const bool is_query = first.kind == statement_kind::select || writes_rows(first);
@@ -289,6 +348,10 @@ void resolve_set_config(std::string_view sql, query_facts& facts)
     if (first.keeps_custom_setting) {
         variant.statements.front().keeps_custom_setting = false;
         facts.if_local = std::make_shared<const query_facts>(variant);
+    }
+    if (!first.has_resolved_names) {
+        variant.statements.front().has_resolved_names = true;
+        facts.if_named = std::make_shared<const query_facts>(variant);
     }
     if (first.only_calls_set_config) {
         make_setting(variant.statements.front());

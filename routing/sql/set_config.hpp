@@ -30,9 +30,13 @@ bool is_local(const set_config_call& call, std::span<const bound_value> paramete
 std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
                                        std::span<const bound_value> parameters = {});
 
-/// Returns the custom settings that the calls name by parameters, in lower case.
-std::vector<std::string> bound_custom_names(std::span<const set_config_call> calls,
-                                            std::span<const bound_value> parameters);
+struct computed_names {
+    std::vector<std::string> names{};  ///< In lower case.
+    bool are_all = false;
+};
+/// Returns the custom settings that the calls may name other than by a constant.
+computed_names computed_custom_names(std::span<const set_config_call> calls,
+                                     std::span<const bound_value> parameters = {});
 
 /// Returns a statement of `assignment::sql` or a SET LOCAL in the form that outlasts a transaction.
 std::string as_lasting(std::string_view set);
@@ -41,7 +45,7 @@ std::string as_lasting(std::string_view set);
 std::string as_call(std::string_view name, std::string_view sql);
 
 /// Completes the facts of the text `sql`: statements that assign constants become settings, and a
-/// statement with parameters gets query_facts::if_assigned and if_local.
+/// statement with parameters gets query_facts::if_assigned, if_local and if_named.
 void resolve_set_config(std::string_view sql, query_facts& facts);
 
 }  // namespace pgtorii::routing

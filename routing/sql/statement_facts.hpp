@@ -109,6 +109,14 @@ struct set_config_call {
         std::uint32_t number = 0;  ///< Of a parameter.
         std::string text{};        ///< Of a constant.
     };
+    /// A piece of a name that is computed by concatenation. It has a text for each row of FROM.
+    struct name_part {
+        enum class kind : std::uint8_t { text, array_elements, json_keys, json_elements };
+        kind what = kind::text;
+        std::vector<argument> sources{};
+        std::optional<std::string> field{};  ///< A key or index within each JSON element.
+    };
+    std::vector<name_part> name_parts{};  ///< Empty if only the server can compute the name.
     argument name;
     argument value;
     argument is_local;
@@ -148,8 +156,12 @@ struct statement_facts {
     bool creates_temp = false;      ///< Creates a temporary table, view or sequence.
     bool drops_at_commit = false;   ///< That ends with its transaction.
     bool calls_set_config = false;  ///< set_config(): a setting may change inside a SELECT.
-    /// A SELECT that makes each of `set_config_calls` once, in order, and does nothing else.
+    /// A SELECT that makes each of `set_config_calls` once, in order, and changes nothing else.
     bool only_calls_set_config = false;
+    /// A SELECT that makes each of them for every row, and cannot see which settings are defined.
+    bool only_defines_settings = false;
+    /// The names that those calls compute are in `told_settings`, or are known to the portal.
+    bool has_resolved_names = false;
     /// By set_config(), or in a DO: a setting of users' own ("app.user") may stay with the session.
     /// No list of the server shows those.
     bool keeps_custom_setting = false;
@@ -297,6 +309,7 @@ struct query_facts {
     // The facts of a portal, if its parameters show more of the calls of set_config(); or null.
     std::shared_ptr<const query_facts> if_assigned;  ///< All assignments are known.
     std::shared_ptr<const query_facts> if_local;     ///< All calls last only for the transaction.
+    std::shared_ptr<const query_facts> if_named;     ///< Likewise, and their names are known.
 
     bool is_multi() const { return statements.size() > 1; }
     const statement_facts& first() const { return statements.front(); }

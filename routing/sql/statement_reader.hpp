@@ -57,6 +57,7 @@ private:
     void finish_targets();
 
     statement_facts& facts_;
+    const tree_object* query_ = nullptr;  // the innermost one that is being visited
     // Names of WITH queries that are in sight, and how often: inner ones hide outer ones.
     std::unordered_map<std::string_view, int> with_names_;
     name_mask also_changed_ = 0;  // by a subcommand or a constraint of DDL

@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 #include "routing/sql/set_config.hpp"
 #include "routing/sql/statement_reader.hpp"
+#include "routing/sql/tree_arguments.hpp"
 
 #include <algorithm>
 
@@ -10,49 +11,26 @@ namespace pgtorii::routing {
 
 namespace {
 
-bool is_builtin_name(const qualified_name& name, std::string_view wanted)
+constexpr std::size_t calls_with_columns_max = 16;
+
+bool is_call_of(const tree_element& target, std::string_view function)
 {
-    return name.last() == wanted && (name.schema().empty() || name.schema() == "pg_catalog");
+    tree_object call;
+    return target["ResTarget"]["val"]["FuncCall"].get(call) == simdjson::SUCCESS &&
+           is_builtin_name(name_in(call, "funcname"), function);
 }
 
-/// Returns true if a cast to this type leaves the value of an argument unchanged.
-bool is_plain_cast(const tree_object& type, bool is_boolean)
+/// Drivers read the value that they are about to replace.
+bool reads_builtin_setting(const tree_element& target)
 {
-    if (has(type, "typmods") || has(type, "arrayBounds")) return false;
-    const auto name = name_in(type, "names");
-    return is_boolean ? is_builtin_name(name, "bool")
-                      : is_builtin_name(name, "text") || is_builtin_name(name, "varchar");
-}
-
-set_config_call::argument read_set_config_argument(const tree_array& arguments, std::size_t place)
-{
-    using kind = set_config_call::argument::kind;
-    const bool is_boolean = place == 2;
-    tree_element given;
-    tree_object node;
-    if (arguments.at(place).get(given) != simdjson::SUCCESS) return {};
-    while (given["TypeCast"].get(node) == simdjson::SUCCESS) {
-        tree_object type;
-        if (node["typeName"].get(type) != simdjson::SUCCESS || !is_plain_cast(type, is_boolean) ||
-            node["arg"].get(given) != simdjson::SUCCESS) {
-            return {};
-        }
-    }
-    if (given["ParamRef"].get(node) == simdjson::SUCCESS) {
-        return {.what = kind::parameter,
-                .number = static_cast<std::uint32_t>(number_in(node, "number"))};
-    }
-    if (given["A_Const"].get(node) != simdjson::SUCCESS) return {};
-    if (flag_in(node, "isnull")) return {.what = kind::null};
-    tree_object value;
-    if (node["sval"].get(value) == simdjson::SUCCESS)
-        return {.what = kind::constant, .text = std::string{text_in(value, "sval")}};
-    if (node["boolval"].get(value) == simdjson::SUCCESS)
-        return {.what = kind::constant, .text = flag_in(value, "boolval") ? "true" : "false"};
-    // Some versions of libpg_query omit the value of a negative integer.
-    if (node["ival"].get(value) == simdjson::SUCCESS && number_in(value, "ival") > 0)
-        return {.what = kind::constant, .text = std::to_string(number_in(value, "ival"))};
-    return {};
+    tree_array arguments;
+    return is_call_of(target, "current_setting") &&
+           target["ResTarget"]["val"]["FuncCall"]["args"].get(arguments) == simdjson::SUCCESS &&
+           std::ranges::all_of(arguments, [](const tree_element& each) {
+               const auto given = read_call_argument(each, {"text"});
+               return given.what == set_config_call::argument::kind::constant &&
+                      given.text.find('.') == std::string::npos;
+           });
 }
 
 }  // namespace
@@ -62,9 +40,13 @@ void statement_reader::add_set_config(const tree_object& node)
     auto& call = facts_.set_config_calls.emplace_back();
     tree_array arguments;
     if (node["args"].get(arguments) == simdjson::SUCCESS && arguments.size() == 3) {
-        call = {.name = read_set_config_argument(arguments, 0),
-                .value = read_set_config_argument(arguments, 1),
-                .is_local = read_set_config_argument(arguments, 2)};
+        const tree_element first = arguments.at(0).value_unsafe();
+        // Each call keeps a copy of the constants in FROM.
+        const bool reads_from = facts_.set_config_calls.size() <= calls_with_columns_max;
+        call = {.name_parts = read_name_parts(first, reads_from ? query_ : nullptr),
+                .name = read_call_argument(first, {"text", "varchar"}),
+                .value = read_call_argument(arguments.at(1).value_unsafe(), {"text", "varchar"}),
+                .is_local = read_call_argument(arguments.at(2).value_unsafe(), {"bool"})};
     }
     const auto& name = facts_.told_settings.emplace_back(lower_case(call.name.text));
     const bool may_be_custom = name.empty() || name.find('.') != std::string::npos;
@@ -74,16 +56,21 @@ void statement_reader::add_set_config(const tree_object& node)
 
 void statement_reader::classify_select(const tree_object& node)
 {
-    // Besides the targets there is no more than the two fields that every SELECT has.
-    constexpr std::size_t field_count = 3;
+    // Besides the targets and FROM there is no more than the two fields that every SELECT has.
+    const bool has_from = has(node, "fromClause");
+    const std::size_t field_count = has_from ? 4 : 3;
     tree_array targets;
     if (node.size() > field_count || node["targetList"].get(targets) != simdjson::SUCCESS) return;
     if (targets.size() > assignment_count_max) return;
-    facts_.only_calls_set_config = std::ranges::all_of(targets, [](const tree_element& target) {
-        tree_object call;
-        return target["ResTarget"]["val"]["FuncCall"].get(call) == simdjson::SUCCESS &&
-               is_builtin_name(name_in(call, "funcname"), "set_config");
-    });
+    bool sets_any = false;
+    for (const tree_element each : targets) {
+        if (is_call_of(each, "set_config"))
+            sets_any = true;
+        else if (!reads_builtin_setting(each))
+            return;
+    }
+    facts_.only_defines_settings = sets_any;
+    facts_.only_calls_set_config = sets_any && !has_from;
 }
 
 }  // namespace pgtorii::routing

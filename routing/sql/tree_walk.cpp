@@ -99,6 +99,7 @@ void statement_reader::walk_statement(std::string_view type, const tree_object& 
     facts_.may_read_sequence = facts_.may_read_sequence || reads_whole_relation(node);
     facts_.uses_defaults |= type == "InsertStmt" || type == "MergeStmt" || type == "CopyStmt";
     if (has_with) walk_with(with, flag_in(with, "recursive"));
+    const auto* const outer = std::exchange(query_, &node);
     for (const auto field : node) {
         if (has_with && field.key == "withClause") continue;
         // The target of a change is a table, whatever WITH names.
@@ -110,6 +111,7 @@ void statement_reader::walk_statement(std::string_view type, const tree_object& 
         }
         visit_field(field.key, field.value, node);
     }
+    query_ = outer;
     if (!has_with) return;
     tree_array queries;
     if (with["ctes"].get(queries) != simdjson::SUCCESS) return;

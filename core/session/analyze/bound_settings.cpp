@@ -37,8 +37,10 @@ prepared_ptr bind_settings(const prepared_statement& statement, std::span<const 
         return bound;
     }
     const auto is_local = [&values](const auto& call) { return routing::is_local(call, values); };
-    if (facts.if_local && std::ranges::all_of(calls, is_local)) bound->facts = facts.if_local;
-    bound->bound_names = routing::bound_custom_names(calls, values);
+    auto computed = routing::computed_custom_names(calls, values);
+    const auto& variant = computed.are_all && can_quote ? facts.if_named : facts.if_local;
+    if (variant && std::ranges::all_of(calls, is_local)) bound->facts = variant;
+    bound->bound_names = std::move(computed.names);
     return bound->facts == statement.facts && bound->bound_names.empty() ? nullptr : bound;
 }
 

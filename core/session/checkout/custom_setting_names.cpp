@@ -57,19 +57,20 @@ bool needs_portal_of_before(const unit_at_work& work)
 }
 
 /// Returns true if set_config() would tie a transaction to a connection that has other names than
-/// it defines. Only a catalog lookup could show that no user's function is meant.
+/// it defines. A computed call does, and any call unless the catalog shows that no user's function
+/// is meant.
 bool pins_to_foreign_names(inspect_parts session, const server_link& link)
 {
     const auto& work = session.work();
-    if (session.client().catalog().is_relied_on() ||
-        !is_in_transaction(session.transaction(), work))
-        return false;
+    const bool lacks_catalog = !session.client().catalog().is_relied_on() &&
+                               is_in_transaction(session.transaction(), work);
     const auto identity = session.client().identity();
     auto names = session.record().custom_names;
     bool pins = false;
     const auto add = [&](const routing::query_facts_ptr& text) {
         if (!text) return;
-        pins |= routing::needs_catalog(*text);
+        pins |= (lacks_catalog && routing::needs_catalog(*text)) ||
+                std::ranges::any_of(text->statements, &routing::statement_facts::calls_set_config);
         for (const auto& each : text->statements) names.add(each, identity);
     };
     if (work.items.empty()) add(work.facts);
@@ -77,6 +78,7 @@ bool pins_to_foreign_names(inspect_parts session, const server_link& link)
         if (!item.statement || (item.type != 'B' && item.type != 'E')) continue;
         add(item.as_run()->facts);
         names.add(std::span<const routing::assignment>{item.as_run()->bound_assignments}, identity);
+        for (const auto& each : item.as_run()->bound_names) names.add(each, identity);
     }
     return pins && !link.custom_names.are_within(names);
 }
@@ -127,7 +129,9 @@ bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
     return std::ranges::all_of(work.items, [&](const unit_item& item) {
         const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
         if (item.statement && item.statement->facts && only_prepares) return true;
-        if (item.statement && item.statement->facts && item.statement->facts->if_assigned &&
+        if (item.statement && item.statement->facts &&
+            (item.statement->facts->if_assigned ||
+             item.statement->facts->first().only_defines_settings) &&
             (item.type == 'P' || item.type == 'D'))
             return true;
         if (item.statement) return is_blind(item.as_run()->facts);
