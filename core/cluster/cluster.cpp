@@ -272,7 +272,7 @@ void cluster::recall_idle()
 {
     for (auto* const each : contexts_) {
         if (each->idle.count() == 0) continue;
-        each->loop.post([each] { each->idle.release_all(each->loop.now()); });
+        each->loop.post([each] { each->idle.release_for_waiters(each->loop.now()); });
     }
 }
 

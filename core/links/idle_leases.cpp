@@ -14,6 +14,9 @@ namespace {
 /// How many of a pool are looked at for the best ones.
 constexpr std::size_t look_count_max = 8;
 
+/// How much longer than others a reserved connection stays unused.
+constexpr std::chrono::seconds reserved_idle_max{30};
+
 bool has_settings(const link_list& links, const idle_leases::wish& what)
 {
     return std::ranges::all_of(links, [&what](const auto& link) {
@@ -61,7 +64,7 @@ void idle_leases::put(pool& of, link_list&& links, clock::time_point now, int no
     made.kept_for = kept_for;
     by_pool_[&of].push_back(std::prev(leases_.end()));
     count_.store(leases_.size(), std::memory_order_seq_cst);
-    if (owner_.has_waiters()) release_all(now);
+    if (owner_.has_waiters()) release_for_waiters(now);
 }
 
 link_list idle_leases::take(const pool& of, const wish& what)
@@ -170,16 +173,48 @@ void idle_leases::release(lease_list::iterator which)
 
 bool idle_leases::release_oldest(clock::time_point now)
 {
-    const auto free = std::ranges::find_if(leases_, [now](const lease& each) {
-        return each.kept_for == session_key{} ||
-               each.since + fixed_limits.currval_reservation <= now;
-    });
+    auto free = std::ranges::find(leases_, session_key{}, &lease::kept_for);
+    if (free == leases_.end()) {
+        // If a pool has room, nobody lacks a slot because of its reservations.
+        free = std::ranges::find_if(leases_, [this, now](const lease& each) {
+            return (!each.of->keeps_numbers ||
+                    each.since + fixed_limits.currval_reservation <= now) &&
+                   !owner_.has_free_turn(*each.of);
+        });
+    }
     if (free == leases_.end()) return false;
     release(free);
     return true;
 }
 
-void idle_leases::release_all(clock::time_point now)
+void idle_leases::release_if(const std::function<bool(const lease&)>& is_due)
+{
+    for (auto each = leases_.begin(); each != leases_.end();) {
+        if (const auto which = each++; is_due(*which)) release(which);
+    }
+    forget_unused();
+}
+
+void idle_leases::release_all()
+{
+    release_if([](const lease&) { return true; });
+}
+
+void idle_leases::release_unreserved()
+{
+    release_if([](const lease& each) {
+        return each.kept_for == session_key{} || !each.of->keeps_numbers;
+    });
+}
+
+void idle_leases::list_kept(const pool& of, session_key session, std::vector<link_facts>& into)
+{
+    const auto kept = find_kept(of, session);
+    if (kept == leases_.end()) return;
+    for (const auto& each : kept->links) into.push_back(each->facts());
+}
+
+void idle_leases::release_for_waiters(clock::time_point now)
 {
     while (release_oldest(now)) {
     }
@@ -198,8 +233,9 @@ void idle_leases::release_until_parked(const pool& of, int node)
 
 void idle_leases::release_unused_since(clock::time_point then)
 {
-    while (!leases_.empty() && leases_.front().since <= then) release(leases_.begin());
-    forget_unused();
+    release_if([then](const lease& each) {
+        return each.since <= (each.kept_for == session_key{} ? then : then - reserved_idle_max);
+    });
 }
 
 void idle_leases::forget_unused()

@@ -52,12 +52,16 @@ public:
     link_list take_kept(const pool& of, session_key session);
     /// Likewise, the one that this session has used last, unless another has since.
     link_list take_last_of(const pool& of, session_key session);
+    void list_kept(const pool& of, session_key session, std::vector<link_facts>& into);
     /// This session doesn't come back for it.
     void end_keeping(const pool& of, session_key session);
 
     /// Gives back the longest unused one. False: there is none.
     bool release_oldest(clock::time_point now);
-    void release_all(clock::time_point now);
+    void release_for_waiters(clock::time_point now);
+    /// Spares the reservations of applications that are known to need them.
+    void release_unreserved();
+    void release_all();
     /// Releases leases of a pool, the oldest first, until it has a parked link to `node`.
     void release_until_parked(const pool& of, int node);
     /// Those that nobody has wanted since `then`.
@@ -79,6 +83,7 @@ private:
     using lease_list = std::list<lease>;
 
     void forget_unused();
+    void release_if(const std::function<bool(const lease&)>& is_due);
     void release(lease_list::iterator which);
     link_list remove(lease_list::iterator which);
     link_list take(lease_list::iterator which);

@@ -86,6 +86,7 @@ struct pool : pool_origin {
     std::shared_ptr<const core::welcome> welcome;
     /// Its sessions ask for numbers from sequences in a later transaction than they take them.
     std::atomic<bool> keeps_numbers{false};
+    std::atomic<unsigned> sequence_trials{0};  ///< See lease::note_sequence_advanced().
     /// When the log may report again that custom setting names cost this pool connections.
     std::atomic<clock::time_point> next_names_report{};
     /// The role and defaults of all its links and sessions. The first login sets them for good.

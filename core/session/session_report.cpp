@@ -109,6 +109,9 @@ session_facts facts_of(report_parts session)
             session.home().loop.now() - session.idle_time().since());
     }
     for (const auto& link : session.lease().links) facts.links.push_back(link->facts());
+    if (session.lease().keeps_numbers())
+        session.cluster().idle.list_kept(*session.client().pool, session.client().identity(),
+                                         facts.links);
     const bool is_held = session.lease().held_since() != clock::time_point{};
     if (const auto* const waits = session.lease().waits_since(); waits || is_held) {
         const auto since = is_held ? session.lease().held_since() : *waits;

@@ -20,6 +20,7 @@ struct sequence_use {
     /// A SELECT whose functions are known to advance sequences, and not to read their values.
     bool is_clean_call = false;
     bool is_unlikely = false;  ///< A read that only can't be proven to take none.
+    bool is_likely = false;    ///< The text or the catalog shows that it advances a sequence.
 };
 
 sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_ptr& sent)
@@ -28,11 +29,13 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
     const auto found = verdict_now(session, routing::content_of(sent));
     sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything),
                      .tells = found.leaves(verdict::reads_sequences)};
+    use.is_likely = found.leaves(verdict::sequence_values);
     bool is_read = true;
     for (const auto& statement : sent->statements) {
         for_each_part(session.record(), session.work(), statement,
                       [&](const routing::statement_facts& each) {
                           use.tells |= each.tells_numbers;
+                          use.is_likely |= use.takes && routing::inserts_rows(each);
                           is_read = is_read && each.is_read;
                       });
     }
@@ -83,6 +86,8 @@ bool must_discard_sequences(pin_parts session, server_link& link,
                                                   : lease.has_left_numbers()) &&
         !session.client().pool->keeps_numbers)
         lease.note_numbers_missed();
+    if (use.tells) lease.note_sequence_read();
+    if (use.is_likely) lease.note_sequence_advanced();
     if (use.takes) {
         link.residue.add(residue::own_sequences);
         if (session.client().settings->pin_sequence_numbers && !use.is_unlikely)

@@ -8,6 +8,7 @@
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/listener_state.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/parts/sequence_reservation.hpp"
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/worker/cluster_context.hpp"
@@ -185,13 +186,18 @@ public:
     }
 
     // Sequence values, for which released connections are reserved: lease_sequences.cpp
-    bool keeps_numbers() const { return number_keeping_ > 0 && client_.pool->keeps_numbers; }
+    bool keeps_numbers() const { return reservation_.is_active(); }
+    void note_sequence_advanced();
+    void note_sequence_read() { reservation_.note_call(); }
+    /// Returns true if clients wait, and the session's pool slot might serve one.
+    bool is_slot_contended() const;
     bool has_left_numbers() const { return has_left_numbers_; }
     void note_numbers_missed();
     /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
     bool count_discard_for_call();
     /// Logs, at a bounded rate, that custom setting names of other sessions cost a connection.
     void log_foreign_names() const;
+    void end_reservation();
     void forget_numbers();
 
     // LISTEN: checkout/shared_channels.cpp
@@ -247,9 +253,9 @@ private:
     bool prefers_last_links_ = false;
     bool has_turn_ = false;
     bool has_strangers_turn_ = false;
-    bool has_extra_turn_ = false;      // for the login only
-    bool has_left_numbers_ = false;    // sequence values are on a released connection
-    std::uint8_t number_keeping_ = 0;  // further releases that reserve the connections
+    bool has_extra_turn_ = false;    // for the login only
+    bool has_left_numbers_ = false;  // sequence values are on a released connection
+    sequence_reservation reservation_;
     std::uint8_t discards_for_calls_ = 0;
     std::uint16_t numbers_version_ = 0;  // changes when released values replace earlier ones
 };

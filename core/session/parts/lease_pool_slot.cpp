@@ -118,7 +118,10 @@ void lease::take_over(link_list&& more)
 bool lease::take_idle(int node)
 {
     link_list found;
-    if (keeps_numbers()) found = cluster_->idle.take_kept(*client_.pool, client_.identity());
+    if (keeps_numbers()) {
+        found = cluster_->idle.take_kept(*client_.pool, client_.identity());
+        if (found.empty()) reservation_.end();
+    }
     if (prefers_last_links_ && found.empty()) [[unlikely]]
         found = cluster_->idle.take_last_of(*client_.pool, client_.identity());
     if (found.empty())

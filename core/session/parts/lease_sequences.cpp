@@ -1,4 +1,4 @@
-// Reserves a released connection briefly for the session that has advanced a sequence there,
+// Reserves a released connection for the session that has advanced a sequence there,
 // because currval() and lastval() work only on that connection.
 
 #include "core/session/parts/lease.hpp"
@@ -22,6 +22,22 @@ void lease::note_numbers_missed()
                             client_.user(), client_.database()));
 }
 
+/// Nothing shows in advance that an application will call currval(), so the first values of a pool
+/// are reserved on trial.
+void lease::note_sequence_advanced()
+{
+    constexpr unsigned trial_count = 16;
+    auto& trials = client_.pool->sequence_trials;
+    if (client_.pool->keeps_numbers || trials >= trial_count || reservation_.is_new()) return;
+    ++trials;
+    reservation_.begin(false);
+}
+
+bool lease::is_slot_contended() const
+{
+    return cluster_->links.has_waiters() && !cluster_->links.has_free_turn(*client_.pool);
+}
+
 bool lease::count_discard_for_call()
 {
     constexpr std::uint8_t many = 8;
@@ -34,14 +50,15 @@ bool lease::count_discard_for_call()
 /// this session, or nobody.
 session_key lease::keeper_of_numbers()
 {
-    constexpr std::uint8_t keeping_count = 3;  // a DEALLOCATE of the driver's may come between
-    if (number_keeping_ > 0) --number_keeping_;
     for (const auto& link : links) {
         if (!link->residue.remove(residue::own_sequences)) continue;
         has_left_numbers_ = true;
         link->numbers_version = ++numbers_version_;
-        number_keeping_ = keeping_count;
+        if (client_.pool->keeps_numbers) reservation_.begin(true);
     }
+    if (!keeps_numbers()) return {};
+    reservation_.note_release(is_slot_contended());
+    if (cluster_->paused && is_paused()) reservation_.end();
     return keeps_numbers() ? client_.identity() : session_key{};
 }
 
@@ -54,13 +71,18 @@ void lease::bound_keeping()
     cluster_->loop.arm(*keeping, fixed_limits.currval_reservation);
 }
 
-/// That moment is over, DISCARD ALL has run, or the session ends.
-void lease::forget_numbers()
+void lease::end_reservation()
 {
     if (keeps_numbers()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
-    has_left_numbers_ = false;
-    number_keeping_ = 0;
+    reservation_.end();
     if (seldom_) seldom_->keeping.reset();
+}
+
+/// DISCARD ALL has run, or the session ends.
+void lease::forget_numbers()
+{
+    end_reservation();
+    has_left_numbers_ = false;
     for (const auto& link : links) link->residue.remove(residue::own_sequences);
 }
 

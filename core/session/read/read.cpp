@@ -89,8 +89,8 @@ void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::u
 {
     if (events & event_cancel_sent) lease.forget_cancels();
     // Who comes later has them released himself: see idle_leases.
-    if (events & event_keeping && lease.links.empty() && client.cluster().links.has_waiters())
-        lease.forget_numbers();
+    if (events & event_keeping && lease.links.empty() && lease.is_slot_contended())
+        lease.end_reservation();
     if (events & event_evicted && idle_time.is_now()) idle_time.evict();
     if (events & event_limits && idle_time.is_now()) {
         idle_time.end();

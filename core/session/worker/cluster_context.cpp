@@ -58,7 +58,7 @@ void cluster_context::publish(settings_ptr new_settings)
     settings = std::move(new_settings);
 
     rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
-    idle.release_all(loop.now());
+    idle.release_unreserved();
 }
 
 void cluster_context::publish(ha::cluster_view_ptr new_view)
@@ -76,7 +76,7 @@ void cluster_context::publish(ha::cluster_view_ptr new_view)
 void cluster_context::publish(paused_databases now_paused)
 {
     paused = std::move(now_paused);
-    if (paused) idle.release_all(loop.now());
+    if (paused) idle.release_all();
     home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
 }
 

@@ -60,7 +60,7 @@ std::shared_ptr<census_taking> start_census(const gate_services& services,
                 return;
             }
             // Idle connections are counted in the shared pool.
-            for (auto* const cluster : there.clusters) cluster->idle.release_all(there.loop.now());
+            for (auto* const cluster : there.clusters) cluster->idle.release_unreserved();
             if (taking->hand_in(there.loop.index(), facts_of_sessions(there))) on_complete();
         });
     }

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+namespace pgtorii::core {
+
+/// Decides for how many transactions a session reserves the connection that has its values of
+/// currval(). A reservation lets it pass waiting clients only a few times in a row.
+class sequence_reservation {
+public:
+    bool is_active() const { return remaining_ > 0; }
+    /// Returns true if it has begun in the current transaction.
+    bool is_new() const { return is_active() && age_ == 0; }
+
+    /// The current transaction has advanced a sequence. `is_expected`: the application is known to
+    /// call currval() in later transactions.
+    void begin(bool is_expected)
+    {
+        remaining_ = (is_expected ? long_span : short_span) + 1;
+        age_ = 0;
+    }
+    /// The current transaction calls currval() or lastval().
+    void note_call()
+    {
+        has_called_ = is_active();
+        if (is_active() && age_ <= short_span) last_call_age_ = std::max(last_call_age_, age_);
+    }
+    /// A transaction has ended during the reservation. `is_contended`: others wait for its slot.
+    void note_release(bool is_contended)
+    {
+        // The best moment to yield is after the last call that the session usually makes.
+        const bool is_done =
+            std::exchange(has_called_, false) && (age_ == 0 || age_ >= last_call_age_);
+        --remaining_;
+        ++age_;
+        if (!is_contended)
+            passes_ = 0;
+        else if (age_ > short_span || ++passes_ > (is_done ? short_span : passes_max))
+            end();
+    }
+    void end() { remaining_ = passes_ = 0; }
+
+private:
+    static constexpr std::uint8_t short_span = 3;  // a driver's DEALLOCATE may come between
+    static constexpr std::uint8_t long_span = 100;
+    static constexpr std::uint8_t passes_max = 8;
+
+    std::uint8_t remaining_ = 0;
+    std::uint8_t age_ = 0;  // in transactions since the sequence was advanced
+    std::uint8_t last_call_age_ = 0;
+    std::uint8_t passes_ = 0;
+    bool has_called_ = false;
+};
+
+}  // namespace pgtorii::core
