@@ -87,5 +87,30 @@ TEST_CASE("set_config() is not translated if only the server knows what it does"
     CHECK(assigned_by(repeated).empty());
 }
 
+TEST_CASE("The names that set_config() computes are known only if all of them are")
+{
+    const auto [name, from, parameter, expected] =
+        GENERATE(table<std::string, std::string, std::string, std::string>({
+            {"'a.' || key", "json_each($1)", R"({"X": {"z": 1}, "y": 2})", "a.x a.y "},
+            {"e->>'k'", "json_array_elements($1) e", R"([{"k": "a.x", "k": "a.y"}])", "a.y "},
+            {"k", "unnest($1::text[]) k", R"({role, "a.x"})", "a.x "},
+            {"k", "unnest($1::text[]) k", "{{a.x}}", "?"},
+            {"k", "unnest($1::varchar(3)[]) k", "{a.xy}", "?"},
+            {"value", "json_each_text($1)", R"({"a.x": "a.y"})", "?"},
+            {"key", "json_each_text($1) j (k, key)", R"({"a.x": "a.y"})", "?"},
+            {"key", "json_each($1)", R"({"a.x": )", "?"},
+            {"key", "own.json_each($1)", R"({"a.x": 1})", "?"},
+            {"format('a.%I', key)", "json_each($1)", R"({"x": 1})", "?"},
+            {"e->> -1", "json_array_elements($1) e", R"([["a.x", "a.y"]])", "?"},
+            {"key", "claims", "", "?"},
+        }));
+    const auto facts = analyze("SELECT set_config(" + name + ", '', true) FROM " + from, {});
+    const auto found = computed_custom_names(facts->first().set_config_calls,
+                                             std::vector<bound_value>{{parameter}});
+    std::string all = found.are_all ? "" : "?";
+    for (const auto& each : found.names) all += each + ' ';
+    CHECK(all == expected);
+}
+
 }  // namespace
 }  // namespace pgtorii::routing

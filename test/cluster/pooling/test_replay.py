@@ -1,0 +1,188 @@
+"""What it costs to share connections among sessions with different settings and sequence values."""
+
+import json
+import random
+import struct
+import time
+
+import harness
+import stage as stages
+import wire
+from server_cost import Meter
+from stage import ON_PRIMARY, UNCACHED, Stage, ask, expect, outcome, play, run
+
+STANDBYS = 1
+prepare = stages.prepare
+
+ONE_CONNECTION = {"pool_mode": "transaction", "num_init_children": 1, "worker_threads": 1} | stages.NO_CATALOG_CHECKS
+PRIMARY_ONLY = {"load_balance_mode": "off"}
+COMMON = ("SET client_min_messages = warning", "SET standard_conforming_strings = on", "SET intervalstyle = iso_8601",
+          "SET timezone = 'UTC'", "SET statement_timeout = '1h'")
+NEXT = "SELECT nextval('s')"
+
+
+def test_only_the_settings_that_differ_are_replayed(cluster):
+    def story(stage: Stage, round_trips: int) -> None:
+        meter = Meter(stage)
+        clients = {name: stage.client() for name in "ab"}
+        for name, client in clients.items():
+            run(client, f"SET search_path = {name}", *(f"{each} /* {name} */" for each in COMMON))
+        cost = meter.steady_cost(lambda: [meter.run(each, "SELECT 1") for each in clients.values()], times=1)
+        assert cost.statements == ["SET search_path = a", "SET search_path = b"], cost
+        assert cost.round_trips == round_trips, cost
+
+    play(cluster, story, {"primary": ONE_CONNECTION | PRIMARY_ONLY}, {"replay and read": (4,)})
+    play(cluster, story, {"standby": ONE_CONNECTION}, {"nothing on the primary": (0,)})
+
+
+def test_any_replay_takes_one_round_trip(cluster):
+    with Stage(cluster, ONE_CONNECTION | PRIMARY_ONLY) as stage:
+        meter = Meter(stage)
+        clients = [stage.client(application_name=name) for name in "ab"]
+        run(clients[0], *COMMON, "SET NAMES 'LATIN1'", "SET track_counts = off", "SET ROLE seller")
+        cost = meter.steady_cost(lambda: [meter.run(each, "SELECT 1") for each in clients], times=1)
+        assert cost.round_trips == 4, cost
+
+
+def test_random_settings_stay_with_their_sessions(cluster):
+    values = {"role": ("seller", "postgres"), "track_counts": ("on", "off"), "app.uid": ("1", "2"),
+              "work_mem": ("1MB", "2MB"), "sort_mem": ("3MB",), "search_path": ("a", "b"), "DateStyle": ("SQL", "DMY"),
+              "client_encoding": ("LATIN1",), "default_transaction_deferrable": ("off",), "application_name": ("a",)}
+    changes = [*(f"SET {name} = '{value}'" for name in values for value in values[name]),
+               *(f"RESET {name}" for name in values), "RESET ALL", "DISCARD ALL",
+               "SET SESSION CHARACTERISTICS AS TRANSACTION DEFERRABLE"]
+    read = "SELECT " + ", ".join(f"current_setting('{name}')" for name in values)
+    chance = random.Random(1)
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        pairs = [(stage.client(), stage.direct()) for _ in range(3)]
+        steps = [(pair, "SET app.uid = 0") for pair in pairs] + [
+            (chance.choice(pairs), chance.choice((read, ON_PRIMARY + read, chance.choice(changes))))
+            for _ in range(900)]
+        for (client, direct), sql in steps:
+            expect(client, sql, outcome(direct, sql))
+
+
+def test_a_value_is_replayed_in_its_encoding(cluster):
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        clients = {"2": stage.client(), "1": stage.client()}
+        for client, encoding in zip(clients.values(), ("LATIN1", "UTF8")):
+            run(client, f"SET NAMES '{encoding}'", "SET app.uid = 'é'")
+        for length, client in [*clients.items()] * 2:
+            expect(client, "SELECT length(current_setting('app.uid'))", length)
+
+
+def test_no_statement_runs_after_a_failed_replay(cluster):
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        stage.define("CREATE TABLE t (v int); CREATE ROLE passing")
+        client, other = stage.client(), stage.client()
+        run(client, "SET work_mem = '7MB'", "SET ROLE passing", *COMMON)
+        run(other, "INSERT INTO t VALUES (1)")
+        stage.define("DROP ROLE passing")
+        for request in ("INSERT INTO t VALUES (2)", ("INSERT INTO t VALUES (3)",)):
+            expect(client, request, "22023")
+        expect(other, "SELECT v, current_setting('work_mem') FROM t", "1,4MB")
+        run(client, "RESET ROLE")
+        expect(client, "SHOW work_mem", "7MB")
+
+
+def test_set_is_read_as_the_server_reads_it(cluster):
+    def story(stage: Stage) -> None:
+        client = stage.client()
+        for value in ("'ISO, DMY' /*region='us-east-1'*/", r"E'\x44MY'", "'D'\n'MY'", "$us$DMY$us$"):
+            run(client, "RESET DateStyle", f"SET DateStyle = {value}")
+            expect(client, "SELECT '03/04/2026'::date, current_setting('port')",
+                   f"2026-04-03,{cluster.standbys[0].port}")
+        for value in ("'a;' -- x", "$x$a;$x$ /* x */;", '"a;" /* FROM CURRENT */', r"E'a\x3b'/**/"):
+            run(client, f"/* x */ SET app.uid = {value}")
+            expect(client, "SELECT current_setting('app.uid')", "a;")
+        run(client, "BEGIN", "SET LOCAL work_mem = '7MB'", "SET work_mem FROM CURRENT /* x */", "COMMIT")
+        expect(client, "SELECT current_setting('work_mem')", "7MB")
+
+    play(cluster, story, UNCACHED)
+
+
+def computed_settings(name: str, value: str) -> list[stages.Request]:
+    """Ways to set app.NAME for a transaction."""
+    pairs = json.dumps({name: value})
+    array = struct.pack("!6i", 1, 0, 25, 1, 1, len(name)) + name.encode()
+    call = "SELECT set_config('app.' || k, v, true) FROM "
+    return [("SELECT set_config($1, lower($2), true)", f"app.{name}", value),
+            ("SELECT set_config(concat('app.', $1::text), $2, $3)", name, value, "t"),
+            ("select set_config(el->>0, el->>1, true) from json_array_elements($1::json) el",
+             json.dumps([["role", "seller"], [f"app.{name}", value]])),
+            f"SELECT set_config(format('app.%s', key), value, true) FROM json_each_text('{pairs}')",
+            (call + "jsonb_each_text($1) AS claims (k, v)", b"\1" + pairs.encode()),
+            (call + "json_to_recordset($1) AS (k text, v text)", json.dumps([{"k": name, "v": value}])),
+            (call + "unnest($1::text[], $2::text[]) s (k, v)", f'{{"{name}"}}', f"{{{value}}}"),
+            (call + "unnest(ARRAY[$2], $1::text[]) s (v, k)", array, value),
+            (call + "(VALUES ($1, $2)) s (k, v)", name, value)]
+
+
+def test_computed_local_settings_cost_no_connection(cluster):
+    def story(stage: Stage) -> None:
+        def request(setting: stages.Request, wanted: str) -> str:
+            with stage.client() as client:
+                run(client, "BEGIN", setting)
+                expect(client, read, wanted)
+                process = ask(client, "SELECT pg_backend_pid()").one
+                run(client, "COMMIT")
+                harness.wait_until(lambda: outcome(client, "SELECT current_setting('port')")
+                                   == str(cluster.standbys[0].port), "the session is not pinned")
+                expect(client, ON_PRIMARY + read, ",None" if wanted.endswith("None") else "None,")
+                return process
+
+        read = "SELECT current_setting('app.uid', true), current_setting('app.other', true)"
+        for form, other in enumerate(computed_settings("other", "x")):
+            processes = [request(computed_settings("uid", uid)[form], f"{uid},None") for uid in "1234"]
+            assert len(set(processes)) <= 2, f"{other}: {processes}"  # the first may wait for the catalog
+            request(other, "None,x")
+        expect(stage.client(), ON_PRIMARY + read, "None,None")
+
+    play(cluster, story, {mode: ONE_CONNECTION | {"pool_mode": mode} for mode in ("session", "transaction")})
+
+
+def test_the_type_lookup_of_asyncpg_does_not_pin(cluster):
+    def story(stage: Stage) -> None:
+        client, other = stage.client(options="-c jit=on"), stage.client(options="-c jit=on")
+        read = "SELECT current_setting('jit'), current_setting('port')"
+        expect(client, ("SELECT current_setting('jit') AS cur, set_config('jit', 'off', false) AS new",), "on,off")
+        expect(client, read, f"off,{cluster.standbys[0].port}")
+        expect(other, ON_PRIMARY + read, f"on,{cluster.primary.port}")
+        run(client, ("SELECT set_config('jit', $1, false)", "on"))
+        expect(client, read, f"on,{cluster.standbys[0].port}")
+        assert not client.query("SHOW POOL_PINS").rows
+
+    play(cluster, story, UNCACHED)
+
+
+def test_currval_works_on_a_pool_with_room(cluster):
+    with Stage(cluster, ONE_CONNECTION | {"num_init_children": 4}) as stage:
+        stage.define("CREATE TABLE t (id serial)")
+        client, other = stage.client(), stage.client()
+        insert = "INSERT INTO t DEFAULT VALUES RETURNING id"
+        for between in (lambda: None, lambda: run(other, "SHOW POOL_POOLS"), lambda: run(client, *["SELECT 1"] * 9),
+                        lambda: time.sleep(2.2)):  # idle connections pass to the shared pool
+            own = ask(client, insert).one
+            between()
+            others = ask(other, insert).one
+            expect(client, "SELECT currval('t_id_seq')", own)
+            expect(other, "SELECT lastval()", others)
+        expect(stage.client(), "SELECT lastval()", "55000")
+
+
+def test_currval_does_not_starve_a_waiting_client(cluster):
+    with Stage(cluster, ONE_CONNECTION | {"limits": {"currval_reservation": 3_600_000}}) as stage:
+        stage.define("CREATE SEQUENCE s")
+        read = ON_PRIMARY + "SELECT last_value FROM s"
+        for calls in (1, 2, 0):
+            with stage.client() as client, stage.client() as waiter:
+                run(waiter, read)
+                run(client, NEXT, "SELECT lastval()", "BEGIN")
+                waiter.send(wire.query(read))
+                run(client, "COMMIT")
+                for _ in range(40):
+                    own = ask(client, NEXT).one
+                    for _ in range(calls):
+                        expect(client, "SELECT currval('s')", own)
+                client.close()
+                assert int(waiter.answer().one) < int(own)
