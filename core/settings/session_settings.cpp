@@ -30,6 +30,13 @@ std::string_view without_outer_comments(std::string_view sql)
     return tokens.has_comment() ? std::string_view{first.begin(), last.end()} : sql;
 }
 
+/// PostgreSQL still accepts two obsolete names.
+std::string unaliased(const std::string& name)
+{
+    if (name == "sort_mem") return "work_mem";
+    return name == "vacuum_mem" ? "maintenance_work_mem" : name;
+}
+
 }  // namespace
 
 void session_settings::completed(const routing::statement_facts& facts, std::string_view text,
@@ -44,13 +51,13 @@ void session_settings::completed(const routing::statement_facts& facts, std::str
     if (facts.change == setting_change::none || routing::is_set_by_select(facts)) return;
     const auto sql =
         facts.is_from_current ? std::nullopt : std::optional{without_outer_comments(text)};
-    note_change(facts.change, facts.name, sql, facts.value, in_transaction);
+    note_change(facts.change, unaliased(facts.name), sql, facts.value, in_transaction);
 }
 
 void session_settings::assigned(const routing::assignment& made)
 {
     const auto count_before = change_count_;
-    note_change(made.change, made.name, made.sql, made.date_style, true);
+    note_change(made.change, unaliased(made.name), made.sql, made.date_style, true);
     if (change_count_ != count_before)
         record_->uncommitted.back().is_call = !is_of_texts(made.name);
 }

@@ -65,8 +65,7 @@ bool are_values_evident(setting_list settings)
 /// Returns true if the setting can be set and reset regardless of all others but the role.
 bool is_independent(const recorded_setting& each)
 {
-    const bool is_alias = each.name == "sort_mem" || each.name == "vacuum_mem";
-    return !is_alias && each.name != "session_authorization" && each.name != named_object &&
+    return each.name != "session_authorization" && each.name != named_object &&
            is_ascii_sql(each.name) && each.name.find('"') == std::string::npos;
 }
 
