@@ -5,6 +5,7 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/state_replay.hpp"
+#include "core/session/checkout/statement_check.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/router.hpp"
@@ -243,6 +244,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
     const auto expected = co_await expected_settings(session, link, question, answer.settings);
     link.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
+    if (!co_await check_sql_statements(session, link)) co_return finding::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
         co_return finding::state;
     if (answer.settings != *expected) {

@@ -186,3 +186,18 @@ def test_currval_does_not_starve_a_waiting_client(cluster):
                         expect(client, "SELECT currval('s')", own)
                 client.close()
                 assert int(waiter.answer().one) < int(own)
+
+
+def test_dynamic_sql_can_deallocate_and_replace_a_statement(cluster):
+    def story(stage: Stage, request: str, wanted: str) -> None:
+        stage.define("CREATE FUNCTION dynamic(sql text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE sql; END'")
+        client = stage.client()
+        run(client, "PREPARE p AS SELECT 1", "SELECT 1; PREPARE q AS SELECT 2 /* x */ ; SELECT 3", "EXECUTE p", request)
+        for prefix in ("", ON_PRIMARY, ""):
+            expect(client, prefix + "EXECUTE p", wanted)
+            expect(client, prefix + "EXECUTE q", "2")
+
+    play(cluster, story, UNCACHED, {
+        "deallocated": ("DO $$ BEGIN EXECUTE 'DEALLOCATE p'; END $$", "26000"),
+        "replaced": ("SELECT dynamic('DEALLOCATE p; PREPARE p AS SELECT 12')", "12"),
+    })

@@ -1,0 +1,12 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+namespace pgtorii::core {
+
+/// Forgets the session's statements of PREPARE that dynamic SQL has deallocated or replaced on
+/// `link`. A replacement is then unrecorded state. Returns false if the query fails.
+runtime::task<bool> check_sql_statements(check_parts session, server_link& link);
+
+}  // namespace pgtorii::core
