@@ -431,6 +431,9 @@ def test_numbers_that_were_missed_once_are_kept(cluster):
     with Gate(cluster, pool_mode="transaction", num_init_children=3, max_pool=1, weights=(1, 0),
               worker_threads=1, limits={"currval_reservation": NEVER}) as gate, \
             gate.wire() as first, gate.wire() as second:
+        for _ in range(16):  # a pool's first values are reserved anyway
+            first.query("SELECT nextval('s')")
+        first.query("DISCARD ALL")
         first.query("SELECT 1; SELECT nextval('s'), lastval()")  # in a transaction, its names would take a second link
         for client in (first, second):
             client.query("BEGIN")
