@@ -14,6 +14,9 @@ using routing::statement_kind;
 /// One that has more of them is nobody else's.
 constexpr std::size_t name_count_max = 100;
 
+/// Stands for all local names that only a server can compute, whichever session has set them.
+constexpr std::string_view computed_locally = "*";
+
 /// The others PostgreSQL refuses.
 bool is_plain(std::string_view name)
 {
@@ -61,7 +64,7 @@ bool is_blind(const routing::statement_facts& facts, bool has_begun)
     case statement_kind::show: return !is_custom(facts.name);
     case statement_kind::select:
         return facts.change != routing::setting_change::none ||
-               (facts.only_defines_settings && facts.has_resolved_names) ||
+               (facts.only_defines_settings && !facts.keeps_custom_setting) ||
                (!has_begun && reads_nothing_of_users(facts));
     default: return false;
     }
@@ -81,7 +84,10 @@ bool custom_names::add(const routing::statement_facts& told, session_key teller)
     const auto add_one = [&](std::string_view name) {
         if (!name.empty() && !is_custom(name)) return;
         tells_any = true;
-        if (!name.empty() || !told.has_resolved_names) add(name, teller);
+        if (!name.empty() || told.keeps_custom_setting)
+            add(name, teller);
+        else if (!told.has_resolved_names)
+            add(computed_locally);
     };
     if (told.change != routing::setting_change::none && is_custom(told.name)) add_one(told.name);
     for (const auto& name : told.told_settings) add_one(name);
@@ -137,6 +143,13 @@ void custom_names::add_known(const custom_names& others)
     add(more);
 }
 
+void custom_names::add_unknown(const custom_names& others)
+{
+    list more;
+    std::ranges::remove_copy_if(others.names(), std::back_inserter(more), is_plain);
+    add(more);
+}
+
 void custom_names::doubt(const custom_names& before, const custom_names& confirmed)
 {
     if (are_within(before) || are_within(confirmed)) return;
@@ -157,11 +170,6 @@ std::vector<std::string_view> custom_names::known() const
     std::vector<std::string_view> found;
     std::ranges::copy_if(names(), std::back_inserter(found), is_plain);
     return found;
-}
-
-bool custom_names::has_unknown() const
-{
-    return !std::ranges::all_of(names(), is_plain);
 }
 
 bool custom_names::are_within(const custom_names& others) const

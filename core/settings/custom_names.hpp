@@ -17,7 +17,7 @@ namespace pgtorii::core {
 class custom_names {
 public:
     /// What a statement tells to its server, even if it fails. A name that its text doesn't show is
-    /// `teller`'s alone. Whether it tells any.
+    /// `teller`'s alone, unless the setting is local. Whether it tells any.
     bool add(const routing::statement_facts& told, session_key teller);
     bool add(std::span<const routing::assignment> assignments, session_key teller);
     /// One that `teller`'s code has told; empty: not known which.
@@ -25,6 +25,7 @@ public:
     void add_all(const custom_names& others);
     /// The same without names that no text has shown.
     void add_known(const custom_names& others);
+    void add_unknown(const custom_names& others);
     /// A unit has failed: of what was told since `before`, nobody knows whether the server has
     /// heard it, but for what is in `confirmed`. Such a name is foreign to everybody, and known to
     /// none.
@@ -35,8 +36,6 @@ public:
     std::string statement_for(const custom_names& wanted) const;
     /// Returns the names that SQL can ask for.
     std::vector<std::string_view> known() const;
-    /// Returns true if a name is not known, and so belongs to one session.
-    bool has_unknown() const;
     bool is_empty() const { return !names_; }
     /// Quick for copies.
     bool operator==(const custom_names& other) const

@@ -95,7 +95,8 @@ task<> confirm_names_on(replay_parts session, server_link& link)
     if (candidates.are_within(link.custom_names) &&
         candidates.are_within(session.record().custom_names))
         co_return;
-    if (candidates.has_unknown()) add_defined(session, link, {});
+    session.record().custom_names.add_unknown(candidates);
+    link.custom_names.add_unknown(candidates);
     const auto names = candidates.known();
     if (names.empty()) co_return;
 

@@ -141,6 +141,22 @@ def test_computed_local_settings_cost_no_connection(cluster):
     play(cluster, story, {mode: ONE_CONNECTION | {"pool_mode": mode} for mode in ("session", "transaction")})
 
 
+def test_names_that_only_a_server_can_compute_cost_no_connection(cluster):
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        stage.define("CREATE TABLE claims AS SELECT 'uid' AS k")
+        read = ON_PRIMARY + "SELECT current_setting('app.uid', true)"
+        processes = []
+        for uid, client in enumerate([stage.client(), stage.client()] * 5):
+            run(client, "BEGIN")
+            assert outcome(client, read) in ("", "None")
+            run(client, ("SELECT set_config('app.' || k, $1, true) FROM claims", str(uid)))
+            expect(client, read, str(uid))
+            processes.append(ask(client, "SELECT pg_backend_pid()").one)
+            run(client, "COMMIT")
+        assert len(set(processes[2:])) <= 2, "the pool, and one for the catalog"
+        expect(stage.client(), read, "None")
+
+
 def test_the_type_lookup_of_asyncpg_does_not_pin(cluster):
     def story(stage: Stage) -> None:
         client, other = stage.client(options="-c jit=on"), stage.client(options="-c jit=on")

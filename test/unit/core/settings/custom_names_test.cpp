@@ -43,10 +43,17 @@ TEST_CASE("A server hears the names of custom settings, however they are told")
     }
 }
 
-TEST_CASE("A name that a text doesn't show is its session's alone")
+TEST_CASE("Unknown local names are shared only among sessions that set such names")
+{
+    constexpr auto sql = "SELECT set_config('a.' || b, '1', true) FROM t";
+    CHECK(told_by(sql) == told_by(sql, other_teller));
+    CHECK_FALSE(told_by(sql).are_within(told_by("SET a.b = 1")));
+}
+
+TEST_CASE("A lasting name that a text doesn't show is its session's alone")
 {
     for (const char* sql :
-         {"SELECT set_config($1, '1', true)", "SELECT set_config('a.' || b, '1', true) FROM t",
+         {"SELECT set_config($1, '1', false)", "SELECT set_config('a.' || b, '1', false) FROM t",
           "DO $$ BEGIN PERFORM set_config(x, '1', false); END $$"}) {
         INFO(sql);
         CHECK_FALSE(told_by(sql) == custom_names{});
@@ -58,7 +65,7 @@ TEST_CASE("A name that a text doesn't show is its session's alone")
     for (int i = 0; i < 1000; ++i) many.add_all(told_by("SET a.b" + std::to_string(i) + " = 1"));
     const auto facts = pgtorii::routing::analyze("SET a.c = 1", {});
     many.add(facts->first(), teller);
-    CHECK(many == told_by("SELECT set_config($1, '1', true)"));
+    CHECK(many == told_by("SELECT set_config($1, '1', false)"));
 }
 
 TEST_CASE("What a server lacks of a session's names is brought there")
