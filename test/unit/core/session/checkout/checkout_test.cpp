@@ -33,17 +33,23 @@ TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it
     serve("SET work_mem = '8MB'", completed("SET"));
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
-    CHECK_THAT(standby.received(), Catch::Contains("work_mem") && Catch::Contains("8MB"));
+    CHECK_THAT(standby.received(), Catch::Contains("work_mem") && Catch::Contains("8MB") &&
+                                       Catch::EndsWith("Q(SHOW default_transaction_isolation)"));
     int node = primary_node;
     SECTION("it accepts them")
     {
         say(standby, completed("SET"));
-        CHECK(standby.received() == "Q(SHOW default_transaction_isolation)");
         say(standby, one_row("read committed"));
         node = standby_node;
     }
     SECTION("the primary serves if it refuses them")
     {
+        say(standby, failed("22023"));
+        say(standby, one_row("read committed"));
+        // The second attempt starts from the defaults.
+        for (const auto* const tag : {"DISCARD PLANS", "RESET", "RESET", "RESET"})
+            say(standby, completed(tag));
+        CHECK_THAT(standby.received(), Catch::Contains("8MB"));
         say(standby, failed("22023"));
     }
     SECTION("the primary serves if it is lost")
