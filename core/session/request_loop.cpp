@@ -58,7 +58,7 @@ task<bool> serve_request(session_state& session, unit what)
         route = route_request(session, what, analyzed);
         if (must_wait(session, route)) {
             route = co_await wait_to_route(session, what);
-            result.take(refuse_if_canceled(session, what));
+            result.take(refuse_after_routing_wait(session, what));
         } else if (is_session_over(session)) {
             result.take(request_outcome::session_ended);
         }

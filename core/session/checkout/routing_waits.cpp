@@ -4,6 +4,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
+#include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/route.hpp"
@@ -34,6 +35,14 @@ task<> notice_lost_primary(connection_parts session, const unit_route& route)
     drop_link_at_checkout(session, *link);
 }
 
+/// An internal query can fail like any other, as by statement_timeout.
+bool has_check_failed_transaction(inspect_parts session)
+{
+    const auto* const primary = session.lease().main_link();
+    return primary && primary->status == 'E' && session.transaction().status() == 'T' &&
+           !session.transaction().is_in_unit() && session.work().own.error;
+}
+
 }  // namespace
 
 task<unit_route> wait_to_route(connection_parts session, unit& what)
@@ -47,6 +56,7 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         if (must_check_state(session, route)) {
             co_await check_state_for_request(session, route);
+            if (has_check_failed_transaction(session)) co_return route;
         } else if (awaits_session_lookup(work)) {
             client.note(co_await client.wait());
         } else if (work.question) {
@@ -62,6 +72,15 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     if (must_answer_locally(work, route)) route = analyze_and_route(session, what);
     if (work.question && !client.is_over()) co_await notice_lost_primary(session, route);
     co_return route;
+}
+
+request_outcome refuse_after_routing_wait(connection_parts session, const unit& what)
+{
+    if (session.client().is_over() || !has_check_failed_transaction(session))
+        return refuse_if_canceled(session, what);
+    session.client().send_refusal(*session.work().own.error);
+    session.record().tracker.ready('E');
+    return refuse_request(session, what);
 }
 
 }  // namespace pgtorii::core

@@ -303,3 +303,15 @@ def test_init_and_check_warn_without_hot_standby_feedback(cluster):
                                 f"host=127.0.0.1 port={cluster.primary.port} user=postgres")):
                 assert said.count("hot_standby_feedback is off") == (value == "off"), said
             assert "\nload_balance_read_write_transactions = off" in (directory / "pgpool.conf").read_text()
+
+
+def test_a_state_check_that_fails_the_transaction_reports_its_error(cluster):
+    cluster.run("CREATE ROLE leaving LOGIN")
+    cluster.wait_for_replay()
+    with Gate(cluster, role_check_period=0) as gate, gate.wire(user="leaving") as client:
+        assert client.query("SELECT run('SELECT 1')").one == "7"
+        assert client.query("BEGIN").status == "T"
+        cluster.run("DROP ROLE leaving")
+        answer = client.query("SELECT current_user")
+        assert (answer.error["C"], answer.status) == ("42704", "E")
+        assert client.query("COMMIT").tags == ["ROLLBACK"]
