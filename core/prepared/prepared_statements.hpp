@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/base/clock.hpp"
 #include "core/prepared/inferred_types.hpp"
 #include "core/prepared/prepare_command.hpp"
 #include "core/settings/session_settings.hpp"
@@ -73,6 +74,8 @@ struct prepared_statement {
     mutable bool may_be_misread = false;
     /// What its client has been told of its result (shape_of_row; no_result_shape); zero: nothing.
     mutable std::uint64_t shape = 0;
+    /// server_link::connected_at of the connection that has reported `shape`.
+    mutable clock::time_point described_on{};
 };
 
 /// What a server goes by of the name of a statement or portal: SQL cuts longer ones, and its tables

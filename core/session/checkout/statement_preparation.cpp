@@ -182,7 +182,13 @@ task<bool> describe_sql_statements(check_parts session)
 
 bool must_check_result_type(analysis_parts session, const unit& what, server_link& link)
 {
-    return session.lease().shares_links() && what.type == unit::kind::extended &&
+    if (what.type != unit::kind::extended) return false;
+    const auto is_from_elsewhere = [&link](const unit_item& item) {
+        return item.type == 'B' && item.statement && item.statement->shape != 0 &&
+               item.statement->described_on != link.connected_at;
+    };
+    return (session.lease().shares_links() ||
+            std::ranges::any_of(session.work().items, is_from_elsewhere)) &&
            session.transaction().status() != 'E' &&
            unsure_shape(session.record(), session.work(), link) != nullptr;
 }

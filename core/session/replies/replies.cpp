@@ -120,6 +120,7 @@ void note_described(unit_at_work& work, server_link& link, char type,
     work.described.answered(what.tag, [&](const prepared_ptr& statement) {
         if (!statement || statement->name.empty() || what.swallowed) return;
         statement->shape = shape();
+        statement->described_on = link.connected_at;
         const auto there = link.statements.find(statement->link_name());
         if (there != link.statements.end() && there->second.id == statement->id)
             there->second.shape = statement->shape;

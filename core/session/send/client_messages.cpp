@@ -447,8 +447,8 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
     case 'D':
         log_node_statement(session.client(), work, link, {}, "D message");
         // Whoever may read a result by what he was told of it before: see must_check_result_type().
-        if (item.statement && ((lease.shares_links() && !item.statement->name.empty()) ||
-                               (item.statement->infers_types && !item.names_portal)))
+        if (item.statement &&
+            (!item.statement->name.empty() || (item.statement->infers_types && !item.names_portal)))
             number = work.described.add(item.statement);
         link.ledger.expect(item.names_portal ? expected_kind::describe_portal
                                              : expected_kind::describe_statement,

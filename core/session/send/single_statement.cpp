@@ -49,7 +49,10 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     ledger.expect(expected_kind::bind, is_named_anew ? work.bound.add(first.statement) : 0);
     const bool is_described = work.items[work.items.size() - 3].type == 'D';
     if (is_described) {
-        const bool tells_shape = session.lease().shares_links() && !statement.name.empty();
+        // A connection that the session keeps reports a change of the result type by itself.
+        const bool tells_shape =
+            !statement.name.empty() &&
+            (session.lease().shares_links() || statement.described_on != link.connected_at);
         ledger.expect(expected_kind::describe_portal,
                       tells_shape ? work.described.add(first.statement) : 0);
     }

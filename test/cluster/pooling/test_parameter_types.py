@@ -176,3 +176,16 @@ def test_thousands_of_parameters_keep_their_types(cluster):
         expect(client, execution("s", *[BINARY["int"]] * count), "1")
 
     play(cluster, story, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)
+
+
+def test_a_changed_result_type_is_reported_on_the_second_server(cluster):
+    def story(stage: Stage, *describing: bytes) -> None:
+        stage.define("CREATE TABLE p AS SELECT 1999 AS v")
+        client = stage.client()
+        run(client, *describing, execution("s"), "ALTER TABLE p ALTER v TYPE real")
+        run(client, "BEGIN", "DELETE FROM p WHERE false")
+        expect(client, execution("s"), "0A000")
+
+    portal = wire.bind(statement="s") + wire.describe_portal() + wire.execute() + wire.SYNC
+    for describing in ([described("SELECT v FROM p", "s")], [wire.parse("SELECT v FROM p", "s") + wire.SYNC, portal]):
+        play(cluster, lambda stage, requests=describing: story(stage, *requests), DIRECT | SESSIONS | TRANSACTIONS)
