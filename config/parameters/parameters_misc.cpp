@@ -420,9 +420,9 @@ constexpr parameter pgtorii_rows[] = {
     row<&settings::load_balance_after_set_config>(
         "load_balance_after_set_config", "off",
         "Load-balances the reads after SELECT set_config(), SET LOCAL and SET TRANSACTION "
-        "ISOLATION "
-        "LEVEL READ COMMITTED. If off, these statements count as writes, except that causal_reads "
-        "exempts set_config() and SET LOCAL of the role, search_path or a custom setting.")
+        "ISOLATION LEVEL READ COMMITTED. If off, these statements count as writes, except that "
+        "causal_reads exempts set_config() and SET LOCAL of the role, search_path or a custom "
+        "setting.")
         .at_reload()
         .ours(),
     row<&settings::load_balance_read_write_transactions>(

@@ -48,6 +48,7 @@ class Session:
     tested: wire.Wire
     may_end: bool = False
     has_set_role: bool = False
+    may_lack_role: bool = False
     had_tenant_at_login: bool = False
     is_in_transaction: bool = False
     statements: dict[str, tuple[str, int]] = field(default_factory=dict)  # by text: the name and the parameter's type
@@ -137,9 +138,12 @@ class Player:
         """Returns the oracle's answer."""
         session = self._session(client)
         got = _ask(session.tested, request)
-        if session.may_end and got.kinds.endswith("E") and got.messages[-1].fields()["S"] == "FATAL":
+        is_ended = session.may_end and got.kinds.endswith("E") and got.messages[-1].fields()["S"] == "FATAL"
+        # No other connection can take a role that has been revoked. The session is told so, and runs nothing.
+        lacks_role = session.may_lack_role and got.kinds == "EZ" and "no longer use this role" in got.error.get("H", "")
+        if is_ended or lacks_role:
             self._transcript.append(f"    {client}: {shown}    -- pgtorii ends the session: {Outcome.of(got)}")
-            self._counts["sessions ended"] += 1
+            self._counts["sessions ended" if is_ended else "roles lost"] += 1
             self._sessions.pop(client).close()
             self._change(Change(RESTORE_ROWS))  # its last write may have been committed
             raise NoSession
@@ -227,7 +231,8 @@ class Player:
             return
         self._counts["changes"] += 1
         for client, session in self._sessions.items():
-            session.may_end |= CLIENTS[client] in step.may_end or (step.may_revoke_role and session.has_set_role)
+            session.may_end |= CLIENTS[client] in step.may_end
+            session.may_lack_role |= step.may_revoke_role and session.has_set_role
             session.may_end |= CLIENTS[client] in step.defines_tenant_of and not session.had_tenant_at_login
         if step.password:
             for user in step.may_end:

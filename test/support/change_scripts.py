@@ -93,7 +93,7 @@ class Change(Step):
     sql: str
     may_end: tuple[str, ...] = ()  # the users whose open sessions may get a FATAL afterwards
     password: str | None = None  # the new one of those users
-    may_revoke_role: bool = False  # a session that has run SET ROLE may get a FATAL
+    may_revoke_role: bool = False  # a session that has run SET ROLE may get errors until RESET ROLE
     # The users who get a default for app.tenant. A session that logged in without one may get a FATAL, because a new
     # server connection cannot make a custom setting undefined.
     defines_tenant_of: tuple[str, ...] = ()
