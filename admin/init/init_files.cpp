@@ -106,6 +106,7 @@ public:
                         budget / pools * pools, limit));
         set("pool_mode", "session",
             "use transaction to share server connections among connected clients");
+        set("backend_pid_source", "session", "pg_backend_pid() returns the ID reported at login");
     }
 
     void set_logins(const target& where, const survey& cluster)
