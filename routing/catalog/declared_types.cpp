@@ -16,6 +16,7 @@ query_facts_ptr copy_with_types(const query_facts_ptr& text, const std::vector<o
     typed->is_stateless = typed->is_plain_read = false;
     typed->if_assigned = copy_with_types(text->if_assigned, types);
     typed->if_local = copy_with_types(text->if_local, types);
+    typed->if_named = copy_with_types(text->if_named, types);
     return typed;
 }
 
