@@ -15,8 +15,8 @@ lockout::state lockout::note(const role_status& status, clock::time_point at)
     if (!needs_role_ && oid_ == 0) return state::none;
     if (!since_) since_ = at;
     if (is_same_role && at < *since_ + grace) return state::suspected;
-    // Later sessions have logged in anew.
-    oid_ = 0;
+    // Later sessions have logged in anew. If the pool has a known role, they have the same one.
+    oid_ = login_oid_;
     since_.reset();
     return state::confirmed;
 }

@@ -38,6 +38,7 @@ public:
     /// database needs no role, so it can be locked out only after a check has found it permitted.
     explicit lockout(const role_login& login, std::uint32_t oid = 0)
         : needs_role_(!login.database.empty()),
+          login_oid_(oid),
           oid_(oid)
     {
     }
@@ -47,6 +48,7 @@ public:
 
 private:
     bool needs_role_;
+    std::uint32_t login_oid_;
     std::uint32_t oid_;
     std::optional<clock::time_point> since_;
 };

@@ -24,6 +24,12 @@ TEST_CASE("A lockout is confirmed only if it lasts, or if the role is gone")
     CHECK(lockout(login, 7).note(permitted, at(0)) == none);
     CHECK(lockout(login, 6).note(permitted, at(0)) == confirmed);
 
+    lockout replaced_later{login, 7};
+    CHECK(replaced_later.note(revoked, at(0)) == suspected);
+    CHECK(replaced_later.note(revoked, at(500)) == confirmed);
+    CHECK(replaced_later.note({.oid = 8, .can_log_in = true, .can_connect = true}, at(1500)) ==
+          confirmed);
+
     lockout without_role{role_login{"u", ""}};
     CHECK(without_role.note({}, at(0)) == none);
     CHECK(without_role.note(permitted, at(1000)) == none);
