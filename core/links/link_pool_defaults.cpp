@@ -111,4 +111,21 @@ void link_pool::doubt_defaults()
     defaults_doubted_at_ = clock::now();
 }
 
+bool link_pool::close_idle_for(const pool& of, int node, bool includes_own)
+{
+    std::unique_ptr<server_link> closed;  // destroyed after the guard
+    const std::lock_guard guard{mutex_};
+    for (const auto& [name, each] : pools_) {
+        const bool is_replaced =
+            each->user == of.user && (each->family == of.family || each->is_retired);
+        if (!(each.get() == &of ? includes_own : is_replaced)) continue;
+        const auto idle = each->parked.find(node);
+        if (idle == each->parked.end() || idle->second.empty()) continue;
+        closed = std::move(idle->second.front());
+        idle->second.pop_front();
+        return true;
+    }
+    return false;
+}
+
 }  // namespace pgtorii::core

@@ -194,12 +194,18 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
         failed.error.message = "the host name does not resolve";
         co_return failed;
     }
+    const auto limit = node->connect_timeout;
     const bool was_waiting = node->status == ha::node_status::waiting;
     // While a client logs in, its own timer is running and is the shorter one.
     const bool uses_timer = !client_.has_timeout();
     scoped_timeout timeout{client_};
-    auto outcome =
-        co_await reach_server(link, relay, node->connect_timeout, uses_timer ? &timeout : nullptr);
+    auto outcome = co_await reach_server(link, relay, limit, uses_timer ? &timeout : nullptr);
+    if (outcome.error.sqlstate == "53300" && !link.residue.has(residue::client_secret) &&
+        co_await make_room_on_server(link.node())) {
+        link.restart_login();
+        outcome = co_await reach_server(link, relay, limit,
+                                        uses_timer && !client_.has_timeout() ? &timeout : nullptr);
+    }
     if (link.home() != client_.pool) client_.join(link.home(), std::string{client_.start_name()});
     if (uses_timer && client_.is_timed_out()) {
         outcome.what = opening::outcome::unreachable;

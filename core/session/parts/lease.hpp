@@ -239,6 +239,7 @@ private:
     runtime::task<opening> reach_server(server_link& link, const challenge_relay& relay,
                                         std::chrono::milliseconds limit,
                                         scoped_timeout* login_timeout);
+    runtime::task<bool> make_room_on_server(int node);
     bool is_given_up(const server_link& link, opening& outcome) const;
     bool is_main_in_recovery(const server_link& link) const;
     session_key keeper_of_numbers();

@@ -79,4 +79,22 @@ task<> lease::wait_for_resume()
     waits_for_view = false;
 }
 
+/// Idle connections that the session cannot use may have exhausted max_connections or a CONNECTION
+/// LIMIT. Returns true if one was closed.
+runtime::task<bool> lease::make_room_on_server(int node)
+{
+    runtime::deadline pause{client_.events, event_pause};
+    cluster_->recall_idle();
+    cluster_->loop.arm(pause, std::chrono::milliseconds{10});
+    while (!pause.has_passed()) client_.note(co_await client_.wait());
+    // A login without cached startup parameters needs a new connection.
+    const bool includes_own =
+        !client_.is_logged_in && !cluster_->links.welcome_of(*client_.pool, {});
+    if (client_.is_over() || !cluster_->links.close_idle_for(*client_.pool, node, includes_own))
+        co_return false;
+    cluster_->loop.arm(pause, std::chrono::milliseconds{100});  // for its process to exit
+    while (!pause.has_passed()) client_.note(co_await client_.wait());
+    co_return !client_.is_over() && !client_.is_timed_out();
+}
+
 }  // namespace pgtorii::core

@@ -287,3 +287,21 @@ def test_revoked_catalogs_prevent_no_login(cluster):
                 assert new_states(gate, user) == true_state(cluster, user)
             finally:
                 cluster.run(f"GRANT SELECT ON {catalog} TO PUBLIC")
+
+
+def test_old_connections_make_room_at_the_connection_limit(cluster):
+    def work_mem_of_two(gate, user):
+        with gate.wire(user=user) as one, gate.wire(user=user) as other:
+            values = [each.query("BEGIN; SELECT current_setting('work_mem')").one for each in (one, other)]
+            for each in (one, other):
+                each.query("COMMIT")
+        return values
+
+    for gate in gates(cluster, load_balance_mode="off"):
+        user = new_user(cluster)
+        cluster.run(f"ALTER ROLE {user} CONNECTION LIMIT 2")
+        with gate:
+            work_mem_of_two(gate, user)
+            run(gate, f"ALTER ROLE {user} SET work_mem = '6MB'")
+            cluster.wait_for_replay()
+            assert work_mem_of_two(gate, user) == ["6MB", "6MB"]
