@@ -183,6 +183,8 @@ std::optional<session_process> client_session::as_process() const
                             .is_canceling = client.wants_cancel && !session_.idle_time.is_now()};
     for (const auto& link : session_.lease.links) {
         process.backend_pids[link->node()] = link->backend_pid;
+        if (!link->ledger.is_idle() && session_.work && link->node() == session_.work->now.node())
+            process.active_node = link->node();
         process.is_canceling |= link->cancels_under_way > 0;
     }
     return process;

@@ -9,6 +9,7 @@
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/shared_channels.hpp"
+#include "core/session/checkout/signal_slot.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
@@ -94,7 +95,8 @@ task<bool> serve_request(session_state& session, unit what)
         work.way.reason = route.choice.reason;
         link = check_out_at_once(session, what, route);
         // On a full pool every request queues. Waiting here saves it the frame of check_out().
-        bool has_slot = link || session.lease.has_turn();
+        bool has_slot = link || session.lease.has_turn() ||
+                        (work.process_ids && take_slot_for_signal(session, what));
         if (!has_slot) {
             has_slot = has_taken_slot(client, co_await session.lease.take_turn(true));
             if (has_slot) link = check_out_after_queue(session, what, route);
@@ -129,6 +131,8 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(close_request(session, state.link));
     }
 
+    if (session.lease.has_extra_turn()) [[unlikely]]
+        release_signal_slot(session);
     if (bypasses_primary || work.is_timeout_suspended) restart_idle_timeout(session);
     if (!session.transaction.is_open()) work.deferral_limit.reset();
     co_return finish_request(client, session.transaction, *session.work, result);

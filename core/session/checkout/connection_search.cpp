@@ -162,7 +162,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     auto& lease = session.lease();
     auto& client = session.client();
     session.work().way.plain_read = nullptr;  // a view may change while it waits
-    if (!has_taken_slot(client, co_await lease.take_turn(true))) co_return nullptr;
+    if (!lease.has_extra_turn() && !has_taken_slot(client, co_await lease.take_turn(true)))
+        co_return nullptr;
     // What came with the turn has most often all that is needed.
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;

@@ -60,8 +60,8 @@ public:
     runtime::task<turn_outcome> take_turn(bool may_tell, bool is_stranger = false);
     /// Takes a pool slot if that needs no wait.
     bool take_turn_now();
-    /// Takes an extra slot for a login, which needs a connection only briefly. An administrator can
-    /// then log in to inspect the sessions that hold all slots.
+    /// Takes an extra slot for a login or a signal, which needs a connection only briefly. An
+    /// administrator can then log in to inspect the sessions that hold all slots.
     void take_extra_turn();
     bool has_extra_turn() const { return has_extra_turn_; }
     /// Takes the connections and slot that a session of this worker and pool has released. Prefers
@@ -254,7 +254,7 @@ private:
     bool prefers_last_links_ = false;
     bool has_turn_ = false;
     bool has_strangers_turn_ = false;
-    bool has_extra_turn_ = false;    // for the login only
+    bool has_extra_turn_ = false;    // for a login or a signal
     bool has_left_numbers_ = false;  // sequence values are on a released connection
     sequence_reservation reservation_;
     std::uint8_t discards_for_calls_ = 0;

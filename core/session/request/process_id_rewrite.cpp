@@ -87,7 +87,10 @@ private:
         if (target->id == options_.own_id) return replace(call.process.text, own_backend_pid);
         if (call.is_by_view) {
             // Without further conditions, any one row can stand for the session.
-            const auto pid = target->backend_pid(options_.node);
+            // Its idle process here does not describe a statement that runs on another server.
+            const bool is_elsewhere =
+                target->active_node >= 0 && target->active_node != options_.node;
+            const auto pid = is_elsewhere ? 0 : target->backend_pid(options_.node);
             const bool takes_own_row = pid == 0 && uses_.has_sole_filter;
             replace(call.process.text,
                     takes_own_row ? std::string{own_backend_pid} : std::to_string(pid));

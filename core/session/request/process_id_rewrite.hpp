@@ -25,6 +25,7 @@ struct session_process {
     std::string role;                           ///< As which it logs in to the servers.
     std::map<int, std::uint32_t> backend_pids;  ///< By node.
     bool is_canceling = false;                  ///< A cancel request has yet to reach its server.
+    int active_node = -1;                       ///< The node that runs its statement, if any.
 
     /// Returns zero if the session has no connection to the node.
     std::uint32_t backend_pid(int node) const

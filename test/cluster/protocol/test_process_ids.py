@@ -248,3 +248,26 @@ def test_system_views_find_the_process_of_a_session(cluster):
             assert caller.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'active' AND "
                                 f"query LIKE '%DELETE FROM t%' AND pid <> {caller.pid}").one == "t"
             assert_terminated(waiter)
+
+
+def test_a_cancel_passes_a_full_pool(cluster):
+    for gate in gates(cluster, num_init_children=1):
+        with gate.wire() as target, gate.wire() as caller:
+            for request in 2 * [wire.query(f"SELECT pg_cancel_backend({target.pid})"),
+                                wire.ask("SELECT pg_cancel_backend($1);", str(target.pid))]:
+                start(cluster, target, LONG_WRITE)
+                assert caller.ask(request).one == "t"
+                assert outcome(target.answer()) == "57014"
+            target.close()
+            assert caller.query("SELECT count(*) FROM t WHERE i = 2").one == "0"
+
+
+def test_a_session_that_reads_on_a_standby_is_not_idle(cluster):
+    for gate in gates(cluster):
+        with gate.wire() as target, gate.wire() as caller:
+            target.query(SERVER_PID)
+            start(cluster, target, LONG_READ)
+            rows = f"FROM pg_stat_activity WHERE pid = {target.pid}"
+            assert outcome(caller.query(f"SELECT pg_terminate_backend(pid) {rows} AND state = 'idle'")) == []
+            assert caller.query(f"SELECT pg_cancel_backend(pid) {rows}").one == "t"
+            assert outcome(target.answer()) == "57014"

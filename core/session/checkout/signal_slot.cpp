@@ -1,0 +1,58 @@
+#include "core/session/checkout/signal_slot.hpp"
+
+#include "core/session/parts/connections.hpp"
+#include "protocol/byte_reader.hpp"
+#include "routing/sql/process_ids.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Any other statement could hold the extra slot for long, or leave state on its connection.
+bool only_signals(const routing::query_facts_ptr& facts, std::string_view sql)
+{
+    if (!facts || facts->is_multi() || !facts->uses_process_ids) return false;
+    const auto uses = routing::find_process_ids(sql);
+    return uses.has_only_calls && uses.signals.size() == 1 && !uses.signals.front().timeout &&
+           uses.own_ids.empty();
+}
+
+bool is_signal_request(const client& client, const unit_at_work& work, const unit& what)
+{
+    if (!what.is_whole || !what.has_end) return false;
+    if (what.type == unit::kind::query) {
+        const auto text = protocol::as_text(
+            client.input.bytes().first(what.bytes).subspan(protocol::frame_header::size));
+        return only_signals(work.facts, text.substr(0, text.find('\0')));
+    }
+    return !work.items.empty() && work.items.back().type == 'S' &&
+           std::ranges::all_of(work.items, [](const unit_item& item) {
+               return item.type == 'S' ||
+                      (item.statement && only_signals(item.statement->facts, item.statement->text));
+           });
+}
+
+}  // namespace
+
+bool take_slot_for_signal(connection_parts session, const unit& what)
+{
+    auto& lease = session.lease();
+    if (session.transaction().is_open() || lease.listener() || session.pinning().is_pinned() ||
+        !is_signal_request(session.client(), session.work(), what))
+        return false;
+    if (!lease.take_turn_now()) lease.take_extra_turn();
+    return lease.has_turn() || lease.has_extra_turn();
+}
+
+void release_signal_slot(connection_parts session)
+{
+    auto& lease = session.lease();
+    while (!lease.links.empty())
+        drop_link(session.client(), lease, session.work(), *lease.links.back());
+    session.pinning().unpin();
+    lease.return_turn();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,14 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+// Lets a client cancel or terminate the sessions that fill its pool.
+
+namespace pgtorii::core {
+
+/// Returns true if the request only signals other sessions, and has got a slot without waiting.
+bool take_slot_for_signal(connection_parts session, const unit& what);
+/// Closes the connection of an extra slot after that request.
+void release_signal_slot(connection_parts session);
+
+}  // namespace pgtorii::core
