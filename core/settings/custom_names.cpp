@@ -143,6 +143,11 @@ void custom_names::add_known(const custom_names& others)
     add(more);
 }
 
+void custom_names::add_computed_locally()
+{
+    add(computed_locally);
+}
+
 void custom_names::add_unknown(const custom_names& others)
 {
     list more;

@@ -25,6 +25,8 @@ public:
     void add_all(const custom_names& others);
     /// The same without names that no text has shown.
     void add_known(const custom_names& others);
+    /// Adds the mark for local names that only a server can compute.
+    void add_computed_locally();
     void add_unknown(const custom_names& others);
     /// A unit has failed: of what was told since `before`, nobody knows whether the server has
     /// heard it, but for what is in `confirmed`. Such a name is foreign to everybody, and known to

@@ -96,6 +96,7 @@ void add_hints(std::string_view source, code_summary& into)
     auto hints = scan_settings(source);
     if (hints.changes_session) into.effects |= effect::sets_state;
     if (hints.has_computed_name) into.effects |= effect::computes_setting_name;
+    if (hints.has_computed_local_name) into.effects |= effect::computes_local_name;
     if (hints.reads_server_state) into.effects |= effect::reads_server_state;
     for (auto& each : hints.names) into.custom_settings.push_back(std::move(each));
     for (auto& [schema, name] : hints.calls) {

@@ -352,6 +352,7 @@ void code_walk::finish()
     facts_.code_takes_numbers = has(advances_sequence) || (code_writes_ && facts_.numbers_rows);
     facts_.code_reads_numbers = has(reads_sequence);
     facts_.computes_setting_name = has(computes_setting_name);
+    facts_.computes_local_name = has(computes_local_name);
     facts_.omits_overloads = !std::ranges::all_of(
         waiting_overloads_, [this](const auto& each) { return visited_.contains(each.second); });
     facts_.version = names_.version();

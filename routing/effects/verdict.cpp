@@ -103,6 +103,7 @@ verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
                   .runs_code = true};
     if (catalog.sets_state) found.state |= verdict::set_by_code;
     if (catalog.computes_setting_name) found.doubt = doubt::unseen_function;
+    found.computes_local_name = catalog.computes_local_name;
     if (catalog.code_reads_numbers) found.state |= verdict::reads_sequences;
     // The names in the code were resolved as they were before this statement.
     const bool moves_names = (state_of_text(facts) & verdict::namespace_) != 0;
@@ -384,6 +385,7 @@ void verdict::add(const verdict& more)
         changed_names = all_names;
     }
     folds_settings |= more.folds_settings;
+    computes_local_name |= more.computes_local_name;
     creates_temporary_code |= more.creates_temporary_code;
     doubt = std::max(doubt, more.doubt);
     touches_data |= more.touches_data;

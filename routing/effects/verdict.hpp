@@ -75,9 +75,10 @@ struct verdict {
     bool runs_code = false;
     /// It neither writes, notifies, asks for a lock nor opens a cursor. It may change settings.
     bool only_reads = false;
-    bool may_write_unlogged = false;  ///< One of `written` is unlogged.
-    ddl_scope ddl = ddl_scope::none;  ///< Of catalog_effect::changes.
-    bool folds_settings = false;      ///< See catalog_facts.
+    bool may_write_unlogged = false;   ///< One of `written` is unlogged.
+    ddl_scope ddl = ddl_scope::none;   ///< Of catalog_effect::changes.
+    bool computes_local_name = false;  ///< See catalog_facts.
+    bool folds_settings = false;       ///< See catalog_facts.
     /// It may create a temporary object that is no plain table.
     bool creates_temporary_code = false;
     name_mask changed_names = 0;        ///< By its DDL.

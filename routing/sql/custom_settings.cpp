@@ -103,6 +103,7 @@ void scan_set(lexer tokens, setting_hints& into)
     }
     const bool is_whole = !name.empty() && !name.ends_with('.') &&
                           (word.kind == token_kind::word || word.text.starts_with('='));
+    into.has_computed_local_name |= is_local && !is_whole;
     add_hint(name, is_whole, !is_local, into);
 }
 
@@ -124,6 +125,7 @@ void scan_setting_call(lexer tokens, bool is_setter, setting_hints& into)
         if (is_in_name && next.kind != token_kind::word && next.text != ":") is_whole = false;
         last = next;
     }
+    into.has_computed_local_name |= is_setter && !is_whole && is_one_of(last, {"true"});
     add_hint(name, is_whole, is_setter && !is_one_of(last, {"true"}), into);
 }
 

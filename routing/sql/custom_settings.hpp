@@ -21,9 +21,10 @@ bool is_checkable_setting(std::string_view name);
 
 /// What the words of code show, including those in its strings.
 struct setting_hints {
-    std::vector<std::string> names;  ///< Checkable settings that it sets or reads.
-    bool has_computed_name = false;  ///< It may set another custom setting for the session.
-    bool changes_session = false;    ///< SET, RESET or set_config()
+    std::vector<std::string> names;        ///< Checkable settings that it sets or reads.
+    bool has_computed_local_name = false;  ///< It may set another one for its transaction.
+    bool has_computed_name = false;        ///< It may set another custom setting for the session.
+    bool changes_session = false;          ///< SET, RESET or set_config()
     bool reads_server_state = false;
     std::vector<std::pair<std::string, std::string>> calls;  ///< Schema and name.
 };

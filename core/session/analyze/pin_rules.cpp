@@ -226,6 +226,10 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
             note_temporary(session, found);
             link.catalog_counters.note_known_write(session.home().loop.now());
         }
+        if (found.computes_local_name) {
+            link.custom_names.add_computed_locally();
+            session.record().custom_names.add_computed_locally();
+        }
         pin_for_state(session, found);
         if (found.leaves(verdict::settings | verdict::set_by_code) ||
             found.doubt >= doubt::unparsed)

@@ -167,6 +167,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     // What came with the turn has most often all that is needed.
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
+    expect_computed_names(session);
     link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
                        .is_read = is_read_of_any(route.choice.reason)};
     while (!client.is_over()) {

@@ -1,5 +1,6 @@
 #include "core/session/checkout/custom_setting_names.hpp"
 
+#include "core/session/analyze/verdicts.hpp"
 #include "core/session/checkout/role_binding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "routing/catalog/queries.hpp"
@@ -237,6 +238,19 @@ task<> learn_names(replay_parts session, server_link& link)
         const auto name = rest.substr(0, rest.find('\x01'));
         add_defined(session, link, name);
         rest.remove_prefix(std::min(name.size() + 1, rest.size()));
+    }
+}
+
+void expect_computed_names(analysis_parts session)
+{
+    const auto expect = [&session](const routing::query_facts_ptr& text) {
+        if (!text || !text->runs_hidden_code) return;
+        if (const auto* const known = facts_of(session, text); known && known->computes_local_name)
+            session.record().custom_names.add_computed_locally();
+    };
+    if (session.work().items.empty()) expect(session.work().facts);
+    for (const auto& item : session.work().items) {
+        if (item.statement) expect(item.statement->facts);
     }
 }
 

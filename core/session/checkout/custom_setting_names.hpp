@@ -37,4 +37,8 @@ runtime::task<bool> confirm_names(check_parts session);
 /// Finds the names that user code may have defined on a server, unseen in the client's texts.
 runtime::task<> learn_names(replay_parts session, server_link& link);
 
+/// If the request calls a function that computes the names of local settings, lets the session take
+/// a connection on which such code has run.
+void expect_computed_names(analysis_parts session);
+
 }  // namespace pgtorii::core

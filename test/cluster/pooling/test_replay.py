@@ -217,3 +217,17 @@ def test_dynamic_sql_can_deallocate_and_replace_a_statement(cluster):
         "deallocated": ("DO $$ BEGIN EXECUTE 'DEALLOCATE p'; END $$", "26000"),
         "replaced": ("SELECT dynamic('DEALLOCATE p; PREPARE p AS SELECT 12')", "12"),
     })
+
+
+def test_a_local_name_that_a_function_computes_is_undefined_for_other_sessions(cluster):
+    with Stage(cluster, ONE_CONNECTION | PRIMARY_ONLY) as stage:
+        stage.define("CREATE FUNCTION assign(k text) RETURNS text LANGUAGE sql"
+                     " AS $$SELECT set_config('app.' || k, 'v', true)$$")
+        processes = []
+        for _ in range(4):
+            client = stage.client()
+            run(client, "BEGIN", "SELECT assign('k')")
+            processes.append(client.query("SELECT pg_backend_pid() + 0").one)
+            run(client, "COMMIT")
+        assert len(set(processes[1:])) == 1, processes
+        expect(stage.client(), "SELECT current_setting('app.k', true) IS NULL", "t")
