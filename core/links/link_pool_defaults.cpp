@@ -29,7 +29,7 @@ std::shared_ptr<pool> link_pool::sibling(const pool& of, const login_defaults_pt
     auto& found = pools_[of.family->name + '\0' + std::to_string(id)];
     if (found) return found;
     found = std::make_shared<pool>();
-    static_cast<pool_origin&>(*found) = of;
+    static_cast<pool_origin&>(*found) = static_cast<const pool_origin&>(of);
     found->keeps_numbers = of.keeps_numbers.load();
     found->left_until = of.left_until;
     found->generation_min = of.generation_min.load();

@@ -92,7 +92,8 @@ TEST_CASE("The catalog is asked only when its answer could matter")
         // Of cursors they say nothing, and those last as long as a transaction.
         question.join_transaction();
         CHECK(question.why("SELECT f()") == reason::catalog_unknown);
-        CHECK(question.why("SELECT now()") == reason::read_balanced);
+        CHECK(question.why("SELECT lower('A')") == reason::read_balanced);
+        CHECK(question.why("SELECT now()") == reason::transaction_time);
         catalog_facts opens;
         opens.uses_cursor = true;
         CHECK(question.with(opens, "SELECT f()") == reason::cursor);
