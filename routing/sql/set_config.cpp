@@ -262,7 +262,12 @@ void resolve_setting_names(statement_facts& facts)
                                    std::ranges::any_of(facts.functions, [](std::string_view name) {
                                        return name.ends_with("current_setting");
                                    });
-    if (may_read_settings) facts.only_defines_settings = false;
+    // Other calls become assignments, unless their arguments are so unusual that they may fail.
+    const bool computes = std::ranges::any_of(facts.set_config_calls, [](const auto& call) {
+        return call.name.what == argument_kind::computed ||
+               call.value.what == argument_kind::computed;
+    });
+    if (may_read_settings || !computes) facts.only_defines_settings = false;
     if (!facts.calls_set_config || facts.keeps_custom_setting) return;
     const auto found = computed_custom_names(facts.set_config_calls);
     facts.has_resolved_names = found.are_all;

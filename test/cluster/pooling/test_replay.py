@@ -124,7 +124,7 @@ def test_computed_local_settings_cost_no_connection(cluster):
             with stage.client() as client:
                 run(client, "BEGIN", setting)
                 expect(client, read, wanted)
-                process = ask(client, "SELECT pg_backend_pid()").one
+                process = ask(client, "SELECT pg_backend_pid() + 0").one
                 run(client, "COMMIT")
                 harness.wait_until(lambda: outcome(client, "SELECT current_setting('port')")
                                    == str(cluster.standbys[0].port), "the session is not pinned")
@@ -151,7 +151,7 @@ def test_names_that_only_a_server_can_compute_cost_no_connection(cluster):
             assert outcome(client, read) in ("", "None")
             run(client, ("SELECT set_config('app.' || k, $1, true) FROM claims", str(uid)))
             expect(client, read, str(uid))
-            processes.append(ask(client, "SELECT pg_backend_pid()").one)
+            processes.append(ask(client, "SELECT pg_backend_pid() + 0").one)
             run(client, "COMMIT")
         assert len(set(processes[2:])) <= 2, "the pool, and one for the catalog"
         expect(stage.client(), read, "None")
