@@ -16,6 +16,9 @@ login_attempts::login_attempts(request asked, clock::time_point now)
     // The privileges may have been granted again.
     if (!known_.defaults && known_.seen_at < now - std::chrono::minutes{1}) known_ = {};
     plan(now);
+    // The servers behind a reader endpoint have different load times. Listing the values at once
+    // saves a second login.
+    must_list_ |= !is_restoring() && known_.reloaded_at > now - std::chrono::minutes{1};
 }
 
 restoration login_attempts::needed() const
@@ -69,7 +72,9 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
     if (!is_certain) refusal_.clear();
     expected_version_ = answer.version;
     known_.way = query_.last_way();
-    if (query_.lists_values()) {
+    const bool has_reloaded = found() && answer.loaded_at != found()->loaded_at;
+    if (has_reloaded) history.note_reload(asked_.node, now);
+    if (query_.lists_values() && (!found() || has_reloaded || answer.version != found()->version)) {
         auto listed = std::make_shared<login_defaults>(answer);
         if (known_.defaults) listed->inherit(*known_.defaults);
         known_.defaults = std::move(listed);

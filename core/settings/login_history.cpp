@@ -26,7 +26,13 @@ void login_history::note_login(int node, login_defaults_ptr found, login_query::
     if (began < known.seen_at) return;
     if (found && known.defaults) has_changed_ |= found->version != known.defaults->version;
     const auto last_load = std::max(known.last_load, found ? found->loaded_at : 0);
-    known = {std::move(found), how, began, last_load};
+    known = {std::move(found), how, began, last_load, known.reloaded_at};
+}
+
+void login_history::note_reload(int node, clock::time_point now)
+{
+    const std::lock_guard guard{mutex_};
+    entries_[node].reloaded_at = now;
 }
 
 bool login_history::begin_check(clock::time_point now)

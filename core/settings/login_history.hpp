@@ -16,11 +16,14 @@ public:
         login_query::way way = login_query::way::by_database;
         clock::time_point seen_at = clock::time_point::min();  ///< When that login began.
         std::int64_t last_load = 0;  ///< The latest login_defaults::loaded_at of any connection.
+        /// When a login last found another load time than was known.
+        clock::time_point reloaded_at = clock::time_point::min();
     };
 
     entry at(int node) const;
     /// Returns true if a server has ever had two versions of the defaults.
     bool has_changed() const;
+    void note_reload(int node, clock::time_point now);
     void note_login(int node, login_defaults_ptr found, login_query::way how,
                     clock::time_point began);
 
