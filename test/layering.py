@@ -15,9 +15,10 @@ def stack(top, names):
 
 CONFIG = stack("config", "text parameters load auth pgbouncer")
 HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni orders failover")
-SESSION = [*stack("core/session", "request worker parts startup read analyze route cache replies failure checkout "
-                                  "local send relay finish"), "core/session"]
-CORE = [*stack("core", "settings prepared commit statistics login links notify catalog cache"), *SESSION, "core/cluster", "core"]
+SESSION = [*stack("core/session", "request worker parts startup read analyze route cache replies failure "
+                                  "checkout local send relay finish"), "core/session"]
+CORE = [*stack("core", "settings prepared commit statistics login links notify catalog cache"), *SESSION,
+        "core/cluster", "core"]
 ADMIN = [*stack("admin", "server show metrics pcp rest cli pcp_client route check init rejoin"), "admin"]
 ROUTING = stack("routing", "sql catalog effects rules")
 BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, *ROUTING]

@@ -15,6 +15,7 @@ namespace {
 using namespace pgtorii;
 using core::link_login;
 using core::opening;
+using core::residue;
 using step = link_login::step;
 
 struct fixture {
