@@ -337,7 +337,7 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         effects.catalog.add_ddl(routing::ddl_scope::cluster, routing::all_names);
         session.record().temporary.forget();
     }
-    if (!effects.invalidate_facts()) return false;
+    if (!effects.facts_may_be_stale()) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
                            !session.client().is_over() && !session.work().own.is_at_work;
     if (can_check)

@@ -33,7 +33,7 @@ bool do_facts_hold(const session_record& record, const pending_effects& effects,
                    const routing::query_facts& text, bool is_on_primary)
 {
     if (!is_on_primary) return !effects.search_path_may_differ();
-    if (effects.invalidate_facts() || effects.catalog.scope() > routing::ddl_scope::functions)
+    if (effects.facts_may_be_stale() || effects.catalog.scope() > routing::ddl_scope::functions)
         return false;
     const auto& first = text.first();
     if ((effects.catalog.changed_names() == 0 && !effects.may_have_temporary()) ||

@@ -206,7 +206,7 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
     }
     if (record.tracker.is_pinned() || session.pinning().has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
-        session.effects().catalog.has_ddl() || session.effects().invalidate_facts() ||
+        session.effects().catalog.has_ddl() || session.effects().facts_may_be_stale() ||
         is_in_doubt(session.lease(), session.effects()))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))

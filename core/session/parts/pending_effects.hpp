@@ -68,7 +68,7 @@ public:
     /// Returns true if temporary objects may hide permanent ones of the same name.
     bool may_have_temporary() const { return may_have_temporary_; }
     /// Returns true if the catalog cache may not describe the session's next statement.
-    bool invalidate_facts() const
+    bool facts_may_be_stale() const
     {
         return catalog.has_unknown_change() || search_path_may_differ_;
     }

@@ -215,7 +215,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
     const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
-                          !session.effects().invalidate_facts() &&
+                          !session.effects().facts_may_be_stale() &&
                           (facts.get() == work.way.plain_read ||
                            routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
     if (is_plain) {
