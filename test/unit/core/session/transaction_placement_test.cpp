@@ -1,0 +1,152 @@
+// Plays deferred, displaced and marked transactions through the request loop, with a stopped clock.
+
+#include "core/session/parts/transaction_placement.hpp"
+
+#include "core/base/time_limits.hpp"
+#include "core/session/request_loop.hpp"
+#include "test/unit/core/session/stage_fixture.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <array>
+#include <set>
+
+namespace pgtorii::core::stage_test {
+
+namespace {
+
+class loop_fixture : public stage_fixture {
+public:
+    using stage_fixture::stage_fixture;
+
+    /// Runs the session until it waits.
+    void advance()
+    {
+        while (!current_ || current_.is_done()) {
+            bool is_over = false;
+            take_events(session, event_client_in);
+            current_ = begin_work(session, is_over);
+            REQUIRE_FALSE(is_over);
+            if (!current_) return;
+            current_ = start(std::move(current_));
+        }
+    }
+    void play(peer& sender, const messages& sent)
+    {
+        say(sender, sent);
+        advance();
+    }
+    void defer_begin()
+    {
+        while (!session.transaction.may_defer_begin()) {
+            begin_transaction();
+            serve("COMMIT", completed("COMMIT"));
+        }
+        play(client, query("BEGIN"));
+        REQUIRE(client.received() == "C Z(T)");
+        REQUIRE(primary.received().empty());
+        REQUIRE(placed() == placement::deferred);
+    }
+    placement placed() const { return session.transaction.placement(); }
+
+private:
+    runtime::task<bool> current_;
+};
+
+std::set<placement> successors(placement from)
+{
+    std::set<placement> found;
+    for (int event = 0; event <= static_cast<int>(placement_event::fail_replacement); ++event) {
+        if (const auto next = placement_after(from, static_cast<placement_event>(event)))
+            found.insert(*next);
+    }
+    return found;
+}
+
+}  // namespace
+
+TEST_CASE("A transaction returns to a server only by a move, or as a failed replacement")
+{
+    using enum placement;
+    CHECK(successors(none) == std::set{none, lost});
+    CHECK(successors(on_primary) == std::set{none, deferred, displaced, moving, lost});
+    CHECK(successors(deferred) == std::set{none, on_primary, displaced, moving, lost});
+    CHECK(successors(displaced) == std::set{none, moving, lost});
+    CHECK(successors(moving) == std::set{deferred, lost});
+    CHECK(successors(lost) == std::set{none, lost, replacing});
+    CHECK(successors(replacing) == std::set{on_primary, lost});
+}
+
+TEST_CASE_METHOD(loop_fixture, "A deferred BEGIN reaches the primary only when it is needed")
+{
+    defer_begin();
+    SECTION("an empty transaction ends without a server")
+    {
+        play(client, query("COMMIT"));
+        CHECK(client.received() == "C Z(I)");
+        CHECK(primary.received().empty());
+        CHECK(placed() == placement::none);
+    }
+    SECTION("a write carries it")
+    {
+        play(client, query(a_write));
+        CHECK(primary.received() == "P B E Q(DELETE FROM t)");
+        CHECK(placed() == placement::on_primary);
+    }
+    SECTION("a pause of the client sends it")
+    {
+        session.work->transaction_began -= fixed_limits.deferred_begin;
+        let_pass(fixed_limits.deferred_begin);
+        advance();
+        CHECK(primary.received() == "Q(BEGIN)");
+        play(primary, completed("BEGIN", 'T'));
+        CHECK(client.received().empty());
+        CHECK(placed() == placement::on_primary);
+    }
+}
+
+TEST_CASE_METHOD(loop_fixture,
+                 "An idle transaction outlives its primary only if it has not written")
+{
+    const bool has_written = GENERATE(false, true);
+    play(client, query("BEGIN"));
+    play(primary, completed("BEGIN", 'T'));
+    if (has_written) {
+        play(client, query(a_write));
+        play(primary, completed("DELETE 1", 'T'));
+    }
+    (void)client.received();
+    disconnect(primary);
+    advance();
+    CHECK(placed() == (has_written ? placement::lost : placement::displaced));
+    CHECK(client.received().empty());
+    play(client, query(has_written ? "COMMIT" : "ROLLBACK"));
+    CHECK(client.received() == (has_written ? "E(40001) Z(I)" : "C Z(I)"));
+    CHECK(placed() == placement::none);
+}
+
+TEST_CASE("With resolve_commits, COMMIT is withheld until its mark has arrived")
+{
+    loop_fixture it{"resolve_commits = on"};
+    (void)it.run(it.session.lease.take_turn(false));
+    (void)it.run(it.session.lease.obtain(primary_node, false, false));
+    it.session.lease.main_link()->run = std::make_unique<primary_run>();
+    it.play(it.client, query("BEGIN"));
+    it.play(it.primary, completed("BEGIN", 'T'));
+    it.session.work->commit.note_verdict({});  // that of a statement that may write
+    (void)it.primary.received();
+    it.play(it.client, query("COMMIT"));
+    REQUIRE(it.primary.received() == "C P B E C H");
+
+    const std::array<std::string, 2> mark{"700", "0/10"};
+    it.play(it.primary, messages{}
+                            .close_complete()
+                            .parse_complete()
+                            .bind_complete()
+                            .data_row(mark)
+                            .command_complete("SELECT 1")
+                            .close_complete());
+    CHECK(it.primary.received() == "P B D E C S");
+}
+
+}  // namespace pgtorii::core::stage_test
