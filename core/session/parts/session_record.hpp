@@ -4,6 +4,7 @@
 #include "core/session/parts/temporary_tables.hpp"
 #include "core/settings/custom_names.hpp"
 #include "core/settings/session_settings.hpp"
+#include "core/settings/shared_settings.hpp"
 #include "routing/rules/session_tracker.hpp"
 
 #include <memory>
