@@ -110,7 +110,6 @@ public:
     {
         apply(placement_event::displace);
         has_read_elsewhere_ |= needs_primary_;  // its characteristics can no longer change
-        has_snapshot_ = false;
         leave_node();
     }
     /// Returns the node whose loss is unreported, or nullopt. The loss then counts as reported.
@@ -209,7 +208,7 @@ private:
     void leave_node()
     {
         node_ = -1;
-        may_have_written_ = false;
+        may_have_written_ = has_snapshot_ = false;
         standby_score_ = 0;
     }
 

@@ -50,8 +50,10 @@ TEST_CASE("A lost transaction is made again on another server, or not")
     tracker.ready('T');
     lost.set_node(0);
     lost.note_write();
+    lost.note_snapshot();
     lost.lose(0);
     tracker.lost_transaction();
+    CHECK_FALSE(lost.has_snapshot());
     CHECK_FALSE(lost.may_have_written());
 
     const auto unreported = lost.begin_replacement();
