@@ -110,7 +110,7 @@ task<internal_connection::outcome> internal_connection::open_soon(std::shared_pt
     const auto until = clock::now() + std::chrono::milliseconds{100};
     for (;;) {
         auto failure = co_await open(of, node);
-        if (!failure || failure->what != error::kind::busy || of->cannot_grow ||
+        if (!failure || failure->what != error::kind::busy || of->cannot_grow() ||
             clock::now() >= until)
             co_return failure;
         (void)co_await pause(std::chrono::milliseconds{2});

@@ -55,7 +55,7 @@ bool link_opener::take_verdict()
     } else if (is_for_new_session_) {
         home_.links.move_to_sibling(link_, found);
     }
-    if (is_primary) link_.home()->cannot_grow = verdict == impossible;
+    if (is_primary) link_pool::note_restoration(*link_.home(), verdict != impossible);
     return true;
 }
 

@@ -23,7 +23,7 @@ bool is_kept_by_servers(std::string_view application_name)
 void mark_retired(pool& of)
 {
     of.welcome.reset();
-    of.is_retired = true;
+    of.login.retire();
     of.lets_in = false;
 }
 
@@ -247,7 +247,7 @@ void link_pool::set_welcome(pool& of, std::shared_ptr<const core::welcome> what)
 {
     const std::lock_guard guard{mutex_};
     if (!of.has_login_trigger && !of.is_superseded()) of.welcome = std::move(what);
-    of.is_retired = false;
+    of.login.accept();
     of.lets_in = true;
 }
 
@@ -346,7 +346,7 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
         present.is_in_use = now - present.last_used < unused_pool_life;
         const auto kept_here = present.is_in_use && !present.is_superseded() ? kept_count : 0;
         for (auto& [node, links] : present.parked) take_old(links, kept_here);
-        if ((present.is_superseded() || present.is_retired) && !is_held)
+        if ((present.is_superseded() || present.login.is_retired()) && !is_held)
             renew_pool(present, expired);
         const bool has_siblings =
             present.family.use_count() > 1 && each->first == present.family->name;

@@ -2,6 +2,7 @@
 
 #include "core/links/server_link.hpp"
 #include "core/login/credential.hpp"
+#include "core/login/login_status.hpp"
 #include "core/settings/login_history.hpp"
 
 #include <array>
@@ -96,11 +97,11 @@ struct pool : pool_origin {
     /// Returns true if new sessions join another pool of the family.
     bool is_superseded() const { return family && family->current_id != defaults_id; }
     /// The primary could not give these defaults to the last new connection. Any thread.
-    std::atomic<bool> cannot_grow{false};
+    bool cannot_grow() const { return cannot_grow_; }
     /// The server_link::cache_version of its last login at the primary. Any thread.
     std::atomic<std::uint64_t> cache_version{0};
     /// That version has changed, so a standby that differs may not have reloaded yet. Any thread.
-    std::atomic<bool> has_new_configuration{false};
+    bool has_new_configuration() const { return has_new_configuration_; }
     clock::time_point left_until{};  ///< Until then no link of it is kept.
     /// Links of an earlier generation are not used again; see link_pool::renew. Any thread.
     std::atomic<std::uint64_t> generation_min{1};
@@ -108,11 +109,7 @@ struct pool : pool_origin {
     bool has_login_trigger = false;
     /// By node: a hash of the parameters that the server has reported at the last login.
     std::unordered_map<int, std::size_t> reported;
-    std::atomic<bool> is_retired{false};       ///< See link_pool::retire().
-    std::atomic<bool> is_watched{false};       ///< By the role_monitor.
-    std::atomic<bool> can_be_superuser{true};  ///< As of the last role check.
-    /// See client_login::verify_password_again().
-    std::atomic<clock::time_point> verified_at{};
+    login_status login;
 
     /// The last server that was asked has let this user in: links may be opened in advance.
     bool lets_in = false;
@@ -121,6 +118,11 @@ struct pool : pool_origin {
     clock::time_point last_used{};  ///< As the last sweep saw it.
 
     std::list<waiting_session*> queue;  ///< The sessions that wait for a turn of it, in order.
+
+private:
+    friend class link_pool;
+    std::atomic<bool> cannot_grow_{false};
+    std::atomic<bool> has_new_configuration_{false};
 };
 
 /// A session in the queue for its turn.
@@ -279,6 +281,8 @@ public:
     /// Records what a server would have given to a login that `began` then.
     void note_defaults(const std::shared_ptr<pool>& of, const login_defaults_ptr& found,
                        bool is_primary, clock::time_point began);
+    /// Records whether the primary could give the pool's defaults to a new connection.
+    static void note_restoration(pool& of, bool is_possible) { of.cannot_grow_ = !is_possible; }
     /// Moves a new link to the pool of its family that has these defaults. The slot stays valid.
     void move_to_sibling(server_link& link, const login_defaults_ptr& defaults);
     /// Takes login_query::result_settings() of a new link.

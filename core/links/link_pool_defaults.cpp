@@ -88,7 +88,7 @@ void link_pool::note_result_settings(server_link& link, std::uint64_t hash, bool
     link.cache_version = routing::mixed_hash(home.defaults_id, hash) | 1U;
     const std::uint64_t before = home.cache_version;
     if (before == link.cache_version || (before != 0 && !is_primary)) return;
-    if (before != 0) home.has_new_configuration = true;
+    if (before != 0) home.has_new_configuration_ = true;
     home.cache_version = link.cache_version;
 }
 
@@ -117,7 +117,7 @@ bool link_pool::close_idle_for(const pool& of, int node, bool includes_own)
     const std::lock_guard guard{mutex_};
     for (const auto& [name, each] : pools_) {
         const bool is_replaced =
-            each->user == of.user && (each->family == of.family || each->is_retired);
+            each->user == of.user && (each->family == of.family || each->login.is_retired());
         if (!(each.get() == &of ? includes_own : is_replaced)) continue;
         const auto idle = each->parked.find(node);
         if (idle == each->parked.end() || idle->second.empty()) continue;

@@ -181,7 +181,7 @@ void role_monitor::apply(const statuses& found, clock::time_point at)
         const auto of = each.of.lock();
         if (!each.is_due || result == found.end() || !of) continue;
         const auto& status = result->second;
-        of->can_be_superuser = status.can_be_superuser;
+        of->login.note_role_check(status.can_be_superuser);
         const auto state = each.lockout.note(status, at);
         if (state == lockout::state::none) continue;
         links_.retire(*of);

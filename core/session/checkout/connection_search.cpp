@@ -42,7 +42,7 @@ task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_u
     auto& cluster = client.cluster();
     const auto& pool = *client.pool;
     const bool is_primary = node == cluster.view->primary;
-    if (!is_primary || !pool.cannot_grow) {
+    if (!is_primary || !pool.cannot_grow()) {
         auto outcome = co_await lease.obtain(node, must_be_unused, is_blind);
         if (!is_primary || outcome.what != opening::outcome::other_defaults) co_return outcome;
     }

@@ -296,7 +296,7 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     auto key = recorded->key();
     const std::uint64_t version = client.pool->cache_version;
     if (version == 0 || !cache_key::ends_with(key, version)) return;
-    if (is_standby && client.pool->has_new_configuration && link.cache_version != version) return;
+    if (is_standby && client.pool->has_new_configuration() && link.cache_version != version) return;
     if (!cache.shared) return cache.results.add(std::move(key), std::move(*result));
     const auto item = short_name(key);
     cache.shared->keep(item, seal(item, key, recorded->versions, *result, cache.shared->secret()));

@@ -41,7 +41,7 @@ std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
         .user = client.pool->user,
         .database = client.pool->database,
         .login_user = client.login_user(),
-        .is_superuser = client.is_superuser && client.pool->can_be_superuser,
+        .is_superuser = client.is_superuser && client.pool->login.can_be_superuser(),
         .reset_queries = [&home] { reset_query_statistics(home.services); }};
     auto refused = home.services.commands.answer(asked, out);
     if (!is_change) return refused;

@@ -29,7 +29,8 @@ std::vector<planned_signal>* signals_of(unit_at_work& work, const prepared_ptr& 
 void send_signal(const client& client, unit_at_work& work, planned_signal signal)
 {
     auto& sent = work.process_ids->sent;
-    if (!std::exchange(work.now.has_signaled, true)) sent.clear();
+    if (!work.now.has_signaled()) sent.clear();
+    work.now.note_signal();
     auto receipt =
         ask_session(client.home.services, client.identity(), signal.target.key,
                     signal.terminates ? session_signal::terminate_backend : session_signal::cancel);

@@ -103,7 +103,8 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     if (record.tracker.is_pinned() || !record.settings.is_certain() ||
         session.pinning().is_listed()) [[unlikely]]
         list_reads_pin(client, record, session.pinning());
-    if (work.now.has_signaled && session.transaction().is_in_unit() && !work.now.is_open_ended()) {
+    if (work.now.has_signaled() && session.transaction().is_in_unit() &&
+        !work.now.is_open_ended()) {
         work.now.hold_ready_for_signals();
         return false;
     }

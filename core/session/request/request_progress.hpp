@@ -113,10 +113,13 @@ public:
         always_assert(awaits_catalog_check_);
         awaits_catalog_check_ = false;
     }
+    /// The request has canceled or terminated another session.
+    bool has_signaled() const { return has_signaled_; }
+    void note_signal() { has_signaled_ = true; }
     /// ReadyForQuery waits until the request's signals have reached other sessions.
     bool awaits_signals() const { return awaits_signals_; }
     void hold_ready_for_signals() { awaits_signals_ = true; }
-    void begin_signal_wait() { awaits_signals_ = has_signaled = false; }
+    void begin_signal_wait() { awaits_signals_ = has_signaled_ = false; }
 
     core::commit_wait commit_wait;
 
@@ -134,7 +137,6 @@ public:
     bool has_carried_begin = false;  ///< A deferred BEGIN has been sent in front of it.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
-    bool has_signaled = false;         ///< It has canceled or terminated another session.
     bool settings_changed = false;
     bool name_is_reset = false;  ///< application_name has been reset.
 
@@ -151,6 +153,7 @@ private:
     // One instruction tests all of these.
     bool awaits_abort_ : 1 = false;
     bool awaits_catalog_check_ : 1 = false;
+    bool has_signaled_ : 1 = false;
     bool awaits_signals_ : 1 = false;
 };
 

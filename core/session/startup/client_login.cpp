@@ -206,7 +206,7 @@ task<bool> client_login::enter(const cancel_key& key)
     if (known && lease_.links.empty()) co_await lease_.open_ahead(must_be_judged_);
     if (known && lease_.links.empty() && must_be_judged_)
         co_await verify_password_again(known->told_at);
-    if (client_.pool->is_retired) known = nullptr;
+    if (client_.pool->login.is_retired()) known = nullptr;
     if (lease_.links.empty()) {
         if (known) {
             if (client_.is_timed_out() && !client_.is_over())

@@ -24,26 +24,26 @@ constexpr std::chrono::milliseconds verification_poll{10};
 /// the primary is unavailable.
 task<> client_login::verify_password_again(clock::time_point accepted_at)
 {
-    constexpr auto running = clock::time_point::max();
     const auto of = client_.pool;
     for (;;) {
-        auto last = of->verified_at.load();
         if (client_.is_over() || client_.is_timed_out()) co_return;
-        if (last == running) {
+        if (of->login.is_verifying()) {
             co_await pause_login(verification_poll);
             continue;
         }
-        if (home_.loop.now() < std::max(last, accepted_at) + verified_password_life) co_return;
-        if (of->verified_at.compare_exchange_strong(last, running)) break;
+        const auto since = home_.loop.now() - verified_password_life;
+        if (accepted_at > since || of->login.is_verified_after(since)) co_return;
+        if (of->login.begin_verification(since)) break;
     }
     try {
         co_await log_in_for_verification();
     } catch (...) {
-        of->verified_at = clock::time_point{};
+        of->login.abandon_verification();
         throw;
     }
     // A client that leaves early must not renew the acceptance for others.
-    of->verified_at = client_.is_over() ? clock::time_point{} : home_.loop.now();
+    if (client_.is_over()) co_return of->login.abandon_verification();
+    of->login.finish_verification(home_.loop.now());
 }
 
 task<> client_login::log_in_for_verification()
@@ -79,9 +79,9 @@ task<> client_login::log_in_for_verification()
 void client_login::watch_role(const welcome& told)
 {
     auto& of = *client_.pool;
-    if (of.is_watched || client_.is_replication) return;
+    if (of.login.is_watched() || client_.is_replication) return;
     for (const auto& [name, value] : told.parameters) {
-        if (name != "session_authorization" || of.is_watched.exchange(true)) continue;
+        if (name != "session_authorization" || !of.login.begin_watch()) continue;
         // Other characters are reported in the client's encoding.
         const bool is_ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
         client_.cluster().watch_role(client_.pool, {is_ascii ? value : of.user, of.database},
@@ -98,7 +98,7 @@ void client_login::watch_own_role()
         names.own_pool = client_.pool;
         client_.login = std::make_unique<const client::login_names>(std::move(names));
     }
-    if (!client_.pool->is_watched.exchange(true))
+    if (client_.pool->login.begin_watch())
         client_.cluster().watch_role(client_.pool, {client_.pool->user, {}}, 0);
 }
 
