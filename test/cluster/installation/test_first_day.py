@@ -19,7 +19,7 @@ from gate import SANITIZER_REPORT, Gate
 STANDBYS = 2
 PASSWORDS = {"boss": "b o'ss", "alice": "wonderland", "watcher": "watches"}
 IDENTITY = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
-WHERE = "SELECT inet_server_port(), pg_backend_pid()"
+WHERE = "SELECT inet_server_port(), pg_backend_pid() + 0"  # the server process, not the session ID
 
 
 def prepare(cluster):

@@ -105,7 +105,11 @@ def check_that_all_is_free(gate: Gate, cluster, fds: int) -> None:
         harness.wait_until(lambda s=server: s.one("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'") == 0,
                            f"nobody holds a lock on {server.name}")
         harness.wait_until(lambda s=server: s.count_backends(OURS) <= LINKS, f"{server.name} has {LINKS} links at most")
-    harness.wait_until(lambda: gate.fds() <= fds + LINKS * len(cluster.servers), "the gate has closed its descriptors")
+    # The role check connects only after the first login, so `fds` does not include it.
+    harness.wait_until(lambda: cluster.primary.count_backends("application_name = 'pgtorii role check'") == 1,
+                       "the role check has one connection")
+    harness.wait_until(lambda: gate.fds() <= fds + 1 + LINKS * len(cluster.servers),
+                       "the gate has closed its descriptors")
 
 
 def check_burst(gate: Gate, cluster) -> None:
