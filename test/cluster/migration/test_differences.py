@@ -333,6 +333,14 @@ def test_d_repair(cluster):
         assert ours.nodes("SELECT f_sly()") == [PRIMARY] and ours.result == "OK"
 
 
+def test_d_transaction_time(cluster):
+    with side_by_side(cluster) as (pgpool, pgtorii):
+        for opened, is_equal in ((pgpool, False), (pgtorii, True)):
+            session = opened().run("BEGIN")
+            assert (session.value("SELECT now()") == session.value(f"{PAY} RETURNING now()")) == is_equal
+            session.run("ROLLBACK")
+
+
 def test_d_hidden_query(cluster):
     steps = ("BEGIN", "SHOW work_mem", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
     with side_by_side(cluster) as (pgpool, pgtorii):
