@@ -104,6 +104,7 @@ public:
         session.client.events.raise(event_view);
         react();
     }
+    boost::asio::io_context& control() { return control_; }
     /// Runs a task up to its first wait for a peer.
     template <class Value>
     runtime::task<Value> start(runtime::task<Value> task)

@@ -3,8 +3,7 @@
 #include "core/session/parts/transaction_placement.hpp"
 
 #include "core/base/time_limits.hpp"
-#include "core/session/request_loop.hpp"
-#include "test/unit/core/session/stage_fixture.hpp"
+#include "test/unit/core/session/loop_fixture.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -14,44 +13,6 @@
 namespace pgtorii::core::stage_test {
 
 namespace {
-
-class loop_fixture : public stage_fixture {
-public:
-    using stage_fixture::stage_fixture;
-
-    /// Runs the session until it waits.
-    void advance()
-    {
-        while (!current_ || current_.is_done()) {
-            bool is_over = false;
-            take_events(session, event_client_in);
-            current_ = begin_work(session, is_over);
-            REQUIRE_FALSE(is_over);
-            if (!current_) return;
-            current_ = start(std::move(current_));
-        }
-    }
-    void play(peer& sender, const messages& sent)
-    {
-        say(sender, sent);
-        advance();
-    }
-    void defer_begin()
-    {
-        while (!session.transaction.may_defer_begin()) {
-            begin_transaction();
-            serve("COMMIT", completed("COMMIT"));
-        }
-        play(client, query("BEGIN"));
-        REQUIRE(client.received() == "C Z(T)");
-        REQUIRE(primary.received().empty());
-        REQUIRE(placed() == placement::deferred);
-    }
-    placement placed() const { return session.transaction.placement(); }
-
-private:
-    runtime::task<bool> current_;
-};
 
 std::set<placement> successors(placement from)
 {
