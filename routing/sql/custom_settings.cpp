@@ -28,10 +28,27 @@ bool names_custom(lexer& tokens)
     return tokens.next().text == ".";
 }
 
+constexpr int call_token_count_max = 200;  // keeps the whole scan linear
+
+/// Returns true if the last of the arguments that `tokens` begin with is the constant TRUE.
+bool is_local_call(lexer tokens)
+{
+    bool starts_argument = false;
+    bool is_true = false;
+    for (int count = 0, depth = 0; count < call_token_count_max; ++count) {
+        const auto next = tokens.next();
+        if (next.text == "(") ++depth;
+        if (next.text == ")" && --depth < 0) return is_true;
+        is_true = starts_argument && equals_ignoring_case(next.text, "true");
+        starts_argument = next.text == ",";
+    }
+    return false;
+}
+
 /// What comes behind set_config.
 bool gives_custom(lexer& tokens)
 {
-    if (tokens.next().text != "(") return false;
+    if (tokens.next().text != "(" || is_local_call(tokens)) return false;
     const auto name = tokens.next();
     return name.kind != token_kind::string || name.text.find('.') != std::string_view::npos;
 }
@@ -110,23 +127,14 @@ void scan_set(lexer tokens, setting_hints& into)
 /// Reads the arguments of set_config() or current_setting().
 void scan_setting_call(lexer tokens, bool is_setter, setting_hints& into)
 {
-    constexpr int token_count_max = 200;  // keeps the whole scan linear
+    const bool is_local = is_setter && is_local_call(tokens);
     const auto first = tokens.next();
     const auto name = first.kind == token_kind::string ? lower_case(value_of_token(first)) : "";
-    bool is_whole = !name.empty();
-    bool is_in_name = true;
-    auto last = first;
-    int depth = first.text == "(" ? 1 : 0;
-    for (int count = 0; count < token_count_max; ++count) {
-        const auto next = tokens.next();
-        if (next.text == "(") ++depth;
-        if (next.text == ")" && --depth < 0) break;
-        is_in_name &= next.text != ",";
-        if (is_in_name && next.kind != token_kind::word && next.text != ":") is_whole = false;
-        last = next;
-    }
-    into.has_computed_local_name |= is_setter && !is_whole && is_one_of(last, {"true"});
-    add_hint(name, is_whole, is_setter && !is_one_of(last, {"true"}), into);
+    auto next = tokens.next();
+    while (next.kind == token_kind::word || next.text == ":") next = tokens.next();  // casts
+    const bool is_whole = !name.empty() && is_one_of(next, {",", ")"});
+    into.has_computed_local_name |= is_local && !is_whole;
+    add_hint(name, is_whole, is_setter && !is_local, into);
 }
 
 /// Fills in the first placeholder of format() if its argument, which `rest` has, is a constant.

@@ -216,6 +216,13 @@ void statement_reader::add_string(std::string_view text)
     if (facts_.utility != utility_kind::defines && !facts_.effects_unknown) return;
     const auto hints = scan_settings(text);
     facts_.names_settings |= !hints.names.empty() || hints.has_computed_name;
+    if (facts_.kind != statement_kind::call || !hints.changes_session) return;
+    // A local setting ends with its transaction, but its name stays defined on the connection.
+    auto& names = facts_.told_settings;
+    if (!facts_.keeps_custom_setting)
+        names.insert(names.end(), hints.names.begin(), hints.names.end());
+    if (facts_.keeps_custom_setting ? !names.empty() : hints.has_computed_local_name)
+        names.emplace_back();
 }
 
 /// Returns "schema.name", or "name".

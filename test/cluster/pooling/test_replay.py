@@ -231,3 +231,25 @@ def test_a_local_name_that_a_function_computes_is_undefined_for_other_sessions(c
             run(client, "COMMIT")
         assert len(set(processes[1:])) == 1, processes
         expect(stage.client(), "SELECT current_setting('app.k', true) IS NULL", "t")
+
+
+def test_a_local_setting_of_a_do_block_ends_with_its_transaction(cluster):
+    def story(stage: Stage, statement: str) -> None:
+        client = stage.client()
+        read = "SELECT current_setting('app.block', true)"
+        for _ in range(5):  # BEGIN is deferred from the fourth on
+            run(client, "BEGIN", f"DO $$ BEGIN {statement}; END $$")
+            expect(client, read, "v")
+            expect(client, read, "v")
+            run(client, "COMMIT")
+        harness.wait_until(lambda: outcome(client, "SELECT current_setting('port')") == str(cluster.standbys[0].port),
+                           "the session is not pinned")
+        client.close()
+        expect(stage.client(), ON_PRIMARY + read, "None")
+
+    balanced = ONE_CONNECTION | {"disable_load_balance_on_write": "off"}
+    play(cluster, story, {mode: balanced | {"pool_mode": mode} for mode in ("session", "transaction")}, {
+        "constant": ("PERFORM set_config('app.block', 'v', true)",),
+        "computed": ("PERFORM set_config('app.' || 'block', 'v', true)",),
+        "SET LOCAL": ("SET LOCAL app.block = v",),
+    })

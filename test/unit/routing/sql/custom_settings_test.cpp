@@ -24,6 +24,19 @@ TEST_CASE("Code that may leave a custom setting is known by its words")
     }
 }
 
+TEST_CASE("In code, only the constant TRUE makes a set_config() local")
+{
+    for (const std::string last :
+         {"true)", "TRUE )", "NOT true)", "x = true)", "f(1, true))", "true"}) {
+        const auto code = "PERFORM set_config('app.' || f(k, 1), v, " + last;
+        const bool is_local = last == "true)" || last == "TRUE )";
+        CAPTURE(code);
+        CHECK(sets_custom_setting(code) != is_local);
+        CHECK(routing::scan_settings(code).has_computed_name != is_local);
+        CHECK(routing::scan_settings(code).has_computed_local_name == is_local);
+    }
+}
+
 TEST_CASE("set_config() leaves a custom setting unless it is local")
 {
     const auto keeps = [](const std::string& sql) {
