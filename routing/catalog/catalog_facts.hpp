@@ -88,6 +88,7 @@ struct catalog_facts {
     /// Code may set a custom setting whose name no session state check can guess.
     bool computes_setting_name = false;
     bool computes_local_name = false;  ///< Likewise, for its transaction only.
+    bool code_may_read_setting = true;
     /// An IMMUTABLE function reads a setting or the role, which becomes a constant in cached plans.
     bool folds_settings = false;
     bool is_catalog_hidden = false;    ///< The session's role must not learn any of this.

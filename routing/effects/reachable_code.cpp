@@ -353,6 +353,7 @@ void code_walk::finish()
     facts_.code_reads_numbers = has(reads_sequence);
     facts_.computes_setting_name = has(computes_setting_name);
     facts_.computes_local_name = has(computes_local_name);
+    facts_.code_may_read_setting = has(reads_setting | unknown | reads_unknown);
     facts_.omits_overloads = !std::ranges::all_of(
         waiting_overloads_, [this](const auto& each) { return visited_.contains(each.second); });
     facts_.version = names_.version();

@@ -257,11 +257,8 @@ std::optional<std::vector<std::string>> names_of_call(const set_config_call& cal
 void resolve_setting_names(statement_facts& facts)
 {
     const bool may_read_settings = !facts.relations.empty() || facts.calls_unknown_function ||
-                                   facts.runs_texts || !facts.operators.empty() ||
-                                   !facts.cast_types.empty() ||
-                                   std::ranges::any_of(facts.functions, [](std::string_view name) {
-                                       return name.ends_with("current_setting");
-                                   });
+                                   !facts.operators.empty() || !facts.cast_types.empty() ||
+                                   reads_settings(facts);
     // Other calls become assignments, unless their arguments are so unusual that they may fail.
     const bool computes = std::ranges::any_of(facts.set_config_calls, [](const auto& call) {
         return call.name.what == argument_kind::computed ||
@@ -362,6 +359,13 @@ void resolve_set_config(std::string_view sql, query_facts& facts)
         make_setting(variant.statements.front());
         facts.if_assigned = std::make_shared<const query_facts>(std::move(variant));
     }
+}
+
+bool reads_settings(const statement_facts& facts)
+{
+    return facts.runs_texts || std::ranges::any_of(facts.functions, [](std::string_view name) {
+               return name.ends_with("current_setting");
+           });
 }
 
 }  // namespace pgtorii::routing

@@ -48,4 +48,7 @@ std::string as_call(std::string_view name, std::string_view sql);
 /// statement with parameters gets query_facts::if_assigned, if_local and if_named.
 void resolve_set_config(std::string_view sql, query_facts& facts);
 
+/// Returns true if the statement itself calls current_setting(), or runs a query from a string.
+bool reads_settings(const statement_facts& facts);
+
 }  // namespace pgtorii::routing

@@ -168,6 +168,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
     expect_computed_names(session);
+    const bool only_defines = only_defines_names(session);
     link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
                        .is_read = is_read_of_any(route.choice.reason)};
     while (!client.is_over()) {
@@ -184,7 +185,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         if (!link) {
             const auto outcome = co_await obtain_link(
                 client, lease, route.node, search.must_be_unused,
-                !is_final && is_blind_to_names(session.transaction(), session.work()));
+                !is_final &&
+                    (only_defines || is_blind_to_names(session.transaction(), session.work())));
             link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty())
@@ -197,7 +199,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
                 continue;
             }
         }
-        if (shows_foreign_names(session, *link) ||
+        if (shows_foreign_names(session, *link, only_defines) ||
             (is_final && !client.settings->allow_empty_custom_settings &&
              !link->custom_names.are_within(session.record().custom_names))) {
             link = co_await leave_names(session, *link);

@@ -4,6 +4,7 @@
 #include "core/session/checkout/role_binding.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "routing/catalog/queries.hpp"
+#include "routing/sql/set_config.hpp"
 
 #include <algorithm>
 #include <string>
@@ -165,7 +166,23 @@ bool needs_portal_on(const unit_at_work& work, int node)
     return work.portals.has_named_on(node) || needs_portal_of_before(work);
 }
 
-bool shows_foreign_names(inspect_parts session, const server_link& link)
+bool only_defines_names(analysis_parts session)
+{
+    const auto& work = session.work();
+    if (!work.facts || work.facts->is_multi()) return false;
+    const auto& facts = work.facts->first();
+    if (!facts.only_calls_set_config || facts.keeps_custom_setting ||
+        (facts.relations.empty() && !facts.calls_unknown_function) ||
+        routing::reads_settings(facts))
+        return false;
+    if (!work.items.empty() && (!work.way.is_single_statement || leaves_portal(work))) return false;
+    if (!do_facts_hold(session.record(), session.effects(), *work.facts, true)) return false;
+    const auto* const known = facts_of(session, work.facts);
+    return known && !known->has_unresolved_name && known->missing_relations.empty() &&
+           !known->code_may_read_setting;
+}
+
+bool shows_foreign_names(inspect_parts session, const server_link& link, bool only_defines)
 {
     if (session.lease().is_exclusive || link.ledger.awaits_sync() ||
         session.client().settings->allow_empty_custom_settings ||
@@ -174,7 +191,7 @@ bool shows_foreign_names(inspect_parts session, const server_link& link)
     }
     // A request in a failed transaction may end it and go on, or pin the session to its link.
     if (session.transaction().status() == 'E' && !is_bare_transaction(session, link)) return false;
-    return !is_blind_to_names(session.transaction(), session.work()) ||
+    return !(only_defines || is_blind_to_names(session.transaction(), session.work())) ||
            pins_to_foreign_names(session, link);
 }
 

@@ -10,8 +10,12 @@ namespace pgtorii::core {
 
 /// Returns true if the current request cannot reveal which names a server knows.
 bool is_blind_to_names(const transaction& transaction, const unit_at_work& work);
+/// Returns true if the current request only sets local settings, from tables or functions that the
+/// catalog shows to read no setting.
+bool only_defines_names(analysis_parts session);
 /// Returns true if the current request could reveal names that other sessions defined on `link`.
-bool shows_foreign_names(inspect_parts session, const server_link& link);
+/// `only_defines` is the result of only_defines_names().
+bool shows_foreign_names(inspect_parts session, const server_link& link, bool only_defines = false);
 /// Returns true if the connection to the primary may hold unrecorded state.
 bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
                     const server_link& link);

@@ -107,6 +107,8 @@ def computed_settings(name: str, value: str) -> list[stages.Request]:
     array = struct.pack("!6i", 1, 0, 25, 1, 1, len(name)) + name.encode()
     call = "SELECT set_config('app.' || k, v, true) FROM "
     return [("SELECT set_config($1, lower($2), true)", f"app.{name}", value),
+            (f"SELECT set_config('app.{name}', (SELECT prefix || $1 FROM prefixes), true)", value),
+            f"SELECT set_config('app.{name}', prefixed('{value}'), true)",
             ("SELECT set_config(concat('app.', $1::text), $2, $3)", name, value, "t"),
             ("select set_config(el->>0, el->>1, true) from json_array_elements($1::json) el",
              json.dumps([["role", "seller"], [f"app.{name}", value]])),
@@ -131,7 +133,12 @@ def test_computed_local_settings_cost_no_connection(cluster):
                 expect(client, ON_PRIMARY + read, ",None" if wanted.endswith("None") else "None,")
                 return process
 
+        stage.define("CREATE TABLE prefixes AS SELECT '' AS prefix; CREATE FUNCTION prefixed(text) RETURNS text"
+                     " STABLE LANGUAGE sql AS 'SELECT prefix || $1 FROM prefixes';"
+                     "CREATE VIEW earlier AS SELECT coalesce(current_setting('app.uid', true), 'none')")
         read = "SELECT current_setting('app.uid', true), current_setting('app.other', true)"
+        for _ in range(3):
+            request("SELECT set_config('app.uid', (TABLE earlier), true)", "none,None")
         for form, other in enumerate(computed_settings("other", "x")):
             processes = [request(computed_settings("uid", uid)[form], f"{uid},None") for uid in "1234"]
             assert len(set(processes)) <= 2, f"{other}: {processes}"  # the first may wait for the catalog
