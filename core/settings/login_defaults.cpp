@@ -73,7 +73,7 @@ std::string with_first_options(std::string_view packet, std::string options)
 
 std::uint64_t login_defaults::id() const
 {
-    auto text = std::to_string(role);
+    auto text = std::to_string(role) + ' ' + default_role;
     for (const auto& [name, value] : values)
         text.append(1, '\0').append(name).append(1, '\0').append(value);
     return std::hash<std::string>{}(text) | 1U;
@@ -98,6 +98,9 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
     std::string options;
     for (const auto& [name, value] : wanted.values) {
         const auto there = found.values.find(name);
+        if (name == "role" && there != found.values.end() && there->second == value &&
+            wanted.default_role != found.default_role)
+            return {{}, "The name of the default role belongs to another role."};
         if ((there == found.values.end() || there->second != value) && !follows_server(name))
             append_startup_option(options, name, value);
     }

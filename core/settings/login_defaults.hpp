@@ -18,11 +18,12 @@ struct login_defaults {
     std::int64_t loaded_at = 0;  ///< When the configuration files were read, by the server's clock.
     std::string system;          ///< The system identifier, if the user may read it.
     std::uint32_t role = 0;      ///< The OID.
+    std::string default_role;    ///< The OID of the "role" in `values`, if any.
     settings values;             ///< From ALTER ROLE and ALTER DATABASE.
     settings configured;         ///< From the configuration files, as far as they are known.
     settings built_in;           ///< For the names in `values`, except custom ones.
 
-    /// Returns a hash of `role` and `values` that is not zero.
+    /// Returns a hash of the roles and `values` that is not zero.
     std::uint64_t id() const;
     /// Keeps the configured values that `values` hide, from an earlier login at the same server.
     void inherit(const login_defaults& earlier);

@@ -29,8 +29,8 @@ constexpr std::string_view result_settings_sql =
 
 /// Defaults come in ascending precedence. The statements after the row "role" may fail.
 constexpr std::string_view default_values_sql =
-    "; SELECT 'default', encode(convert_to(c, 'SQL_ASCII'), 'hex'), ''"
-    " FROM {}, pg_db_role_setting, unnest(setconfig) AS c WHERE setdatabase IN (0, d.oid)"
+    "; SELECT 'default', encode(convert_to(c, 'SQL_ASCII'), 'hex'), concat({1})"
+    " FROM {0}, pg_db_role_setting, unnest(setconfig) AS c WHERE setdatabase IN (0, d.oid)"
     " AND setrole IN (0, to_regrole(quote_ident(session_user))::oid) ORDER BY setrole, setdatabase"
     "; SELECT 'role', to_regrole(quote_ident(session_user))::oid, ''"
     "; SELECT kind, name, encode(convert_to(value, 'SQL_ASCII'), 'hex')"
@@ -48,23 +48,38 @@ std::string_view own_database_sql(login_query::way how)
                : "(SELECT datid, 0 FROM pg_stat_get_activity(pg_backend_pid())) AS d(oid, xmin)";
 }
 
+/// Returns an expression for the OID of the role that the default `c` sets. It is NULL if a login
+/// ignores that default, because the role is missing or the user may not set it.
+std::string default_role_sql(std::string_view user_expression)
+{
+    return fmt::format("CASE WHEN c NOT LIKE 'role=%' THEN NULL WHEN "
+                       "pg_has_role(to_regrole(quote_ident({0})), {1},"
+                       " CASE WHEN current_setting('server_version_num')::int < 160000 THEN "
+                       "'MEMBER' ELSE 'SET' END)"
+                       " THEN {1} END",
+                       user_expression, "to_regrole(quote_ident(substr(c, 6)))::oid");
+}
+
 }  // namespace
 
 std::string login_query::version_sql(std::string_view user_expression) const
 {
     return fmt::format(
         "{0}SELECT 'version', concat_ws(' ', to_regrole(quote_ident({1}))::oid, d.xmin, ARRAY("
-        "SELECT xmin FROM pg_db_role_setting WHERE setdatabase IN (0, d.oid)"
+        "SELECT concat(s.xmin, ARRAY(SELECT {3} FROM unnest(setconfig) AS c WHERE c LIKE 'role=%'))"
+        " FROM pg_db_role_setting AS s WHERE setdatabase IN (0, d.oid)"
         " AND setrole IN (0, to_regrole(quote_ident({1}))::oid) ORDER BY setdatabase, setrole)),"
         " encode(timestamptz_send(pg_conf_load_time()), 'hex') FROM {2}",
-        login_query_start, user_expression, own_database_sql(way_));
+        login_query_start, user_expression, own_database_sql(way_),
+        default_role_sql(user_expression));
 }
 
 std::string login_query::sql() const
 {
     auto made = version_sql("session_user").append(result_settings_sql);
-    if (lists_values_) made += fmt::format(default_values_sql, own_database_sql(way_));
-    return made;
+    if (!lists_values_) return made;
+    return made + fmt::format(default_values_sql, own_database_sql(way_),
+                              default_role_sql("session_user"));
 }
 
 std::string login_query::sql_for(std::string_view user) const
@@ -90,6 +105,10 @@ bool login_query::take_row(std::span<const std::byte> body)
     } else if (kind == "default") {
         const auto text = routing::from_hex(first);
         const auto sign = text.find('=');
+        if (text.starts_with("role=")) {
+            if (second.empty() && text != "role=none") return true;
+            answer_.default_role = second;
+        }
         answer_.values[lower_case(text.substr(0, sign))] = text.substr(sign + 1);
     } else if (kind == "role") {
         std::from_chars(first.data(), first.data() + first.size(), answer_.role);

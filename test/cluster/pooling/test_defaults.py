@@ -305,3 +305,18 @@ def test_old_connections_make_room_at_the_connection_limit(cluster):
             run(gate, f"ALTER ROLE {user} SET work_mem = '6MB'")
             cluster.wait_for_replay()
             assert work_mem_of_two(gate, user) == ["6MB", "6MB"]
+
+
+def test_new_sessions_get_a_default_role_only_while_they_may_set_it(cluster):
+    for gate in gates(cluster):
+        user = new_user(cluster)
+        group = f"{user}_group"
+        cluster.run(f"CREATE ROLE {group} ROLE {user}; ALTER ROLE {user} SET role = {group}")
+        with gate:
+            for change, wanted in (("SELECT", group), (f"REVOKE {group} FROM {user}", user),
+                                   (f"GRANT {group} TO {user}", group),
+                                   (f"ALTER ROLE {group} RENAME TO old_{group};CREATE ROLE {group} ROLE {user}", group),
+                                   (f"DROP ROLE {group}", user)):
+                run(gate, change)
+                cluster.wait_for_replay()
+                assert new_states(gate, user, "SELECT current_user") == {wanted}, change
