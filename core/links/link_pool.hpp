@@ -289,8 +289,8 @@ public:
     void note_result_settings(server_link& link, std::uint64_t hash, bool is_primary);
     /// Returns true if a login would rely on defaults that were last checked before `since`.
     bool needs_defaults_check(const pool& of, clock::time_point since) const;
-    /// Closes an idle connection to `node` that has other defaults than `of`, or an earlier
-    /// password of its user. `includes_own`: one of `of` will do. Returns false if there is none.
+    /// Closes an idle connection to `node` from another pool of the same user. `includes_own`: one
+    /// of `of` will do. Returns false if there is none.
     bool close_idle_for(const pool& of, int node, bool includes_own);
     /// Sends the next login of this family to a server.
     void require_login(const std::shared_ptr<pool>& of);

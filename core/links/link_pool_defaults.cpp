@@ -116,9 +116,7 @@ bool link_pool::close_idle_for(const pool& of, int node, bool includes_own)
     std::unique_ptr<server_link> closed;  // destroyed after the guard
     const std::lock_guard guard{mutex_};
     for (const auto& [name, each] : pools_) {
-        const bool is_replaced =
-            each->user == of.user && (each->family == of.family || each->login.is_retired());
-        if (!(each.get() == &of ? includes_own : is_replaced)) continue;
+        if (each->user != of.user || (each.get() == &of && !includes_own)) continue;
         const auto idle = each->parked.find(node);
         if (idle == each->parked.end() || idle->second.empty()) continue;
         closed = std::move(idle->second.front());

@@ -151,6 +151,7 @@ task<opening> client_login::open_with_turn(bool relays)
     const bool is_stranger = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
+    std::optional<protocol::pg_error> primary_full;
     for (;;) {
         client_.wants_cancel = false;  // nothing is running that it could mean
         const int node = co_await find_login_node(needs_primary, give_up);
@@ -180,6 +181,10 @@ task<opening> client_login::open_with_turn(bool relays)
             if (last.what == opening::outcome::ready) co_return last;
             const bool goes_on = may_try_another(link, last);
             lease_.drop(link);
+            // A standby that lags may lack the role, its password or the database.
+            if (is_settled && last.error.sqlstate == "53300") primary_full = last.error;
+            if (!is_settled && primary_full && last.what == opening::outcome::refused)
+                last.error = *primary_full;
             // A password in clear text we ask for ourselves.
             needs_primary = is_stranger && !asks && last.what == opening::outcome::challenged &&
                             (last.asked == challenge::md5 || last.asked == challenge::scram);

@@ -269,3 +269,13 @@ def test_checks_run_only_when_enabled_and_needed(cluster):
         assert_ends(client, "57P01")
         harness.wait_until(lambda: not cluster.primary.count_backends(f"{ROLE_CHECK} OR usename = 'typed_kept'"),
                            "the connections are closed")
+
+
+def test_a_lagging_standby_does_not_hide_that_the_primary_is_full(cluster):
+    cluster.standbys[0].pause_replay()
+    try:
+        cluster.primary.run("CREATE ROLE limited LOGIN PASSWORD 'one' CONNECTION LIMIT 0")
+        with started(cluster, auth_query=AUTH_QUERY, failover_hold_timeout=5) as (gate, _):
+            assert [refusal(gate, "limited", "one") for _ in range(3)] == ["53300"] * 3
+    finally:
+        cluster.standbys[0].run("SELECT pg_wal_replay_resume()")

@@ -305,6 +305,7 @@ def test_old_connections_make_room_at_the_connection_limit(cluster):
             run(gate, f"ALTER ROLE {user} SET work_mem = '6MB'")
             cluster.wait_for_replay()
             assert work_mem_of_two(gate, user) == ["6MB", "6MB"]
+            run(gate, "SELECT txid_current()", user=user, options="-c geqo=off")
 
 
 def test_new_sessions_get_a_default_role_only_while_they_may_set_it(cluster):
