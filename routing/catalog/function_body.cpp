@@ -10,6 +10,9 @@
 #include "routing/sql/set_config.hpp"
 #include "routing/sql/transaction_time.hpp"
 
+#include <algorithm>
+#include <array>
+
 namespace pgtorii::routing {
 
 namespace {
@@ -90,6 +93,19 @@ bool has_ambiguous_string(std::string_view source)
     return false;
 }
 
+/// Returns true if a PL/pgSQL block may have a handler for SQLSTATE 25006.
+bool may_catch_refusal(std::string_view source)
+{
+    constexpr auto conditions = std::to_array<std::string_view>(
+        {"others", "read_only_sql_transaction", "invalid_transaction_state", "'25006'", "'25000'"});
+    lexer tokens{source};
+    for (auto each = tokens.next(); each.kind != token_kind::end; each = tokens.next()) {
+        const auto is_named = [&each](auto name) { return equals_ignoring_case(each.text, name); };
+        if (std::ranges::any_of(conditions, is_named)) return true;
+    }
+    return false;
+}
+
 /// Code that stays unknown gets a session state check, which can only ask for settings by name.
 void add_hints(std::string_view source, code_summary& into)
 {
@@ -116,6 +132,7 @@ void add_function_body(std::string_view language, std::string_view source, code_
     if (language == "sql") parts.emplace().statements.emplace_back(source);
     if (!parts || parts->has_dynamic_sql || has_ambiguous_string(source))
         into.effects |= effect::unknown;
+    if (language == "plpgsql" && may_catch_refusal(source)) into.effects |= effect::catches_refusal;
     if (may_have_time_literal(source)) into.effects |= effect::reads_transaction_time;
     if (parts) {
         if (parts->opens_cursor) into.effects |= effect::uses_cursor;

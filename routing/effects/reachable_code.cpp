@@ -66,6 +66,7 @@ void code_walk::note_code(const call_context& context)
 void code_walk::add_effects(unsigned effects, const call_context& context)
 {
     using namespace effect;
+    if (context.from == origin::write) effects &= ~catches_refusal;
     if (context.is_coercion) effects = effects_of_coercion(effects);
     const auto has = [effects](unsigned any) { return (effects & any) != 0; };
     effects_ |= effects;
@@ -354,6 +355,10 @@ void code_walk::finish()
     facts_.computes_setting_name = has(computes_setting_name);
     facts_.computes_local_name = has(computes_local_name);
     facts_.code_may_read_setting = has(reads_setting | unknown | reads_unknown);
+    // No error would make pgtorii retry the statement on the primary.
+    facts_.calls_volatile_function |=
+        has(catches_refusal) && has(is_volatile) &&
+        (!facts_.code_is_read_only || has(advances_sequence | locks_rows | runs_ddl));
     facts_.omits_overloads = !std::ranges::all_of(
         waiting_overloads_, [this](const auto& each) { return visited_.contains(each.second); });
     facts_.version = names_.version();

@@ -86,6 +86,16 @@ def test_a_read_that_needs_a_primary_runs_there(cluster):
                 assert client.ask(request(f"SELECT {call} AS n{next(_numbers)}")).rows == [("7",)], call
 
 
+def test_a_function_that_would_catch_the_refusal_runs_on_the_primary(cluster):
+    for name, call in (("inserts", "add_job(7)"), ("counts", "nextval('s')"), ("executes", "run('TRUNCATE jobs')"),
+                       ("reads", "random()")):
+        cluster.run(f"CREATE FUNCTION {name}() RETURNS text STABLE LANGUAGE plpgsql AS $$ BEGIN PERFORM {call};"
+                    f" RETURN ({SERVER}); EXCEPTION WHEN OTHERS THEN RETURN SQLSTATE; END $$")
+    for client in clients(cluster):
+        servers = [client.query(f"SELECT {name}()").one for name in ("reads", "inserts", "counts", "executes")]
+        assert servers == ["standby", "primary", "primary", "primary"]
+
+
 def test_current_schema_may_create_the_temporary_schema(cluster):
     for client in clients(cluster):
         stage.run(client, "SET search_path TO 'pg_temp'", "BEGIN")
