@@ -102,8 +102,11 @@ std::vector<token> unambiguous_tokens(std::string_view sql)
     std::vector<token> tokens;
     lexer reader{sql};
     for (auto each = reader.next(); each.kind != token_kind::end; each = reader.next()) {
-        if (each.kind == token_kind::open_quote || tokens.size() == count_max ||
-            std::ranges::any_of(each.text, [](char c) { return c == '\\' || is_high(c); }))
+        // In encodings such as SJIS, the second byte of a character can look like "[" or "|".
+        const std::string_view rest{each.text.end(), sql.end()};
+        const bool may_continue = is_high(each.text.back()) && !rest.empty() && rest.front() > ';';
+        if (each.kind == token_kind::open_quote || tokens.size() == count_max || may_continue ||
+            each.text.find('\\') != std::string_view::npos)
             return {};
         if (each.text != ";") tokens.push_back(each);
     }
@@ -230,15 +233,20 @@ void read_filters(token_cursor at, std::vector<process_filter>& filters)
         if (process) filters.push_back({*process, excludes});
         return process.has_value();
     };
+    const auto take_list = [&](bool excludes) {
+        while (take_filter(excludes) && at.take({","})) {
+        }
+    };
     while (!at.is_at_end()) {
-        if (at.take({"pid", "="}) || (at.take_any_builtin(process_functions) && at.take({"("}))) {
+        if (at.take({"pid", "=", "any", "(", "array", "["}) || at.take({"pid", "in", "("})) {
+            take_list(false);
+        } else if (at.take({"pid", "="}) ||
+                   (at.take_any_builtin(process_functions) && at.take({"("}))) {
             take_filter(false);
         } else if (at.take({"pid", "<>"}) || at.take({"pid", "!="})) {
             take_filter(true);
-        } else if (const bool excludes = at.take({"pid", "not", "in", "("});
-                   excludes || at.take({"pid", "in", "("})) {
-            while (take_filter(excludes) && at.take({","})) {
-            }
+        } else if (at.take({"pid", "not", "in", "("})) {
+            take_list(true);
         } else if (const auto process = at.is("(") ? std::nullopt : take_operand(at)) {
             auto ahead = at;
             if (ahead.take({"="}) &&

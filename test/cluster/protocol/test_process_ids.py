@@ -242,6 +242,7 @@ def test_system_views_find_the_process_of_a_session(cluster):
             found = caller.ask(wire.ask("SELECT pid FROM pg_stat_activity WHERE pid = $1", str(holder.pid)))
             assert found.one == process
             assert holder.query(f"SELECT DISTINCT pid FROM pg_locks l WHERE l.pid IN (1, {holder.pid})").one == process
+            assert holder.query(f"SELECT min(pid) é FROM pg_locks WHERE pid = ANY(ARRAY[{holder.pid}])").one == process
             start(cluster, waiter, "DELETE FROM t")
             blocks = f"SELECT {holder.pid} = ANY (pg_blocking_pids({waiter.pid}))"
             harness.wait_until(lambda caller=caller, blocks=blocks: caller.query(blocks).one == "t", "it is blocked")
