@@ -8,15 +8,18 @@ namespace pgtorii::core {
 
 void link_opener::begin_attempts()
 {
-    const auto& of = *link_.home();
-    attempts_.emplace(
-        login_attempts::request{.history = of.family->history,
-                                .node = link_.node(),
-                                .packet = packet_,
-                                .wanted =
-                                    is_for_new_session_ ? nullptr : home_.links.defaults_of(of),
-                                .allows_empty = home_.settings->allow_empty_custom_settings},
-        clock::now());
+    const auto& of = link_.home();
+    auto& links = home_.links;
+    login_attempts::request asked{.history = of->family->history,
+                                  .node = link_.node(),
+                                  .packet = packet_,
+                                  .wanted = is_for_new_session_ ? nullptr : links.defaults_of(*of),
+                                  .allows_empty = home_.settings->allow_empty_custom_settings};
+    // A client answers only one challenge, so its own login cannot be repeated with options.
+    const bool is_repeatable = !relays_ || of->credential;
+    if (is_for_new_session_ && is_repeatable && link_.node() != home_.view->primary)
+        asked.latest = links.current_defaults(*of);
+    attempts_.emplace(std::move(asked), clock::now());
 }
 
 bool link_opener::must_log_in_again()
@@ -53,7 +56,7 @@ bool link_opener::take_verdict()
             .detail = attempts_->obstacle(),
             .hint = "Reconnect to get the current ones."};
     } else if (is_for_new_session_) {
-        home_.links.move_to_sibling(link_, found);
+        home_.links.move_to_sibling(link_, attempts_->wanted());
     }
     if (is_primary) link_pool::note_restoration(*link_.home(), verdict != impossible);
     return true;

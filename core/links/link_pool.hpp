@@ -278,6 +278,7 @@ public:
     /// Returns the pool of this family that new sessions join.
     std::shared_ptr<pool> current_of(const std::shared_ptr<pool>& of);
     login_defaults_ptr defaults_of(const pool& of) const;
+    login_defaults_ptr current_defaults(const pool& of) const;
     /// Records what a server would have given to a login that `began` then.
     void note_defaults(const std::shared_ptr<pool>& of, const login_defaults_ptr& found,
                        bool is_primary, clock::time_point began);

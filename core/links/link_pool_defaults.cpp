@@ -55,6 +55,12 @@ login_defaults_ptr link_pool::defaults_of(const pool& of) const
     return of.defaults;
 }
 
+login_defaults_ptr link_pool::current_defaults(const pool& of) const
+{
+    const std::lock_guard guard{mutex_};
+    return of.family->current;
+}
+
 void link_pool::note_defaults(const std::shared_ptr<pool>& of, const login_defaults_ptr& found,
                               bool is_primary, clock::time_point began)
 {

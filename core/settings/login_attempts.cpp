@@ -21,11 +21,17 @@ login_attempts::login_attempts(request asked, clock::time_point now)
     must_list_ |= !is_restoring() && known_.reloaded_at > now - std::chrono::minutes{1};
 }
 
+const login_defaults_ptr& login_attempts::wanted() const
+{
+    if (asked_.wanted) return asked_.wanted;
+    return asked_.latest && found()->xmax <= asked_.latest->xmax ? asked_.latest : found();
+}
+
 restoration login_attempts::needed() const
 {
-    if (!asked_.wanted) return {};
+    if (wanted() == found()) return {};
     if (!refusal_.empty()) return {{}, refusal_};
-    return restore_defaults(asked_.packet, *asked_.wanted, *known_.defaults, asked_.allows_empty);
+    return restore_defaults(asked_.packet, *wanted(), *found(), asked_.allows_empty);
 }
 
 /// Options would hide configured values from the list. After an obstacle, a login without options

@@ -21,6 +21,9 @@ public:
         std::string packet;         ///< The session's startup message.
         login_defaults_ptr wanted;  ///< Null: any will do.
         bool allows_empty = false;  ///< allow_empty_custom_settings
+        /// For a new session on a standby: the last known ones, wanted unless the standby's are
+        /// newer.
+        login_defaults_ptr latest{};
     };
     enum class verdict : std::uint8_t { accepted, again, impossible };
 
@@ -42,6 +45,8 @@ public:
 
     /// Returns the server's defaults after a verdict, or null if it does not tell them.
     const login_defaults_ptr& found() const { return known_.defaults; }
+    /// Returns the defaults that the connection must have. Requires found().
+    const login_defaults_ptr& wanted() const;
     clock::time_point began() const { return began_; }
     const std::string& obstacle() const { return plan_.obstacle; }
 

@@ -16,6 +16,7 @@ struct login_defaults {
 
     std::string version;         ///< Changes with the catalog rows that a login reads.
     std::int64_t loaded_at = 0;  ///< When the configuration files were read, by the server's clock.
+    std::uint64_t xmax = 0;      ///< Of the snapshot that listed them. Orders those of two servers.
     std::string system;          ///< The system identifier, if the user may read it.
     std::uint32_t role = 0;      ///< The OID.
     std::string default_role;    ///< The OID of the "role" in `values`, if any.

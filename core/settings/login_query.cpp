@@ -33,6 +33,7 @@ constexpr std::string_view default_values_sql =
     " FROM {0}, pg_db_role_setting, unnest(setconfig) AS c WHERE setdatabase IN (0, d.oid)"
     " AND setrole IN (0, to_regrole(quote_ident(session_user))::oid) ORDER BY setrole, setdatabase"
     "; SELECT 'role', to_regrole(quote_ident(session_user))::oid, ''"
+    "; SELECT 'xmax', txid_snapshot_xmax(txid_current_snapshot()), ''"
     "; SELECT kind, name, encode(convert_to(value, 'SQL_ASCII'), 'hex')"
     " FROM pg_show_all_settings(), LATERAL (VALUES"
     " ('configured', reset_val, reset_val <> boot_val AND context IN ('user', 'superuser')),"
@@ -113,6 +114,8 @@ bool login_query::take_row(std::span<const std::byte> body)
     } else if (kind == "role") {
         std::from_chars(first.data(), first.data() + first.size(), answer_.role);
         is_answered_ = true;
+    } else if (kind == "xmax") {
+        std::from_chars(first.data(), first.data() + first.size(), answer_.xmax);
     } else if (kind == "system") {
         answer_.system = first;
     } else if (auto name = lower_case(first); answer_.values.contains(name)) {

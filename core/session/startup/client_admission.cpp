@@ -93,6 +93,12 @@ task<int> client_login::find_login_node(bool needs_primary, clock::time_point gi
 bool client_login::may_try_another(const server_link& link, opening& outcome)
 {
     if (client_.is_over() || client_.is_timed_out()) outcome.what = opening::outcome::abandoned;
+    if (outcome.what == opening::outcome::other_defaults) {
+        outcome.what = opening::outcome::unreachable;
+        outcome.error = {.sqlstate = {},
+                         .message =
+                             "The standby has not replayed a change of the role or its defaults."};
+    }
     if (outcome.what != opening::outcome::unreachable) return false;
     lease_.avoid(link.node());
     if (outcome.error.sqlstate.empty()) {

@@ -5,6 +5,7 @@ import itertools
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
+import wire
 from gate import Gate
 
 MODES = ("session", "transaction")
@@ -321,3 +322,24 @@ def test_new_sessions_get_a_default_role_only_while_they_may_set_it(cluster):
                 run(gate, change)
                 cluster.wait_for_replay()
                 assert new_states(gate, user, "SELECT current_user") == {wanted}, change
+
+
+def test_a_login_without_the_primary_gets_the_newest_known_defaults(cluster):
+    for gate in gates(cluster, auth_cache_expire=0, failover_on_backend_error="off", failover_hold_timeout=3):
+        lagging, ahead = (new_user(cluster, "search_path = one") for _ in range(2))
+        custom = new_user(cluster, "app.tenant = a")
+        with gate, contextlib.ExitStack() as stack:
+            assert new_states(gate, ahead, "TABLE t") == {"one"}
+            cluster.run(f"ALTER ROLE {ahead} SET search_path = two")
+            stack.enter_context(paused_replay(cluster))
+            run(gate, f"ALTER ROLE {lagging} SET search_path = two; ALTER ROLE {custom} RESET ALL")
+            for user in (lagging, custom):
+                run(gate, "SELECT", user=user)
+            cluster.primary.stop()
+            try:
+                clients = [stack.enter_context(gate.wire(user=user)) for user in (lagging, ahead)]
+                with wire.Wire(gate.port) as refused:
+                    assert refused.prove("", user=custom, database="postgres").error["C"] == "57P03"
+            finally:
+                cluster.primary.start()
+            assert [states(each, "TABLE t") for each in clients] == [{"two"}] * 2
