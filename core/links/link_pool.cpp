@@ -348,10 +348,11 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
         for (auto& [node, links] : present.parked) take_old(links, kept_here);
         if ((present.is_superseded() || present.login.is_retired()) && !is_held)
             renew_pool(present, expired);
-        const bool has_siblings =
-            present.family.use_count() > 1 && each->first == present.family->name;
+        const bool holds_family =
+            each->first == present.family->name &&
+            (present.family.use_count() > 1 || has_recent_defaults(*present.family, now));
         const bool is_unused = present.link_count == 0 && each->second.use_count() == 1 &&
-                               (kept_here == 0 || !present.lets_in) && !has_siblings;
+                               (kept_here == 0 || !present.lets_in) && !holds_family;
         each = is_unused ? pools_.erase(each) : std::next(each);
     }
     const auto is_unused = [](const auto& group) { return group.second.use_count() == 1; };

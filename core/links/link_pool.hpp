@@ -384,6 +384,7 @@ private:
     void forget(server_link& gone);
     std::shared_ptr<pool> sibling(const pool& of, const login_defaults_ptr& defaults);
     std::shared_ptr<pool> current_sibling(const std::shared_ptr<pool>& of);
+    bool has_recent_defaults(const pool_family& family, clock::time_point now) const;
     void renew_pool(pool& of, link_list& dropped);
     std::unique_ptr<server_link> oldest_parked(int node);
     static std::shared_ptr<turn_group>&

@@ -43,6 +43,14 @@ std::shared_ptr<pool> link_pool::current_sibling(const std::shared_ptr<pool>& of
     return of->is_superseded() ? sibling(*of, of->family->current) : of;
 }
 
+/// Returns true if the defaults must outlast the connections, which end when the primary stops: a
+/// standby may not have replayed them. The caller holds the mutex.
+bool link_pool::has_recent_defaults(const pool_family& family, clock::time_point now) const
+{
+    constexpr std::size_t pool_count_max = 1000;  // clients can make any number of pools
+    return family.current_at > now - unused_pool_life && pools_.size() <= pool_count_max;
+}
+
 std::shared_ptr<pool> link_pool::current_of(const std::shared_ptr<pool>& of)
 {
     const std::lock_guard guard{mutex_};

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
@@ -337,6 +338,7 @@ def test_a_login_without_the_primary_gets_the_newest_known_defaults(cluster):
                 run(gate, "SELECT", user=user)
             cluster.primary.stop()
             try:
+                time.sleep(2.2)  # pools without connections are removed once a second
                 clients = [stack.enter_context(gate.wire(user=user)) for user in (lagging, ahead)]
                 with wire.Wire(gate.port) as refused:
                     assert refused.prove("", user=custom, database="postgres").error["C"] == "57P03"
