@@ -43,6 +43,14 @@ bool has_check_failed_transaction(inspect_parts session)
            !session.transaction().is_in_unit() && session.work().own.error;
 }
 
+/// Returns true for "invalid role OID" with the session's own role.
+bool is_role_dropped(const client& client, const protocol::pg_error& error)
+{
+    const auto oid = client.pool->role_oid.load();
+    return error.sqlstate == "42704" && oid != 0 &&
+           error.message.ends_with(fmt::format(" {}", oid));
+}
+
 }  // namespace
 
 task<unit_route> wait_to_route(connection_parts session, unit& what)
@@ -78,7 +86,17 @@ request_outcome refuse_after_routing_wait(connection_parts session, const unit& 
 {
     if (session.client().is_over() || !has_check_failed_transaction(session))
         return refuse_if_canceled(session, what);
-    session.client().send_refusal(*session.work().own.error);
+    auto& client = session.client();
+    const auto& error = *session.work().own.error;
+    // The next role check would end the session. Its statement is not at fault.
+    if (client.settings->role_check_period.count() > 0 && is_role_dropped(client, error)) {
+        client.send_fatal({.sqlstate = "57P01",
+                           .message = "terminating connection due to administrator command",
+                           .detail = "The role of the session has been dropped."});
+        client.is_ending = true;
+        return refuse_if_canceled(session, what);
+    }
+    client.send_refusal(error);
     session.record().tracker.ready('E');
     return refuse_request(session, what);
 }

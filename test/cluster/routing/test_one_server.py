@@ -325,3 +325,12 @@ def test_a_state_check_that_fails_the_transaction_reports_its_error(cluster):
         answer = client.query("SELECT current_user")
         assert (answer.error["C"], answer.status) == ("42704", "E")
         assert client.query("COMMIT").tags == ["ROLLBACK"]
+
+
+def test_a_state_check_that_finds_the_role_dropped_ends_the_session(cluster):
+    cluster.run("CREATE ROLE dropped LOGIN")
+    with Gate(cluster, role_check_period=3600) as gate, gate.wire(user="dropped") as client:
+        stage.run(client, "SELECT run('SELECT 1')", "BEGIN")
+        cluster.run("DROP ROLE dropped")
+        error = client.query("SELECT 1").error
+        assert (error["S"], error["C"]) == ("FATAL", "57P01") and client.is_closed()
