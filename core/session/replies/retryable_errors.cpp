@@ -41,6 +41,9 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
 {
     const auto away = work.portals.statements_away(link.node());
     if (away.empty() || client.settings->repair_memory_size == 0) return;
+    constexpr std::size_t whole_name_bytes_max = 59;  // a longer name may have been truncated
+    const auto name = last_quoted(said.message.value_or(""));
+    if (name && name->size() <= whole_name_bytes_max && !work.portals.find(*name)) return;
     remember_writes(client, record, away);
     report_as_retryable(
         client, work, said,
@@ -107,6 +110,14 @@ void report_missing_portal(client& client, const session_record& record, unit_at
                                      : fmt::format("The server reported: {}.", loss.cause);
     work.tell_instead(told);
     client.note_error(told.sqlstate);
+}
+
+std::optional<std::string_view> last_quoted(std::string_view message)
+{
+    const auto end = message.rfind('"');
+    const auto start = message.substr(0, end).rfind(" \"");
+    if (start == std::string_view::npos) return std::nullopt;
+    return message.substr(start + 2, end - start - 2);
 }
 
 }  // namespace pgtorii::core

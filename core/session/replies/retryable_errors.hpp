@@ -5,6 +5,9 @@
 
 // Replaces errors that a single server would not have raised by SQLSTATE 40001.
 
+#include <optional>
+#include <string_view>
+
 namespace pgtorii::core {
 
 /// Reports a server's error as 40001, because a retry of the transaction will avoid it.
@@ -24,5 +27,8 @@ void report_standby_error(client& client, const session_record& record, unit_at_
 /// Handles error 34000 of the primary: the portal may be lost, or on a standby.
 void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
                            const server_link& primary, const protocol::error_fields& said);
+
+/// Returns the last name or value in a server's message, if its language uses plain double quotes.
+std::optional<std::string_view> last_quoted(std::string_view message);
 
 }  // namespace pgtorii::core

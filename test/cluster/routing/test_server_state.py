@@ -205,6 +205,15 @@ def test_a_row_of_a_portal_is_updated_at_the_second_try(cluster):
         client.query("ROLLBACK")
 
 
+def test_an_unknown_portal_is_no_reason_to_retry(cluster):
+    for client in each_client(cluster):
+        for request in (wire.query("FETCH nowhere"), execute("nowhere") + SYNC):
+            client.query("BEGIN")
+            assert client.ask(parse(PORT), bind(portal="p"), execute("p", 1), SYNC).one != str(cluster.primary.port)
+            assert client.ask(request).error["C"] == "34000"
+            client.query("ROLLBACK")
+
+
 def test_sql_finds_a_portal_of_the_protocol(cluster):
     for client in each_client(cluster):
         client.ask(wire.ask("BEGIN"))
