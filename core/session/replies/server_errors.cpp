@@ -78,9 +78,15 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
     }
     if (all.size() < 2) return;
     const auto text = lower_case(message);
-    const auto failed = std::ranges::find_if(all, [&text](const routing::assignment& each) {
+    const auto is_named = [&text](const routing::assignment& each) {
         return text.find(each.name) != std::string::npos;
+    };
+    // The value tells several calls for one setting apart.
+    const auto value = fmt::format("'{}'", last_quoted(message).value_or(""));
+    auto failed = std::ranges::find_if(all, [&](const routing::assignment& each) {
+        return is_named(each) && each.sql.find(value) != std::string::npos;
     });
+    if (failed == all.end()) failed = std::ranges::find_if(all, is_named);
     if (failed != all.end())
         session.record().custom_names.add(std::span{all.begin(), failed},
                                           session.client().identity());

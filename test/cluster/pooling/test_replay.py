@@ -260,3 +260,11 @@ def test_a_local_setting_of_a_do_block_ends_with_its_transaction(cluster):
         "computed": ("PERFORM set_config('app.' || 'block', 'v', true)",),
         "SET LOCAL": ("SET LOCAL app.block = v",),
     })
+
+
+def test_the_calls_before_a_failed_set_config_define_their_names(cluster):
+    with Stage(cluster, ONE_CONNECTION) as stage:
+        for client in (stage.direct(), stage.client()):
+            expect(client, "SELECT set_config('role', 'seller', true), set_config('app.before', 'v', true),"
+                           " set_config('role', 'missing', true), set_config('app.after', 'v', true)", "22023")
+            expect(client, "SELECT current_setting('app.before', true), current_setting('app.after', true)", ",None")
