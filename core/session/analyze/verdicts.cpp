@@ -159,6 +159,13 @@ const routing::catalog_facts* facts_of(analysis_parts session, const routing::qu
     return session.cluster().catalog().facts_for(asker_of(session), text);
 }
 
+const routing::catalog_facts* applicable_facts_of(analysis_parts session,
+                                                  const routing::query_facts_ptr& text)
+{
+    if (!do_facts_hold(session.record(), session.effects(), *text, true)) return nullptr;
+    return facts_of(session, text);
+}
+
 const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text)
 {

@@ -21,6 +21,9 @@ inline bool is_primary_in_doubt(const lease& lease, const pending_effects& effec
 /// they are unknown. The pointer is valid until the next call to the catalog.
 const routing::catalog_facts* facts_of(analysis_parts session,
                                        const routing::query_facts_ptr& text);
+/// Works like facts_of(), but returns null if the session's own changes may have outdated them.
+const routing::catalog_facts* applicable_facts_of(analysis_parts session,
+                                                  const routing::query_facts_ptr& text);
 /// Works like facts_of(), and requests unknown facts for the next statement.
 const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text);

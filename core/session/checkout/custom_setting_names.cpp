@@ -176,8 +176,7 @@ bool only_defines_names(analysis_parts session)
         routing::reads_settings(facts))
         return false;
     if (!work.items.empty() && (!work.way.is_single_statement || leaves_portal(work))) return false;
-    if (!do_facts_hold(session.record(), session.effects(), *work.facts, true)) return false;
-    const auto* const known = facts_of(session, work.facts);
+    const auto* const known = applicable_facts_of(session, work.facts);
     return known && !known->has_unresolved_name && known->missing_relations.empty() &&
            !known->code_may_read_setting;
 }
