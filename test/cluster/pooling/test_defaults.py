@@ -326,7 +326,9 @@ def test_new_sessions_get_a_default_role_only_while_they_may_set_it(cluster):
 
 
 def test_a_login_without_the_primary_gets_the_newest_known_defaults(cluster):
-    for gate in gates(cluster, auth_cache_expire=0, failover_on_backend_error="off", failover_hold_timeout=3):
+    for mode in MODES:
+        gate = Gate(cluster, pool_mode=mode, auth_cache_expire=0, failover_on_backend_error="off",
+                    failover_hold_timeout=3)
         lagging, ahead = (new_user(cluster, "search_path = one") for _ in range(2))
         custom = new_user(cluster, "app.tenant = a")
         with gate, contextlib.ExitStack() as stack:
@@ -344,4 +346,6 @@ def test_a_login_without_the_primary_gets_the_newest_known_defaults(cluster):
                     assert refused.prove("", user=custom, database="postgres").error["C"] == "57P03"
             finally:
                 cluster.primary.start()
+            harness.wait_until(lambda client=clients[0]: not client.query("SELECT txid_current()").error,
+                               "pgtorii has found the primary again")
             assert [states(each, "TABLE t") for each in clients] == [{"two"}] * 2
