@@ -3,10 +3,10 @@
 #include "core/session/parts/stage_parts.hpp"
 #include "protocol/server_messages.hpp"
 
-// Replaces errors that a single server would not have raised by SQLSTATE 40001.
-
 #include <optional>
 #include <string_view>
+
+// Replaces errors that a single server would not have raised by SQLSTATE 40001.
 
 namespace pgtorii::core {
 

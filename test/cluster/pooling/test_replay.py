@@ -135,10 +135,12 @@ def test_computed_local_settings_cost_no_connection(cluster):
 
         stage.define("CREATE TABLE prefixes AS SELECT '' AS prefix; CREATE FUNCTION prefixed(text) RETURNS text"
                      " STABLE LANGUAGE sql AS 'SELECT prefix || $1 FROM prefixes';"
-                     "CREATE VIEW earlier AS SELECT coalesce(current_setting('app.uid', true), 'none')")
+                     "CREATE VIEW earlier AS SELECT coalesce(current_setting('app.uid', true), 'none');"
+                     "CREATE FUNCTION earlier() RETURNS text STABLE LANGUAGE plpgsql AS"
+                     " $$ BEGIN RETURN coalesce(current_setting('app.uid', true), 'none'); END $$")
         read = "SELECT current_setting('app.uid', true), current_setting('app.other', true)"
-        for _ in range(3):
-            request("SELECT set_config('app.uid', (TABLE earlier), true)", "none,None")
+        for value in ("(TABLE earlier)", "earlier()") * 3:
+            request(f"SELECT set_config('app.uid', {value}, true)", "none,None")
         for form, other in enumerate(computed_settings("other", "x")):
             processes = [request(computed_settings("uid", uid)[form], f"{uid},None") for uid in "1234"]
             assert len(set(processes)) <= 2, f"{other}: {processes}"  # the first may wait for the catalog
