@@ -22,8 +22,9 @@ unsigned events_of_targets(const statement_facts& statement)
 {
     using namespace table_event;
     if (statement.is_read) return 0;
-    const unsigned by_with = statement.has_modifying_with ? any_change : 0;
     const unsigned by_defaults = statement.uses_defaults ? defaults : 0;
+    const unsigned by_with =
+        statement.has_modifying_with ? insert | delete_ | update | by_defaults : 0;
     switch (statement.kind) {
     case statement_kind::insert:
         return insert | defaults | by_with | (statement.updates_on_conflict ? update : 0);

@@ -195,6 +195,17 @@ def test_currval_works_on_a_pool_with_room(cluster):
         expect(stage.client(), "SELECT lastval()", "55000")
 
 
+def test_a_with_clause_advances_a_sequence_only_by_a_default(cluster):
+    with Stage(cluster, ONE_CONNECTION | {"pin_sequence_numbers": "on"}) as stage:
+        stage.define("CREATE TABLE t (id serial, v int)")
+        for change, advances in (("UPDATE t SET v = 1", False), ("DELETE FROM t", False),
+                                 ("UPDATE t SET id = DEFAULT", True), ("INSERT INTO t (v) VALUES (1)", True)):
+            with stage.client() as client:
+                run(client, f"WITH c AS ({change}) UPDATE t SET v = 2")
+                assert ("sequences" in str(client.query("SHOW POOL_PINS").rows)) == advances, change
+                run(client, "DISCARD ALL")
+
+
 def test_currval_does_not_starve_a_waiting_client(cluster):
     with Stage(cluster, ONE_CONNECTION | {"limits": {"currval_reservation": 3_600_000}}) as stage:
         stage.define("CREATE SEQUENCE s")
