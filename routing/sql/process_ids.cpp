@@ -102,11 +102,10 @@ std::vector<token> unambiguous_tokens(std::string_view sql)
     std::vector<token> tokens;
     lexer reader{sql};
     for (auto each = reader.next(); each.kind != token_kind::end; each = reader.next()) {
-        // In encodings such as SJIS, the second byte of a character can look like "[" or "|".
-        const std::string_view rest{each.text.end(), sql.end()};
-        const bool may_continue = is_high(each.text.back()) && !rest.empty() && rest.front() > ';';
-        if (each.kind == token_kind::open_quote || tokens.size() == count_max || may_continue ||
-            each.text.find('\\') != std::string_view::npos)
+        // The server converts the text first. Two EUC_JP codes can become one dollar-quote tag, and
+        // the privilege check of a signal would then end up in a comment or a string.
+        if (each.kind == token_kind::open_quote || tokens.size() == count_max ||
+            std::ranges::any_of(each.text, [](char c) { return c == '\\' || is_high(c); }))
             return {};
         if (each.text != ";") tokens.push_back(each);
     }
@@ -278,6 +277,11 @@ bool may_use_process_ids(const statement_facts& facts)
                                        has_builtin(facts.functions, signal_functions) ||
                                        has_builtin(facts.functions, process_functions) ||
                                        has_builtin(facts.relations, process_views));
+}
+
+bool has_unambiguous_tokens(std::string_view sql)
+{
+    return !unambiguous_tokens(sql).empty();
 }
 
 process_id_uses find_process_ids(std::string_view sql)

@@ -55,4 +55,7 @@ std::string inline_arguments(std::string_view execute, std::string_view query);
 /// Reads a nonnegative integer in text format.
 std::optional<std::uint32_t> read_integer(std::string_view text);
 
+/// Returns false for a long text, or if a server might split it into other tokens or statements.
+bool has_unambiguous_tokens(std::string_view sql);
+
 }  // namespace pgtorii::routing

@@ -48,6 +48,11 @@ std::optional<std::string> rewrite_query(analysis_parts session, const server_li
     auto& work = session.work();
     auto& state = work.use_process_ids();
     state.query_signals.clear();
+    // An earlier statement could hide a later one, with its privilege check, from the server.
+    if (work.facts->is_multi() && !routing::has_unambiguous_tokens(sql)) {
+        state.lookups.clear();
+        return std::nullopt;
+    }
     const auto& statements = work.facts->statements;
     std::string result;
     std::size_t copied = 0;

@@ -224,6 +224,17 @@ def test_a_call_that_fails_or_is_not_evaluated_has_no_effect(cluster):
         assert target.query("SELECT 1").one == "1"
 
 
+def test_a_call_that_an_encoding_hides_from_the_server_has_no_effect(cluster):
+    for gate in gates(cluster):
+        with gate.wire() as target, gate.wire(user="ann", client_encoding="EUC_JP") as caller:
+            # Both tags are the same character in UTF-8.
+            for start in (b"$\xa2\xe2$x$\xad\xf0$ -- $\xa2\xe2$,",
+                          b"$\xa2\xe2$x$\xad\xf0$; SELECT 1 -- $\xa2\xe2$; SELECT"):
+                sql = b"SELECT %b pg_terminate_backend(%d)\0" % (start, target.pid)
+                assert not caller.ask(b"Q" + struct.pack("!i", len(sql) + 4) + sql).error
+                assert target.query("SELECT 1").rows == [("1",)], start
+
+
 def test_a_client_of_a_server_user_has_that_role(cluster):
     with Gate(cluster, database_alias_list="shop:postgres", server_user_list="shop:ann",
               files={"pool_passwd": "member:TEXTm\nann:TEXTa\n"}) as gate, wire.Wire(gate.port) as target, \
@@ -242,7 +253,7 @@ def test_system_views_find_the_process_of_a_session(cluster):
             found = caller.ask(wire.ask("SELECT pid FROM pg_stat_activity WHERE pid = $1", str(holder.pid)))
             assert found.one == process
             assert holder.query(f"SELECT DISTINCT pid FROM pg_locks l WHERE l.pid IN (1, {holder.pid})").one == process
-            assert holder.query(f"SELECT min(pid) é FROM pg_locks WHERE pid = ANY(ARRAY[{holder.pid}])").one == process
+            assert holder.query(f"SELECT min(pid) FROM pg_locks WHERE pid = ANY(ARRAY[{holder.pid}])").one == process
             start(cluster, waiter, "DELETE FROM t")
             blocks = f"SELECT {holder.pid} = ANY (pg_blocking_pids({waiter.pid}))"
             harness.wait_until(lambda caller=caller, blocks=blocks: caller.query(blocks).one == "t", "it is blocked")

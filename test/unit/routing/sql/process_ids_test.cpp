@@ -8,7 +8,6 @@ TEST_CASE("a signal call is found only if a result row proves its evaluation")
 {
     for (const auto* const sql : {
              "SELECT pg_cancel_backend(7)",
-             "SELECT 'é', pg_cancel_backend(7) AS annulé;",
              "select f(1, 2), pg_catalog.\"pg_cancel_backend\"(('7')::int) done FROM t;",
              "SELECT * FROM pg_terminate_backend(pid => 7, timeout => $1) AS result",
              "SELECT pg_cancel_backend(a.pid) FROM pg_stat_activity a WHERE pid = 7 AND b",
@@ -26,6 +25,7 @@ TEST_CASE("a signal call is found only if a result row proves its evaluation")
              "SELECT app.pg_cancel_backend(7)",
              "SELECT pg_cancel_backend(7) OR true",
              "SELECT coalesce(true, x\x83], pg_cancel_backend(7), false)",
+             "SELECT $\x81\xca$ $\xee\xf9$ -- $\x81\xca$, pg_cancel_backend(7)",
              "SELECT pg_cancel_backend(7)::own_type",
              "SELECT coalesce(true, pg_cancel_backend(7), false)",
              "SELECT pg_cancel_backend(7) FROM t GROUP BY ROLLUP (1)",
