@@ -1,6 +1,7 @@
 #include "routing/sql/fact_cache.hpp"
 
 #include "routing/sql/custom_settings.hpp"
+#include "routing/sql/dollar_tags.hpp"
 #include "routing/sql/lexer.hpp"
 #include "routing/sql/literal_key.hpp"
 
@@ -165,7 +166,8 @@ query_facts_ptr fact_cache::find_in_table(std::string_view sql, bool matches, kn
 
 query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rules& rules)
 {
-    if (!(rules.standard_conforming_strings && rules.ascii_safe_encoding) && !is_plain_ascii(sql)) {
+    const bool is_standard = rules.standard_conforming_strings && rules.ascii_safe_encoding;
+    if (is_standard ? has_ambiguous_dollar_tag(sql) : !is_plain_ascii(sql)) {
         return std::make_shared<const query_facts>(unreadable(sql));
     }
     if (sql.size() > long_bytes_) [[unlikely]]

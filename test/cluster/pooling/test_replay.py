@@ -71,6 +71,19 @@ def test_a_value_is_replayed_in_its_encoding(cluster):
             expect(client, "SELECT length(current_setting('app.uid'))", length)
 
 
+def test_a_setting_that_an_encoding_hides_reaches_no_other_session(cluster):
+    with Stage(cluster, ONE_CONNECTION | PRIMARY_ONLY | {"num_init_children": 2}) as stage:
+        client, other = (stage.client(client_encoding="EUC_JP") for _ in range(2))
+        read = "SELECT current_setting('work_mem')"
+        for each in (client, other, client):
+            expect(each, read, "4MB")
+        # Both tags are the same character in UTF-8.
+        sql = b"SELECT $\xa2\xe2$x$\xad\xf0$, set_config('work_mem', '7MB', false) -- $\xa2\xe2$\0"
+        assert not client.ask(b"Q" + struct.pack("!i", len(sql) + 4) + sql).error
+        expect(other, read, "4MB")
+        expect(client, read, "7MB")
+
+
 def test_no_statement_runs_after_a_failed_replay(cluster):
     with Stage(cluster, ONE_CONNECTION) as stage:
         stage.define("CREATE TABLE t (v int); CREATE ROLE passing")
