@@ -1,9 +1,5 @@
 #include "core/client_acceptor.hpp"
 
-#include "core/links/connection_budget.hpp"
-#include "protocol/writer.hpp"
-
-#include <array>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -28,18 +24,8 @@ void defer_accept(int listener)
     ::setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, sizeof seconds);
 }
 
-/// Sends PostgreSQL's error for too many clients, without blocking.
-void refuse(int socket)
-{
-    // The kernel resets a connection that is closed with unread data.
-    std::array<std::byte, 1024> unread;
-    [[maybe_unused]] const auto taken = runtime::receive_some(socket, unread);
-    protocol::message_buffer words;
-    words.error_response(
-        {.severity = "FATAL", .sqlstate = "53300", .message = "sorry, too many clients already"});
-    [[maybe_unused]] const auto sent =
-        ::send(socket, words.bytes().data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-}
+/// How soon an acceptor without room looks again.
+constexpr std::chrono::milliseconds backlog_pause{10};
 
 }  // namespace
 
@@ -77,6 +63,13 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
             events_.yield(event_arrival);
             return;
         }
+        if (!has_room()) {
+            listener.is_readable = runtime::has_input(listener.fd());
+            if (!listener.is_readable) return;
+            home_.services.pressure.note_backlog(home_.loop.now());
+            home_.loop.arm(pause_, backlog_pause);
+            return;
+        }
         auto next = accept_next(listener.fd());
         if (next.has_error()) {
             home_.loop.arm(pause_, accept_pause);
@@ -90,23 +83,24 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
     }
 }
 
+/// Without room, new connections wait in the listen backlog.
+bool client_acceptor::has_room() const
+{
+    std::size_t count = 0;
+    for (const auto* const each : all_)
+        count += each->session_count.load(std::memory_order_relaxed);
+    const auto& limits = home_.limits();
+    return count < limits.connection_count && !home_.services.pressure.is_full(limits.login_count);
+}
+
 void client_acceptor::hand_over(arrival client)
 {
     const auto count_of = [](const session_home& home) {
         return home.session_count.load(std::memory_order_relaxed);
     };
     auto* least = &home_;
-    std::size_t count = 0;
     for (auto* const each : all_) {
-        count += count_of(*each);
         if (count_of(*each) < count_of(*least)) least = each;
-    }
-    const auto limits = client_limits_of(*home_.settings, home_.services.descriptor_count_max,
-                                         home_.services.client_count);
-    // The count includes unauthenticated clients that are about to be closed.
-    if (count >= limits.connection_count) {
-        refuse(client.socket.get());
-        return;
     }
     least->session_count.fetch_add(1, std::memory_order_relaxed);
     if (least == &home_) {

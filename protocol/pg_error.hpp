@@ -17,6 +17,17 @@ struct pg_error {
     /// Other fields (position, names of table and constraint, place in the source ...), as they
     /// stand in a message: code, text and zero byte each.
     std::string others{};
+
+    /// Returns the text of a field in `others`, or an empty view.
+    std::string_view other_field(char code) const
+    {
+        for (std::size_t at = 0; at < others.size();) {
+            const std::string_view field{others.c_str() + at};
+            if (field.starts_with(code)) return field.substr(1);
+            at += field.size() + 1;
+        }
+        return {};
+    }
 };
 
 /// An error that ends the session.

@@ -23,13 +23,13 @@ using config::diagnostic;
 using config::severity;
 
 /// The highest num_init_children for which the server has connections enough; 0: there is none.
-int children_that_fit(config::settings values, const ha::node_view& node)
+int children_that_fit(config::settings values, const ha::node_view& node, int instance_count)
 {
     int fits = 0;
     int too_many = values.num_init_children;
     while (fits + 1 < too_many) {
         values.num_init_children = fits + (too_many - fits) / 2;
-        if (core::find_budget_shortage(values, node))
+        if (core::find_budget_shortage(values, node, instance_count))
             too_many = values.num_init_children;
         else
             fits = values.num_init_children;
@@ -79,21 +79,27 @@ private:
 
     void check_budgets()
     {
+        const auto members =
+            std::ranges::count(of_.values.watchdog_nodes, true, &config::watchdog_node::configured);
+        const int instances = of_.values.use_watchdog ? std::max(1, static_cast<int>(members)) : 1;
         for (const auto* each : servers_) {
             ha::node_view node;
             node.id = each->node;
             node.connection_count_max = told_by(each).connection_count_max;
-            const auto shortage = core::find_budget_shortage(of_.values, node);
+            const auto shortage = core::find_budget_shortage(of_.values, node, instances);
             if (!shortage) continue;
             auto why = shortage->detail;
             if (why.ends_with('.')) why.pop_back();
             const bool is_listed = !of_.values.node_connection_limit_list.empty();
-            const int fitting = is_listed ? 0 : children_that_fit(of_.values, node);
+            const int fitting = is_listed ? 0 : children_that_fit(of_.values, node, instances);
             const auto advice =
                 fitting > 0 ? fmt::format("Set num_init_children = {}. Alternatively: ", fitting)
                             : "";
             say(severity::warning, each, fmt::format("{}: {}", shortage->message, why),
-                advice + shortage->hint);
+                advice + shortage->hint +
+                    (instances > 1
+                         ? " A watchdog node without clients opens only its own connections."
+                         : ""));
         }
     }
 

@@ -4,6 +4,7 @@
 #include "admin/init/init_names.hpp"
 #include "config/auth/password_cipher.hpp"
 #include "config/pgbouncer/conf_writer.hpp"
+#include "core/links/connection_budget.hpp"
 #include "core/runtime/self_signed.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "protocol/pcp_packet.hpp"
@@ -49,6 +50,12 @@ auto required(Optional made)
     return std::move(*made);
 }
 
+int smallest_server_limit(const survey& cluster)
+{
+    return std::ranges::min(cluster.servers, {}, &found_server::connection_count_max)
+        .connection_count_max;
+}
+
 class conf_maker {
 public:
     void set(const std::string& name, const std::string& value, std::string remark = {})
@@ -91,19 +98,12 @@ public:
         }
     }
 
-    /// A tenth of the smallest server's connections is left to direct clients.
     void set_pools(const survey& cluster)
     {
-        constexpr int own_count = 4;  // checks and catalog lookups
-        const int limit = std::ranges::min(cluster.servers, {}, &found_server::connection_count_max)
-                              .connection_count_max;
-        const int budget = std::max(1, limit - limit / 10 - own_count);
-        const int pools = std::clamp(budget / 10, 1, 4);
-        set("num_init_children", std::to_string(budget / pools),
-            "server connections per node, user and database");
-        set("max_pool", std::to_string(pools),
-            fmt::format("{} connections per node in total; the server allows {}",
-                        budget / pools * pools, limit));
+        set("num_init_children", std::to_string(pool_size_for(cluster)),
+            fmt::format("server connections per node; the server allows {}",
+                        smallest_server_limit(cluster)));
+        set("max_pool", "1", "all users and databases share them, and one may use them all");
         set("pool_mode", "session",
             "use transaction to share server connections among connected clients");
         set("backend_pid_source", "session", "pg_backend_pid() returns the ID reported at login");
@@ -181,6 +181,12 @@ std::string sql_identifier(std::string_view name)
 }
 
 }  // namespace
+
+int pool_size_for(const survey& cluster)
+{
+    const int limit = smallest_server_limit(cluster);
+    return std::max(1, limit - limit / 10 - core::own_connection_count_max);
+}
 
 std::vector<new_file> make_files(const target& where, const survey& cluster, const host_plan& host)
 {

@@ -33,6 +33,10 @@ struct new_file {
     bool is_public = false;  ///< Anybody may read it.
 };
 
+/// Returns the connections to each server that sessions may use. A tenth of the smallest server's
+/// connections is left to direct clients.
+int pool_size_for(const survey& cluster);
+
 /// With new keys and passwords. The last one is the SQL that the servers need. Throws failure.
 std::vector<new_file> make_files(const target& where, const survey& cluster, const host_plan& host);
 

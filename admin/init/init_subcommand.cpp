@@ -6,6 +6,7 @@
 #include "admin/init/init_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/ascii.hpp"
+#include "core/base/counted.hpp"
 #include "core/listener.hpp"
 #include "core/runtime/descriptor.hpp"
 #include "ha/client/conninfo.hpp"
@@ -296,6 +297,10 @@ int initialize(const request& asked, const secret_prompt& ask, std::ostream& out
     terminal << fmt::format("The files are in {}{}.\n", config::printable(asked.directory.string()),
                             asked.applies ? ", and the SQL has been run" : "");
     const int code = asked.applies ? check_written(asked.directory, terminal) : 0;
+    terminal << fmt::format(
+        "pgtorii will serve {} at a time (num_init_children); further clients wait. "
+        "For more, set pool_mode = transaction.\n",
+        counted(pool_size_for(cluster), "session"));
     print_failover_advice(cluster, terminal);
     tell_next_steps(asked, where, cluster, host.port, terminal);
     return code;

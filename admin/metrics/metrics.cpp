@@ -86,6 +86,11 @@ void add_clients(metrics_page& page, const core::operations& gate)
     page.add({{"state", "idle"}}, figures.session_count(idle));
     page.add({{"state", "idle_in_transaction"}}, figures.session_count(idle_in_transaction));
     page.add({{"state", "leaving"}}, figures.session_count(leaving));
+    page.begin("pgtorii_rejected_clients_total", "counter", "Clients rejected at login, by limit.");
+    using core::client_limit;
+    for (const auto limit :
+         {client_limit::total, client_limit::login, client_limit::user, client_limit::database})
+        page.add({{"limit", core::parameter_of(limit)}}, figures.rejected_count(limit));
     const auto links = gate.cluster()->count_links();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
     page.add({}, std::uint64_t{links.waiting_sessions});

@@ -301,6 +301,20 @@ constexpr parameter pgtorii_rows[] = {
         "addition.")
         .in(unit::bytes)
         .ours(),
+    row<&settings::user_client_limit_list>(
+        "user_client_limit_list", "",
+        "Per-user limits on client connections, as user:number. The name * applies to each user "
+        "that is not listed. Further clients are refused.")
+        .pairs_with_counts()
+        .at_reload()
+        .ours(),
+    row<&settings::database_client_limit_list>(
+        "database_client_limit_list", "",
+        "Per-database limits on client connections, as database:number. The name * applies to each "
+        "database that is not listed. Further clients are refused.")
+        .pairs_with_counts()
+        .at_reload()
+        .ours(),
     row<&settings::max_client_connections>(
         "max_client_connections", "0",
         "Maximum number of client connections. Further clients are refused, but cancel requests "
@@ -599,9 +613,10 @@ constexpr parameter pgtorii_rows[] = {
         .range(0, 60000)
         .at_reload()
         .ours(),
-    row<&settings::login_count_max>("login_count_max", "5000",
-                                    "Maximum number of unauthenticated client connections. When it "
-                                    "is exceeded, the oldest one is closed. 0 means no limit.")
+    row<&settings::login_count_max>(
+        "login_count_max", "5000",
+        "Number of logins that may wait for a response from their client. When it is exceeded, "
+        "stalled logins are closed. With 0, it is about half of the client limit.")
         .range(0, 1'000'000)
         .at_reload()
         .ours(),

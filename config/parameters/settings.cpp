@@ -68,6 +68,19 @@ std::optional<std::size_t> count_from(std::string_view text)
     return count;
 }
 
+std::optional<std::size_t> client_limit_of(const string_list& list, std::string_view name)
+{
+    std::optional<std::size_t> own;
+    std::optional<std::size_t> fallback;
+    for (const std::string_view item : list) {
+        const auto colon = item.rfind(':');
+        const auto listed = trimmed(item.substr(0, colon));
+        if (listed == name || listed == "*")
+            (listed == name ? own : fallback) = count_from(trimmed(item.substr(colon + 1)));
+    }
+    return own ? own : fallback;
+}
+
 std::unordered_map<std::string, std::size_t> connection_limits(const string_list& list)
 {
     std::unordered_map<std::string, std::size_t> limits;

@@ -420,7 +420,9 @@ struct settings {
     std::int64_t long_statement_size_max{};
     std::int64_t
         fact_cache_size{};  ///< Of each worker, for facts of statements; others take a share of it.
-    int max_client_connections{};  ///< Zero: as many as there are file descriptors.
+    string_list user_client_limit_list;      ///< "name:count"
+    string_list database_client_limit_list;  ///< "name:count"
+    int max_client_connections{};            ///< Zero: as many as there are file descriptors.
     causality causal_reads{};
     std::chrono::milliseconds causal_reads_poll{};
     std::chrono::milliseconds causal_reads_timeout{};
@@ -496,6 +498,8 @@ pool_mode pool_mode_of(const settings& of, std::string_view user, std::string_vi
 
 /// The items of one of the connection limit lists, by name; the last of a name counts.
 std::unordered_map<std::string, std::size_t> connection_limits(const string_list& list);
+/// Returns the count of `name` in such a list, or else that of "*".
+std::optional<std::size_t> client_limit_of(const string_list& list, std::string_view name);
 /// A whole number from 1 to 1,000,000, or nothing.
 std::optional<std::size_t> count_from(std::string_view text);
 

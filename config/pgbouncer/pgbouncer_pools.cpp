@@ -11,8 +11,8 @@ namespace pgtorii::config {
 namespace {
 
 /// What a server with max_connections = 100 has for clients: three are kept for superusers, and
-/// pgtorii takes up to four.
-constexpr std::int64_t connections_usual = 93;
+/// pgtorii takes up to six.
+constexpr std::int64_t connections_usual = 91;
 
 /// "name:value" pairs, as the parameters that end in _list have them.
 class pair_list {
@@ -168,6 +168,26 @@ void convert_users(pgbouncer_conversion& made, const ini_file& file,
     limits.write("max_user_connections");
 }
 
+/// Converts a limit on clients, which [pgbouncer] has as a default and `section` for single names.
+void convert_client_limits(pgbouncer_conversion& made, const ini_file& file,
+                           std::string_view section, const std::string& setting,
+                           std::string_view parameter)
+{
+    pair_list limits(made, parameter);
+    for (const auto& entry : file.entries) {
+        if (entry.section != section) continue;
+        const auto options = parse_connection_string(entry.value);
+        if (!options) continue;
+        for (const auto& [name, value] : *options) {
+            const auto limit = whole_number(value).value_or(0);
+            if (name == setting && limit > 0) limits.add(entry, entry.name, std::to_string(limit));
+        }
+    }
+    if (const auto limit = made.number(setting); limit > 0)
+        limits.add(*made.find(setting), "*", std::to_string(limit));
+    limits.write(setting);
+}
+
 }  // namespace
 
 void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
@@ -177,6 +197,10 @@ void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
     pools.write_modes();
     pools.write_sizes();
     convert_users(made, file, users);
+    convert_client_limits(made, file, "users", "max_user_client_connections",
+                          "user_client_limit_list");
+    convert_client_limits(made, file, "databases", "max_db_client_connections",
+                          "database_client_limit_list");
     const std::string reset{made.value("server_reset_query")};
     made.put("server_reset_query", "reset_query_list", reset.empty() ? "ABORT" : "ABORT;" + reset);
     made.add("child_life_time", "0", "only connection_life_time closes idle connections");

@@ -12,9 +12,6 @@ constexpr auto users = pgbouncer_section::users;
 
 constexpr std::string_view for_one_pool =
     "The setting can only apply to all databases. Set it in [pgbouncer].";
-constexpr std::string_view for_all_clients =
-    "Set max_client_connections to limit all clients, or limit users in PostgreSQL: ALTER ROLE ... "
-    "CONNECTION LIMIT.";
 
 constexpr pgbouncer_row rows[] = {
     // Where clients connect.
@@ -24,8 +21,8 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "unix_socket_mode", text, "0777", "unix_socket_permissions"},
     {pgbouncer, "unix_socket_group", text, "", "unix_socket_group"},
     {pgbouncer, "max_client_conn", number, "100", "max_client_connections"},
-    {pgbouncer, "max_db_client_connections", missing, "0", "", for_all_clients},
-    {pgbouncer, "max_user_client_connections", missing, "0", "", for_all_clients},
+    {pgbouncer, "max_db_client_connections", number, "0"},
+    {pgbouncer, "max_user_client_connections", number, "0"},
     {pgbouncer, "listen_backlog", needless},
     {pgbouncer, "so_reuseport", needless},  // one process uses all cores
     {pgbouncer, "tcp_defer_accept", needless},
@@ -161,8 +158,7 @@ constexpr pgbouncer_row rows[] = {
     {databases, "min_pool_size", missing, "", "", for_one_pool},
     {databases, "query_wait_timeout", missing, "", "", for_one_pool},
     {databases, "server_lifetime", missing, "", "", for_one_pool},
-    {databases, "max_db_client_connections", missing, "", "",
-     "Set the limit in PostgreSQL: ALTER DATABASE {name} CONNECTION LIMIT {value}."},
+    {databases, "max_db_client_connections", together},
     {databases, "load_balance_hosts", needless},
     {databases, "connect_query", missing, "", "",
      "Move the query's settings to PostgreSQL: ALTER DATABASE {name} SET ..."},
@@ -191,8 +187,7 @@ constexpr pgbouncer_row rows[] = {
      "The setting can only apply to all users. Set it in [pgbouncer]."},
     {users, "client_idle_timeout", missing, "", "",
      "The setting can only apply to all users. Set it in [pgbouncer]."},
-    {users, "max_user_client_connections", missing, "", "",
-     "Set the limit in PostgreSQL: ALTER ROLE {name} CONNECTION LIMIT {value}."},
+    {users, "max_user_client_connections", together},
 };
 
 }  // namespace

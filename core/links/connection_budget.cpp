@@ -6,16 +6,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 
 namespace pgtorii::core {
 
 namespace {
 
-/// Besides the links of sessions: look-ups in the catalog, the look at the server, and its WAL
-/// positions for causal reads.
-constexpr std::int64_t look_up_count = link_pool::extra_turn_count_max;
-constexpr std::int64_t own_connection_count = look_up_count + 2;
+constexpr int look_up_count = link_pool::extra_turn_count_max;
 
 /// What node_connection_limit_list says of this node; it counts the links of look-ups, too.
 std::optional<std::int64_t> listed_limit_of(const config::settings& settings, int node)
@@ -28,19 +26,37 @@ std::optional<std::int64_t> listed_limit_of(const config::settings& settings, in
 
 }  // namespace
 
-client_limits client_limits_of(const config::settings& settings, std::size_t descriptor_count_max,
-                               std::size_t client_count_now)
+int own_connection_count(const config::settings& settings)
 {
-    constexpr std::size_t own_count = 150;  // files, listeners, checks, commands, PCP
+    constexpr int check_count = 2;  // the health check and the replication check
+    const std::array features{settings.causal_reads != config::causality::off,
+                              settings.role_check_period.count() > 0, !settings.auth_query.empty()};
+    static_assert(look_up_count + check_count + features.size() == own_connection_count_max);
+    return look_up_count + check_count + static_cast<int>(std::ranges::count(features, true));
+}
+
+client_limits client_limits_of(const config::settings& settings, std::size_t descriptor_count_max)
+{
+    constexpr std::size_t own_count = 150;  // files, listeners, commands, PCP
     constexpr std::size_t few = 50;         // who log in to a small house, and cancel requests
-    const auto pool_count = static_cast<std::size_t>(std::max(settings.max_pool, 1));
-    const auto links_of_node = static_cast<std::size_t>(settings.num_init_children) * pool_count +
-                               static_cast<std::size_t>(own_connection_count);
-    const auto kept =
-        std::min(own_count + settings.backends.size() * links_of_node, descriptor_count_max / 2);
-    const auto left = descriptor_count_max - kept;
-    // In a full house a quarter is for those who come: half of it logs in, half is sent away.
-    const auto most = std::max<std::size_t>(1, left - left / 4);
+    // When all client slots are in use: cancel requests, the console, and clients to be rejected.
+    constexpr std::size_t arrival_count = 256;
+    const auto slot_count =
+        std::int64_t{settings.num_init_children} * std::max(settings.max_pool, 1);
+    std::int64_t to_servers = 0;
+    std::int64_t cancel_count = 0;  // all active sessions may cancel a statement at once
+    for (int node = 0; node < std::ssize(settings.backends); ++node) {
+        const auto count =
+            std::min(slot_count, listed_limit_of(settings, node).value_or(slot_count));
+        to_servers += count + own_connection_count(settings);
+        cancel_count = std::max(cancel_count, count);
+    }
+    const auto needed = own_count + static_cast<std::size_t>(to_servers + cancel_count);
+    const auto left = descriptor_count_max - std::min(needed, descriptor_count_max / 2);
+    // Pools that the open files cannot hold still leave three eighths of them to clients.
+    const auto most =
+        std::max({std::size_t{1}, left - left / 4,
+                  descriptor_count_max - std::min(needed + arrival_count, descriptor_count_max)});
     const auto wanted = static_cast<std::size_t>(settings.max_client_connections);
     const auto logins = static_cast<std::size_t>(settings.login_count_max);
     client_limits made;
@@ -51,29 +67,28 @@ client_limits client_limits_of(const config::settings& settings, std::size_t des
         made.is_reserved = left_over < made.client_count;
         made.client_count = std::min(left_over, made.client_count);
     }
-    const auto free_count = left - std::min({client_count_now, made.client_count, left});
-    made.login_count =
-        std::min(made.client_count / 2 + few, std::max<std::size_t>(1, free_count / 2));
+    made.login_count = made.client_count / 2 + few;
     if (logins > 0) made.login_count = std::min(made.login_count, logins);
-    made.connection_count =
-        std::min(made.client_count + 2 * made.login_count, std::max<std::size_t>(2, left));
+    made.connection_count = std::max<std::size_t>(2, left);
     return made;
 }
 
 std::optional<budget_shortage> find_budget_shortage(const config::settings& settings,
-                                                    const ha::node_view& node)
+                                                    const ha::node_view& node, int instance_count)
 {
     if (node.connection_count_max <= 0) return std::nullopt;
     const auto pool_count = std::max(settings.max_pool, 1);
     const auto link_count = std::int64_t{settings.num_init_children} * pool_count;
     const auto listed = listed_limit_of(settings, node.id);
     const bool is_listed = listed && *listed < link_count;
-    const auto own_count = own_connection_count - (is_listed ? look_up_count : 0);
-    const auto wanted = (is_listed ? *listed : link_count) + own_count;
+    const auto own_count = own_connection_count(settings) - (is_listed ? look_up_count : 0);
+    const auto wanted = ((is_listed ? *listed : link_count) + own_count) * instance_count;
     if (wanted <= node.connection_count_max) return std::nullopt;
     budget_shortage found;
-    found.message = fmt::format("node {} accepts {}, but pgtorii may open up to {}", node.id,
-                                counted(node.connection_count_max, "connection"), wanted);
+    const auto who =
+        instance_count > 1 ? fmt::format("{} watchdog nodes together", instance_count) : "pgtorii";
+    found.message = fmt::format("node {} accepts {}, but {} may open up to {}", node.id,
+                                counted(node.connection_count_max, "connection"), who, wanted);
     const auto of_clients =
         is_listed ? fmt::format("node_connection_limit_list allows {} for clients", *listed)
                   : fmt::format("num_init_children * max_pool = {} * {} = {} for clients",

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/links/login_queue.hpp"
 #include "core/links/server_link.hpp"
 #include "core/login/credential.hpp"
 #include "core/login/login_status.hpp"
@@ -54,6 +55,7 @@ struct pool_family {
     std::string name;            ///< Of its first pool, in the link_pool.
     std::size_t turn_count = 0;  ///< num_init_children limits them together.
     login_history history;
+    login_queue logins;          ///< Has its own mutex.
     login_defaults_ptr current;  ///< What the primary gives to new sessions.
     std::uint64_t current_id = 0;
     clock::time_point current_at = clock::time_point::min();  ///< When that login began.

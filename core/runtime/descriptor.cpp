@@ -3,6 +3,7 @@
 #include <boost/asio/error.hpp>
 
 #include <cerrno>
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -56,6 +57,12 @@ result<std::size_t> send_some(int fd, std::span<const std::byte> bytes)
         if (sent >= 0) return static_cast<std::size_t>(sent);
         if (errno != EINTR) return nothing_or_failure();
     }
+}
+
+bool has_input(int fd)
+{
+    pollfd asked{.fd = fd, .events = POLLIN, .revents = 0};
+    return ::poll(&asked, 1, 0) > 0;
 }
 
 }  // namespace pgtorii::runtime

@@ -42,4 +42,7 @@ private:
 /// Writes what fits now.
 [[nodiscard]] result<std::size_t> send_some(int fd, std::span<const std::byte> bytes);
 
+/// Returns true if a read or accept on `fd` would not block.
+bool has_input(int fd);
+
 }  // namespace pgtorii::runtime

@@ -63,7 +63,6 @@ task<bool> client_session::enter()
     auto& client = session_.client;
     auto& home = session_.home();
     session_.work = home.take_work();
-    home.begin_login(client.id);
     const bool is_in = !client.is_over() && co_await client_login::log_in(client, session_.lease);
     home.end_login(client.id);
     if (!is_in) co_return false;
@@ -130,11 +129,15 @@ void client_session::end_service()
     if (!client.is_gone) client.flush();
     client.is_served = false;
     if (client.settings->log_disconnections && client.has_key) log_end();
+    // Before the close, so that a client that sees it can reconnect.
+    const auto slot = std::exchange(client.slot, client_slot::none);
+    if (slot == client_slot::counted)
+        services.clients.remove(client.login_user(), client.login_database());
+    if (slot != client_slot::none) --services.client_count;
     client.socket.close();
     client.input.consume(client.input.size());
     client.output.clear();
     if (std::exchange(client.has_key, false)) services.cancels.remove(client.pid);
-    if (std::exchange(client.has_place, false)) --services.client_count;
 }
 
 void client_session::on_view_changed()
@@ -212,6 +215,14 @@ void client_session::make_room(bool is_told)
                    "max_client_connections reached",
                    fmt::format("login from host={} port={}", client.peer_name(), client.peer_port));
     }
+    // Before its startup message, a client may be in the middle of a TLS handshake.
+    if (client.has_key) {
+        client.send_fatal(
+            {.sqlstate = "53300",
+             .message = "sorry, too many clients already",
+             .detail = "Authentication took too long while other clients were connecting."});
+    }
+    client.note(event_end);
     wake(event_end);
 }
 

@@ -42,10 +42,6 @@ public:
     }
     bool is_admitted_to(const pool_set& pools, clock::time_point then) const override;
     void make_room(bool is_told) override;
-    bool has_place_since(clock::time_point then) const override
-    {
-        return session_.client.has_place && session_.client.began <= then;
-    }
 
 private:
     runtime::task<> run();

@@ -82,6 +82,13 @@ std::uint64_t figures_board::busy_count(int node) const
     return all;
 }
 
+std::uint64_t figures_board::rejected_count(client_limit limit) const
+{
+    std::uint64_t sum = 0;
+    for (const auto& each : workers_) sum += each->rejected_by(limit).get();
+    return sum;
+}
+
 std::uint64_t figures_board::commit_count(commit_outcome outcome) const
 {
     std::uint64_t sum = 0;

@@ -20,6 +20,16 @@ namespace pgtorii::core {
 
 using activity_tallies = std::array<tally, 5>;  ///< By session_activity.
 
+/// The limits for which a client can be rejected.
+enum class client_limit : std::uint8_t { total, login, user, database };
+
+constexpr std::string_view parameter_of(client_limit limit)
+{
+    constexpr std::array names{"max_client_connections", "login_count_max",
+                               "user_client_limit_list", "database_client_limit_list"};
+    return names[static_cast<std::size_t>(limit)];
+}
+
 /// What the sessions of one worker do and have done. The worker writes, any thread reads.
 struct alignas(64) worker_figures {
     activity_tallies sessions;  ///< Those that have not logged in; see pool_figures.
@@ -30,7 +40,12 @@ struct alignas(64) worker_figures {
     /// Units by the reason for their way. The last reason counts in the array's size.
     std::array<tally, static_cast<std::size_t>(routing::reason::local_command) + 1> reasons;
     std::array<tally, 3> interrupted_commits;  ///< By commit_outcome.
+    std::array<tally, 4> rejected_clients;     ///< By client_limit.
 
+    tally& rejected_by(client_limit limit)
+    {
+        return rejected_clients[static_cast<std::size_t>(limit)];
+    }
     tally& of(session_activity what) { return sessions[static_cast<std::size_t>(what)]; }
 };
 
@@ -114,6 +129,7 @@ public:
     std::uint64_t reason_count(routing::reason why) const;
     /// Returns how many interrupted commits resolve_commits has given this final outcome.
     std::uint64_t commit_count(commit_outcome outcome) const;
+    std::uint64_t rejected_count(client_limit limit) const;
     /// By name.
     std::vector<database_counts> databases() const;
     /// By database and user.

@@ -14,6 +14,7 @@ import os
 import pwd
 import random
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -250,6 +251,14 @@ def make_directory(in_memory: bool = False) -> Path:
     if os.geteuid() == 0:
         shutil.chown(directory, OWNER, OWNER)
     return directory
+
+
+def need_open_files(count: int) -> None:
+    """Raises the limit on open files, or skips the test."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if hard < count:
+        raise Skip(f"the limit on open files is below {count}")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, count), hard))
 
 
 def has_ipv6() -> bool:

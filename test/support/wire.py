@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import functools
 import hashlib
 import hmac
 import secrets
@@ -158,6 +159,9 @@ class Answer:
         return self.messages[-1].body.decode()
 
 
+_derive_key = functools.lru_cache(hashlib.pbkdf2_hmac)
+
+
 class Scram:
     """The client's side of SCRAM-SHA-256, without channel binding (RFC 5802, RFC 7677)."""
 
@@ -170,7 +174,7 @@ class Scram:
 
     def last(self, challenge: str) -> str:
         told = dict(part.split("=", 1) for part in challenge.split(","))
-        salted = hashlib.pbkdf2_hmac("sha256", self._password, base64.b64decode(told["s"]), int(told["i"]))
+        salted = _derive_key("sha256", self._password, base64.b64decode(told["s"]), int(told["i"]))
         client_key = hmac.digest(salted, b"Client Key", "sha256")
         bare = f"c=biws,r={told['r']}"
         signed = f"{self._bare},{challenge},{bare}".encode()

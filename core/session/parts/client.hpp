@@ -31,6 +31,13 @@
 
 namespace pgtorii::core {
 
+/// Tells which limits on clients a client counts against.
+enum class client_slot : std::uint8_t {
+    none,
+    held,     ///< max_client_connections.
+    counted,  ///< Also those of its user and database: see client_counts.
+};
+
 /// Holds a client's connection, identity and pending events, and writes its log lines. Only the
 /// session's worker may use it. Small members are grouped to keep an idle client small.
 ///
@@ -77,7 +84,7 @@ public:
 
     // Identity.
     bool has_key = false;
-    bool has_place = false;  ///< Holds a client slot of max_client_connections.
+    client_slot slot = client_slot::none;
     bool is_logged_in = false;
     bool is_superuser = false;
     bool is_replication = false;  ///< Bytes pass through unchanged.

@@ -117,6 +117,8 @@ bool client_login::may_try_another(const server_link& link, opening& outcome)
 task<bool> client_login::relay_challenge(server_link& link, std::span<const std::byte> challenge,
                                          bool wants_answer)
 {
+    client_.pool->family->logins.set_shared(false);
+    release_waiters();
     if (offers_scram(challenge)) {
         // Without channel binding: the client's would be to our certificate, or to none.
         home_.replies.authentication_sasl(protocol::offered_scram_mechanisms(false));
@@ -149,11 +151,25 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
     co_return true;
 }
 
-/// `relays`: see link_login. A link on which the client proves himself to a server is all that he
-/// gets: for that one the primary is waited for.
-task<opening> client_login::open_with_turn(bool relays)
+/// Returns true for the CONNECTION LIMIT of a role or database of which pgtorii has no connection
+/// that it could wait for. Only the routine tells these errors apart in every language.
+bool client_login::is_lasting_limit(const protocol::pg_error& error) const
 {
-    const auto give_up = home_.loop.now() + client_.settings->failover_hold_timeout;
+    const auto routine = error.other_field('R');
+    const bool is_of_role = routine == "InitializeSessionUserId";
+    if (!is_of_role && routine != "CheckMyDatabase") return false;
+    return std::ranges::none_of(
+        client_.cluster().links.loads(home_.loop.now(), true), [&](const pool_load& each) {
+            return each.link_count > 0 &&
+                   (is_of_role ? each.user == client_.user() : each.database == client_.database());
+        });
+}
+
+/// `relays`: see link_login. A link on which the client proves himself to a server is all that he
+/// gets: for that one the primary is waited for. `waited`: the time spent in the login queue.
+task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
+{
+    const auto give_up = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
     const bool is_stranger = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
@@ -195,6 +211,11 @@ task<opening> client_login::open_with_turn(bool relays)
             needs_primary = is_stranger && !asks && last.what == opening::outcome::challenged &&
                             (last.asked == challenge::md5 || last.asked == challenge::scram);
             if (!goes_on && !needs_primary) break;
+            if (goes_on && primary_full && stand_in(true) < 0 && is_lasting_limit(*primary_full)) {
+                last.what = opening::outcome::refused;
+                last.error = *primary_full;
+                break;
+            }
         }
         if (home_.loop.now() >= give_up) break;
         const bool was_last = node < 0 || node == client_.cluster().view->primary;
@@ -208,17 +229,30 @@ task<opening> client_login::open_with_turn(bool relays)
     co_return last;
 }
 
+/// Waits for RESUME. authentication_timeout does not run meanwhile.
+task<> client_login::wait_while_paused()
+{
+    if (!lease_.is_held_back()) co_return;
+    release_waiters();
+    timeout_.stop();
+    co_await lease_.wait_for_resume();
+    timeout_.start(client_.settings->authentication_timeout);
+}
+
 /// A link to the primary, by the session's start-up message and its pool's credential; right after
 /// the start the primary is waited for. While it lets nobody in, a standby does. `relays`: see
 /// link_login.
 task<opening> client_login::open_login_link(bool relays)
 {
-    if (lease_.is_held_back()) {
-        // The time of a login does not run meanwhile.
-        timeout_.stop();
-        co_await lease_.wait_for_resume();
-        timeout_.start(client_.settings->authentication_timeout);
-    }
+    auto outcome = co_await open_unless_cached(login_question::own_connection, relays, {});
+    co_return std::move(*outcome);
+}
+
+/// Like open_login_link(), but returns nullopt if the answer is cached when a pool slot is free.
+task<std::optional<opening>> client_login::open_unless_cached(login_question question, bool relays,
+                                                              clock::duration waited)
+{
+    co_await wait_while_paused();
     auto& pool = client_.cluster().links;
     const bool is_stranger = relays && !client_.pool->credential;
     if (!lease_.has_turn() &&
@@ -226,14 +260,22 @@ task<opening> client_login::open_login_link(bool relays)
         lease_.take_extra_turn();
     if (lease_.has_extra_turn()) {
         // Nobody is asked anything meanwhile: who would have to be waits like the others.
-        auto outcome = co_await open_with_turn(false);
-        const bool waits = outcome.what == opening::outcome::challenged ||
+        auto outcome = co_await open_with_turn(false, waited);
+        const bool waits = (relays && outcome.what == opening::outcome::challenged) ||
                            outcome.what == opening::outcome::no_room;
         if (!waits) co_return outcome;
+        if (outcome.what == opening::outcome::challenged) release_waiters();
     }
     opening outcome;
     const auto turn = co_await lease_.take_turn(false, is_stranger);
-    if (turn == lease::turn_outcome::taken) co_return co_await open_with_turn(relays);
+    if (turn == lease::turn_outcome::taken) {
+        // Connections that came with the slot prove nothing about this login.
+        for (auto& link : std::exchange(lease_.links, {}))
+            pool.put(std::move(link), home_.loop.now());
+        if (!is_cached(question)) co_return co_await open_with_turn(relays, waited);
+        lease_.return_turn();
+        co_return std::nullopt;
+    }
     outcome.what = opening::outcome::abandoned;
     if (turn == lease::turn_outcome::refused) {
         outcome.what = opening::outcome::no_room;

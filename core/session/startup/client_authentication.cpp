@@ -405,15 +405,20 @@ task<bool> client_login::prove_as_servers_ask()
     const auto& known = facts->credential;
     const bool asks_clear_text = !known && client_.settings->allow_clear_text_frontend_auth;
     auto demand = pool.demand_of(*client_.pool, home_.loop.now());
-    if (!demand) {
-        const auto outcome = co_await open_login_link(!known && !asks_clear_text);
-        if (outcome.what == opening::outcome::ready) co_return true;
-        if (outcome.what != opening::outcome::challenged || !outcome.asked) {
-            co_await tell_login_failure(outcome);
+    while (!demand) {
+        const auto outcome =
+            co_await ask_server(login_question::auth_method, !known && !asks_clear_text);
+        if (!outcome) {
+            if (is_cached(login_question::acceptance)) co_return true;
+            demand = pool.demand_of(*client_.pool, home_.loop.now());
+            continue;
+        }
+        if (outcome->what == opening::outcome::ready) co_return true;
+        if (outcome->what != opening::outcome::challenged || !outcome->asked) {
+            co_await tell_login_failure(*outcome);
             co_return false;
         }
-        demand = outcome.asked;
-        pool.set_demand(*client_.pool, *demand, home_.loop.now());
+        demand = outcome->asked;
     }
     if (*demand == challenge::clear_text || asks_clear_text)
         co_return co_await check_clear_text({});

@@ -3,6 +3,7 @@
 #include "core/session/startup/client_login.hpp"
 
 #include "config/parameters/database_names.hpp"
+#include "core/base/counted.hpp"
 #include "core/login/client_application.hpp"
 #include "core/login/peer_name.hpp"
 #include "protocol/login_errors.hpp"
@@ -71,6 +72,7 @@ task<bool> client_login::log_in()
         co_return false;
     }
     timeout_.stop();
+    wait_.note_success();
     client_.is_logged_in = !client_.is_over();
     client_.is_served = client_.is_logged_in && !client_.is_replication;
     co_return client_.is_logged_in;
@@ -198,85 +200,132 @@ void client_login::enter_console(const cancel_key& key)
 /// welcome is his too; else one is asked.
 task<bool> client_login::enter(const cancel_key& key)
 {
-    if (lease_.links.empty()) co_await join_current_pool();
-    auto& pool = client_.cluster().links;
-    const auto now = home_.loop.now();
-    auto known = pool.welcome_of(*client_.pool, now - client_.settings->auth_cache_expire);
-    // The welcome holds for the links that the pool has. A new one may have other parameters.
-    if (known && lease_.links.empty()) co_await lease_.open_ahead(must_be_judged_);
-    if (known && lease_.links.empty() && must_be_judged_)
-        co_await verify_password_again(known->told_at);
-    if (client_.pool->login.is_retired()) known = nullptr;
-    if (lease_.links.empty()) {
+    while (lease_.links.empty()) {
+        const auto known = co_await find_cached_login();
+        if (!lease_.links.empty()) break;
         if (known) {
             if (client_.is_timed_out() && !client_.is_over())
                 client_.send_fatal(protocol::authentication_late());
-            if (client_.is_over() || client_.is_timed_out()) co_return false;
-            send_welcome(*known, key, {});
-            co_return !client_.is_over();
+            co_return !client_.is_over() && !client_.is_timed_out() && admit(*known, key, {});
         }
-        auto outcome = co_await open_login_link(!has_server_user_);
-        if (has_server_user_ && outcome.what == opening::outcome::challenged) {
-            co_await refuse_login(
-                {.sqlstate = "28000",
-                 .message = fmt::format("server login failed for database \"{}\"",
-                                        client_.login_database())},
-                fmt::format("pool_passwd has no password of server user \"{}\" that the server "
-                            "accepts",
-                            client_.user()));
-            co_return false;
-        }
-        if (outcome.what == opening::outcome::challenged && client_.pool->credential &&
-            !was_asked_) {
-            // What we know of him is not what the server wants, but he may know it.
-            become({});
-            outcome = co_await open_login_link(true);
-        }
-        if (outcome.asked == challenge::clear_text && !client_.pool->credential &&
-            !has_server_user_) {
-            // Nobody has asked him yet, and a password that we are told serves for all servers.
-            if (!co_await check_clear_text({})) co_return false;
-            outcome = co_await open_login_link(false);
-        }
-        const bool is_in = outcome.what == opening::outcome::ready;
-        if (must_be_judged_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
-            // A server that asks for nothing can't tell us whether the password is right; and what
-            // else it says of the user is nobody's business who has not proven to be him.
-            if (is_in) lease_.drop(*lease_.links.back());
-            co_await refuse_login(
-                protocol::password_failed(client_.user()),
-                "the user is not in pool_passwd, and the server did not request a password: " +
-                    outcome.error.message);
-            co_return false;
-        }
-        if (!is_in) {
-            co_await tell_login_failure(outcome);
-            co_return false;
-        }
+        auto outcome = co_await ask_server(login_question::acceptance, !has_server_user_);
+        if (outcome && !co_await complete_server_login(std::move(*outcome))) co_return false;
     }
+    const bool is_in = enter_with_link(key);
+    release_waiters();
+    co_return is_in;
+}
+
+/// Returns the pool's cached startup parameters, or null. It may open a connection, whose
+/// parameters then apply instead.
+task<std::shared_ptr<const welcome>> client_login::find_cached_login()
+{
+    co_await join_current_pool();
+    auto known = client_.cluster().links.welcome_of(
+        *client_.pool, home_.loop.now() - client_.settings->auth_cache_expire);
+    if (known) co_await lease_.open_ahead(must_be_judged_);
+    if (known && lease_.links.empty() && must_be_judged_)
+        co_await verify_password_again(known->told_at);
+    if (client_.pool->login.is_retired()) known = nullptr;
+    co_return known;
+}
+
+/// Takes a server's first answer. Returns true with a connection, or false after an error message.
+task<bool> client_login::complete_server_login(opening outcome)
+{
+    if (has_server_user_ && outcome.what == opening::outcome::challenged) {
+        co_await refuse_login(
+            {.sqlstate = "28000",
+             .message =
+                 fmt::format("server login failed for database \"{}\"", client_.login_database())},
+            fmt::format("pool_passwd has no password of server user \"{}\" that the server "
+                        "accepts",
+                        client_.user()));
+        co_return false;
+    }
+    if (outcome.what == opening::outcome::challenged && client_.pool->credential && !was_asked_) {
+        // What we know of him is not what the server wants, but he may know it.
+        become({});
+        outcome = co_await open_login_link(true);
+    }
+    if (outcome.asked == challenge::clear_text && !client_.pool->credential && !has_server_user_) {
+        // Nobody has asked him yet, and a password that we are told serves for all servers.
+        if (!co_await check_clear_text({})) co_return false;
+        outcome = co_await open_login_link(false);
+    }
+    const bool is_in = outcome.what == opening::outcome::ready;
+    if (must_be_judged_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
+        // A server that asks for nothing can't tell us whether the password is right; and what
+        // else it says of the user is nobody's business who has not proven to be him.
+        if (is_in) lease_.drop(*lease_.links.back());
+        release_waiters();
+        co_await refuse_login(
+            protocol::password_failed(client_.user()),
+            "the user is not in pool_passwd, and the server did not request a password: " +
+                outcome.error.message);
+        co_return false;
+    }
+    if (!is_in) {
+        co_await tell_login_failure(outcome);
+        co_return false;
+    }
+    co_return true;
+}
+
+bool client_login::enter_with_link(const cancel_key& key)
+{
     lease_.end_being_stranger();
     auto& link = *lease_.links.back();
+    // These sessions cannot exist without their connection.
+    const bool is_exclusive = link.residue.has(residue::client_secret) || client_.is_replication;
     if (lease_.is_for_logins_only(link.node())) {
-        // These sessions cannot exist without their connection.
-        const bool is_refused = link.residue.has(residue::client_secret) || client_.is_replication;
-        if (is_refused)
-            client_.send_fatal(no_server_error());
-        else
-            send_welcome(lease_.welcome_by(link), key, {});
+        if (is_exclusive) client_.send_fatal(no_server_error());
+        const bool is_in = !is_exclusive && admit(lease_.welcome_by(link), key, {});
         lease_.drop(link);
         lease_.return_turn();
-        co_return !is_refused && !client_.is_over();
+        return is_in;
     }
-    lease_.is_exclusive = link.residue.has(residue::client_secret) || client_.is_replication;
+    lease_.is_exclusive = is_exclusive;
     const auto told = lease_.welcome_by(link);
-    send_welcome(told, key, std::exchange(link.login_notices, {}));
+    const bool is_in = admit(told, key, std::exchange(link.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the
     // next.
     const bool is_proof =
         client_.pool->credential || link.node() == client_.cluster().view->primary;
-    if (!lease_.is_exclusive && is_proof) lease_.keep_welcome(told);
+    if (!is_exclusive && is_proof) lease_.keep_welcome(told);
+    client_.pool->family->logins.set_shared(!is_exclusive &&
+                                            !link.residue.has(residue::login_trigger));
     lease_.keep_login_link();
-    co_return !client_.is_over();
+    return is_in;
+}
+
+/// Completes the login, unless the user or the database has too many clients. Before this point,
+/// a server may still reject the password.
+bool client_login::admit(const welcome& told, const cancel_key& key,
+                         std::span<const std::byte> notices)
+{
+    const auto user = client_.login_user();
+    const auto database = client_.login_database();
+    const auto limit = home_.services.clients.add(*home_.settings, user, database);
+    if (!limit) {
+        client_.slot = client_slot::counted;
+        send_welcome(told, key, notices);
+        return !client_.is_over();
+    }
+    watch_role(told);  // the pool may cache this login
+    const auto kind = limit->is_of_user ? client_limit::user : client_limit::database;
+    home_.figures.rejected_by(kind).add();
+    const protocol::pg_error error{
+        .sqlstate = "53300",
+        .message = limit->is_of_user
+                       ? fmt::format("too many connections for role \"{}\"", user)
+                       : fmt::format("too many connections for database \"{}\"", database),
+        .detail =
+            fmt::format("{} allows {}.", parameter_of(kind), counted(limit->count, "client"))};
+    client_.log(config::message_level::log,
+                {.message = error.message, .detail = error.detail, .sqlstate = error.sqlstate});
+    client_.send_fatal(error);
+    return false;
 }
 
 /// AuthenticationOk, what the server has remarked at its login, ParameterStatus, the session's

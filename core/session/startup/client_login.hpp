@@ -1,5 +1,6 @@
 #pragma once
 
+#include "core/links/login_queue.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/awaited_value.hpp"
@@ -8,6 +9,7 @@
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/lease.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
+#include "core/session/startup/client_wait.hpp"
 #include "core/session/worker/session_home.hpp"
 #include "protocol/startup.hpp"
 
@@ -28,8 +30,8 @@ inline constexpr const char* unknown_password_hint =
 
 /// Takes a client from the accepted socket to the first ReadyForQuery. client_login.cpp has the
 /// order of the steps: client_startup.cpp (the first packets), client_authentication.cpp (the
-/// user), client_passwords.cpp (the client's answers), client_admission.cpp (a server) and
-/// client_revalidation.cpp (later changes).
+/// user), client_passwords.cpp (the client's answers), client_admission.cpp (a server),
+/// shared_login.cpp (one answer for many logins) and client_revalidation.cpp (later changes).
 ///
 /// Invariants:
 /// - An unauthenticated client learns nothing about users.
@@ -41,6 +43,13 @@ public:
     static runtime::task<bool> log_in(client& who, lease& links);
 
 private:
+    /// What a login needs from a server.
+    enum class login_question : std::uint8_t {
+        auth_method,
+        acceptance,
+        own_connection,  ///< No other login can answer this.
+    };
+
     client_login(client& who, lease& links) : client_(who), home_(who.home), lease_(links) {}
 
     runtime::task<bool> log_in();
@@ -50,6 +59,10 @@ private:
     void become_server_user(const std::string& user);
     runtime::task<> learn_peer_name();
     runtime::task<bool> enter(const cancel_key& key);
+    runtime::task<std::shared_ptr<const welcome>> find_cached_login();
+    runtime::task<bool> complete_server_login(opening outcome);
+    bool enter_with_link(const cancel_key& key);
+    bool admit(const welcome& told, const cancel_key& key, std::span<const std::byte> notices);
     runtime::task<> join_current_pool();
     void enter_console(const cancel_key& key);
     void send_welcome(const welcome& told, const cancel_key& key,
@@ -67,8 +80,17 @@ private:
     runtime::task<bool> encrypt(protocol::startup_parser& parser, bool is_direct);
     void serve_cancel_request(std::span<const std::byte> key, std::uint32_t pid);
 
+    bool is_cached(login_question question) const;
+    runtime::task<std::optional<opening>> ask_server(login_question question, bool relays);
+    void share_failure(login_question question, const opening& outcome);
+    void release_waiters();
+
+    runtime::task<> wait_while_paused();
     runtime::task<opening> open_login_link(bool relays);
-    runtime::task<opening> open_with_turn(bool relays);
+    runtime::task<std::optional<opening>> open_unless_cached(login_question question, bool relays,
+                                                             clock::duration waited);
+    runtime::task<opening> open_with_turn(bool relays, clock::duration waited);
+    bool is_lasting_limit(const protocol::pg_error& error) const;
     protocol::pg_error no_server_error() const;
     int stand_in(bool takes_any) const;
     runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up);
@@ -128,6 +150,8 @@ private:
     client& client_;
     session_home& home_;
     lease& lease_;
+    std::optional<login_queue::entry> queued_;
+    client_wait wait_{client_};
     scoped_timeout timeout_{client_};  // authentication_timeout
     bool must_be_judged_ = false;      // only a server can verify the password
     bool has_server_user_ = false;     // by server_user_list; servers do not challenge the client

@@ -78,11 +78,15 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
             refuse_answer({.sqlstate = "08P01", .message = "invalid message length"});
             co_return 0;
         }
-        if (header && present.size() >= header->total()) co_return header->total();
+        if (header && present.size() >= header->total()) {
+            wait_.end_step();
+            co_return header->total();
+        }
         const auto wanted = header ? header->total() : present.size() + 1;
         if (client_.socket.is_readable() && client_.read(wanted) &&
             client_.input.size() > present.size())
             continue;
+        wait_.continue_step();
         if (!co_await wait_for_login_step()) co_return 0;
         if (lease_.has_dead_link()) {
             // It was the one that has asked.

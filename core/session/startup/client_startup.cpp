@@ -31,11 +31,13 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
     for (;;) {
         auto packet = parser.parse(client_.input.bytes());
         using kind = protocol::startup_result::kind;
+        if (packet.what != kind::need_more) wait_.end_step();
         switch (packet.what) {
         case kind::need_more:
             client_.flush();
             if (client_.is_timed_out() || client_.is_over())
                 co_return false;  // silently, as PostgreSQL
+            wait_.continue_step();
             client_.note(co_await client_.wait());
             continue;
         case kind::ssl_request:
@@ -84,8 +86,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
 bool client_login::take_place(const protocol::startup_result& asked)
 {
     auto& count = home_.services.client_count;
-    const auto limits =
-        client_limits_of(*client_.settings, home_.services.descriptor_count_max, count);
+    const auto& limits = home_.limits();
     // An administrator gets into the console of a full house.
     constexpr std::size_t console_places = 10;
     const bool is_for_console = !client_.settings->console_database.empty() &&
@@ -93,8 +94,12 @@ bool client_login::take_place(const protocol::startup_result& asked)
     const auto places = limits.client_count + (is_for_console ? console_places : 0);
     // Somebody who only pretends to log in has no right to the last place.
     constexpr std::chrono::seconds patience{1};
-    client_.has_place = count++ < places || home_.make_room(client_.id, patience);
-    if (client_.has_place) return true;
+    if (count++ < places || home_.make_room(patience)) {
+        client_.slot = client_slot::held;
+        home_.begin_login(client_.id);
+        return true;
+    }
+    home_.figures.rejected_by(client_limit::total).add();
     --count;
     // Pgpool-II's words, and PostgreSQL's.
     const protocol::pg_error full{.sqlstate = "53300",
@@ -153,10 +158,12 @@ task<bool> client_login::encrypt(protocol::startup_parser& parser, bool is_direc
             co_return false;
         }
         if (*reached == runtime::handshake::done) break;
+        wait_.continue_step();
         // What comes is the handshake's: note() must not read it.
         client_.note(co_await client_.wait() & ~std::uint32_t{event_client_in});
         if (client_.is_timed_out() || client_.is_over()) co_return false;
     }
+    wait_.end_step();
     parser.encryption_started();
     client_.events.raise(
         event_client_in);  // what came with the handshake's end has no event of its own

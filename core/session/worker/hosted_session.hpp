@@ -80,7 +80,6 @@ public:
                                 clock::time_point then) const = 0;
     /// Ends a session that has not logged in, because another client needs its slot.
     virtual void make_room(bool is_told) = 0;
-    virtual bool has_place_since(clock::time_point then) const = 0;
 };
 
 }  // namespace pgtorii::core

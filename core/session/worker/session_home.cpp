@@ -1,6 +1,5 @@
 #include "core/session/worker/session_home.hpp"
 
-#include "core/links/connection_budget.hpp"
 #include "core/session/request/session_limits.hpp"
 
 namespace pgtorii::core {
@@ -27,6 +26,7 @@ session_home::session_home(runtime::worker& worker_loop, gate_services& shared,
 
 void session_home::apply_settings()
 {
+    limits_ = client_limits_of(*settings, services.descriptor_count_max);
     facts.set_long_bytes(static_cast<std::size_t>(settings->analyze_bytes_max));
     facts.set_query_patterns(settings->primary_routing_query_pattern_list);
     queries.resize(static_cast<std::size_t>(settings->query_stats_size));
@@ -59,47 +59,21 @@ void session_home::adopt(runtime::descriptor socket, std::string peer_host, int 
     session.start();
 }
 
-void session_home::begin_login(std::uint64_t session)
+void session_home::evict_login(std::uint64_t session)
 {
-    const auto limit =
-        client_limits_of(*settings, services.descriptor_count_max, services.client_count)
-            .login_count;
-    // The limit is the process's; each worker makes room with what it has.
-    if (services.login_count.fetch_add(1) >= limit && !logins_.empty()) end_oldest_login();
-    logins_.insert(session);
-}
-
-void session_home::end_login(std::uint64_t session)
-{
-    if (logins_.erase(session) > 0) --services.login_count;
-}
-
-void session_home::end_oldest_login()
-{
-    const auto oldest = *logins_.begin();
-    if (auto* const found = find(oldest)) end_for_another(*found);
-    end_login(oldest);
-}
-
-/// A flood of them shall not fill the log, too.
-void session_home::end_for_another(hosted_session& stranger)
-{
-    constexpr std::chrono::seconds log_pause{1};
+    constexpr std::chrono::seconds log_pause{1};  // a flood must not fill the log
     const bool is_told = loop.now() >= told_of_room_at_ + log_pause;
     if (is_told) told_of_room_at_ = loop.now();
-    stranger.make_room(is_told);
+    figures.rejected_by(client_limit::login).add();
+    end_login(session);
+    if (auto* const found = find(session)) found->make_room(is_told);
 }
 
-bool session_home::make_room(std::uint64_t newcomer, clock::duration age)
+bool session_home::make_room(clock::duration age)
 {
-    for (const auto id : logins_) {
-        auto* const found = id == newcomer ? nullptr : find(id);
-        if (!found || !found->has_place_since(loop.now() - age)) continue;
-        end_for_another(*found);
-        end_login(id);
-        return true;
-    }
-    return false;
+    if (logins_.empty() || logins_.begin()->second > loop.now() - age) return false;
+    evict_login(logins_.begin()->first);
+    return true;
 }
 
 void session_home::retire(std::uint64_t session)

@@ -3,6 +3,9 @@
 #include "config/parameters/session_change.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/links/cancel_registry.hpp"
+#include "core/links/connection_budget.hpp"
+#include "core/login/client_counts.hpp"
+#include "core/login/login_pressure.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/prepared/prepared_statements.hpp"
 #include "core/runtime/awaited_value.hpp"
@@ -27,9 +30,9 @@
 #include <atomic>
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <random>
-#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -92,14 +95,14 @@ struct gate_services {
     runtime::side_threads& names;
     /// run_on takes numbers below this.
     int worker_count = 0;
-    std::size_t descriptor_count_max = 0;  ///< Of the process.
+    std::size_t descriptor_count_max = 0;  ///< Of the process, less those of the workers.
     /// Has the admin side answer a command of PgBouncer's console: messages without ReadyForQuery.
     /// Any thread.
     std::function<void(console_question, std::function<void(std::string)>)> ask_console;
     /// Those who have asked for a session, which max_client_connections bounds.
     std::atomic<std::size_t> client_count{0};
-    /// Those who have not logged in yet, and those who have only just connected.
-    std::atomic<std::size_t> login_count{0};
+    client_counts clients{};
+    login_pressure pressure{};
 };
 
 /// The sessions of one worker, and what they share whichever cluster they use. See cluster_context
@@ -147,13 +150,14 @@ public:
 
     /// Starts a session for an accepted socket.
     void adopt(runtime::descriptor socket, std::string peer_host, int peer_port);
-    /// A client begins to log in. With more of them than login_count_max, the one that began first
-    /// is sent away: whoever means it is through in milliseconds.
-    void begin_login(std::uint64_t session);
-    void end_login(std::uint64_t session);
-    /// Ends the login that began first here, but for `newcomer`'s, if it has a place among the
-    /// clients and has taken `age` so far. False: there is none.
-    bool make_room(std::uint64_t newcomer, clock::duration age);
+    const client_limits& limits() const { return limits_; }
+    /// Between these calls, a session holds a client slot without being authenticated.
+    void begin_login(std::uint64_t session) { logins_.emplace(session, loop.now()); }
+    void end_login(std::uint64_t session) { logins_.erase(session); }
+    /// Evicts the oldest such session if it has held its slot for `age`. Returns false otherwise.
+    bool make_room(clock::duration age);
+    /// Closes a session that has not logged in.
+    void evict_login(std::uint64_t session);
     /// A session has ended: it is destroyed at the end of this turn of the loop.
     void retire(std::uint64_t session);
     hosted_session* find(std::uint64_t session);
@@ -194,10 +198,9 @@ private:
     std::size_t next_place_ = 0;
     std::unordered_map<std::uint64_t, std::unique_ptr<hosted_session>> sessions_;
     std::uint64_t next_id_ = 1;
-    void end_oldest_login();
-    void end_for_another(hosted_session& stranger);
+    client_limits limits_;
     clock::time_point told_of_room_at_{};
-    std::set<std::uint64_t> logins_;  // the oldest first
+    std::map<std::uint64_t, clock::time_point> logins_;  // the oldest first
 };
 
 }  // namespace pgtorii::core

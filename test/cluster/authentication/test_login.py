@@ -211,14 +211,13 @@ def test_a_bad_pool_hba_stops_the_start_and_not_the_running(cluster):
         harness.wait_until(lambda: outcome(gate, "typed", "right") == "28000", "the new rules are read")
 
 
-def test_the_oldest_of_too_many_logins_makes_room(cluster):
+def test_stalled_logins_beyond_the_limit_are_closed(cluster):
     with Gate(cluster, login_count_max=4, worker_threads=1) as gate:
         silent = [gate.socket() for _ in range(12)]
         assert gate.one("SELECT 1") == 1
-        harness.wait_until(lambda: sum(is_closed(each) for each in silent) >= 8, "the oldest are closed")
-        # The kernel has held the silent ones for a second (TCP_DEFER_ACCEPT): only this login finds no free slot.
+        harness.wait_until(lambda: sum(is_closed(each) for each in silent) >= 8, "the surplus is closed")
         assert gate.one("SELECT 1") == 1
-        harness.wait_until(lambda: sum(is_closed(each) for each in silent) == 9, "one more is closed")
+        assert sum(is_closed(each) for each in silent) == 8
         for each in silent:
             each.close()
 

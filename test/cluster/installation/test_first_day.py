@@ -15,6 +15,7 @@ import harness
 import wire
 from certificates import Authority
 from gate import SANITIZER_REPORT, Gate
+from login_burst import Burst
 
 STANDBYS = 2
 PASSWORDS = {"boss": "b o'ss", "alice": "wonderland", "watcher": "watches"}
@@ -152,6 +153,21 @@ def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
         assert user.run(f"pcp_node_count -h localhost -p {pcp_port} -U admin -w",
                         PCPPASSFILE=str(files / "pcppass")) == "3\n"
         assert "WARNING:" not in log.since(), log.since()
+
+
+def test_one_application_can_use_all_sessions_that_init_announces(cluster):
+    user = User(cluster)
+    told = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])
+    assert "will serve 81 sessions at a time" in told, told
+    user.move_to_held_ports("gate")
+    with user.served(commands_in(told)[0]), Burst(user.port) as burst, contextlib.ExitStack() as sessions:
+        mark = cluster.primary.log.mark()
+        burst.connect(500, "alice", PASSWORDS["alice"])
+        assert burst.finish() == {"served": 500}, burst.results
+        for _ in range(81):
+            own = sessions.enter_context(user.session())
+            own.run("INSERT INTO t VALUES (1)")
+        assert "FATAL" not in cluster.primary.log.since(mark)
 
 
 def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(cluster):

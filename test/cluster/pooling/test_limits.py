@@ -176,13 +176,13 @@ def test_more_connections_than_the_servers_let_in_are_warned_of(cluster):
     """Once for each server, with the numbers."""
     with Gate(cluster, num_init_children=49, max_pool=2, max_client_connections=500) as gate:
         for node in range(len(cluster.servers)):
-            gate.log.wait_for(rf"WARNING:  node {node} accepts 97 connections, but pgtorii may open up to 102")
+            gate.log.wait_for(rf"WARNING:  node {node} accepts 97 connections, but pgtorii may open up to 103")
         words = gate.log.since()
         assert words.count("num_init_children * max_pool = 49 * 2 = 98 for clients") == len(cluster.servers)
         assert "At most 500 clients may connect (max_client_connections)." in words
         gate.wait_for_status(0, "up")
         assert gate.log.since().count("accepts 97") == len(cluster.servers)
-    with Gate(cluster, num_init_children=31, max_pool=3) as gate:
+    with Gate(cluster, num_init_children=46, max_pool=2) as gate:
         gate.wait_for_status(0, "up")
         assert "but pgtorii may open" not in gate.log.since()
 
@@ -239,19 +239,15 @@ def test_one_client_does_not_fill_the_memory_with_statements(cluster):
 
 
 def test_who_does_not_log_in_makes_room(cluster):
-    """With three client slots, 51 connections may be logging in, and 105 may be open. The kernel holds a connection
-    that sends nothing for a second (TCP_DEFER_ACCEPT), so a login proves something only after the first evictions."""
+    """With three client slots, 51 connections may be stalled in their login."""
     workers, login_limit = 2, 51
     with Gate(cluster, max_client_connections=3, worker_threads=workers) as gate:
-        silent = []
+        silent = [gate.socket() for _ in range(110)]
 
         def ended() -> list:
             return select.select(silent, [], [], 0)[0]
 
-        for count in (100, 10):  # in one burst, those beyond 105 might be refused before others have been closed
-            silent += [gate.socket() for _ in range(count)]
-            # A worker evicts only connections of its own, so the first one of each may exceed the limit.
-            harness.wait_until(lambda: len(silent) - len(ended()) < login_limit + workers, "the surplus is closed")
+        harness.wait_until(lambda: len(silent) - len(ended()) == login_limit, "the surplus is closed")
         assert can_log_in(gate)
         assert {each.recv(1000) for each in ended()} == {b""}
         assert len(ended()) < len(silent)

@@ -215,6 +215,17 @@ TEST_CASE("More connections than a server lets in, and how many would fit")
                    !Catch::Contains("node 1"));
 }
 
+TEST_CASE("Watchdog nodes share the connections of a server")
+{
+    world here;
+    here.of.values.watchdog_nodes.assign(3, {.configured = true});
+    CHECK_THAT(here.findings(), !Catch::Contains("accepts 97"));
+    here.of.values.use_watchdog = true;
+    CHECK_THAT(here.findings(),
+               Catch::Contains("but 3 watchdog nodes together may open up to 111") &&
+                   Catch::Contains("Set num_init_children = 6."));
+}
+
 TEST_CASE("Roles that don't fit")
 {
     world here;

@@ -159,6 +159,16 @@ TEST_CASE("Pools of databases and users keep their modes and limits")
     CHECK(values.user_connection_limit_list.text == "alice:7,bob:9");
 }
 
+TEST_CASE("Limits on clients keep their defaults and the names that clients use")
+{
+    const auto made =
+        imported("[databases]\nshop = host=db1 dbname=app max_db_client_connections=5\n"
+                 "[users]\nalice = max_user_client_connections=7\n[pgbouncer]\nauth_file = users\n"
+                 "max_user_client_connections = 9\nmax_db_client_connections = 20\n");
+    CHECK(made.values.user_client_limit_list.text == "alice:7,*:9");
+    CHECK(made.values.database_client_limit_list.text == "shop:5,*:20");
+}
+
 TEST_CASE("What has no counterpart is told with what to do instead")
 {
     const auto made = imported(with("app = host=db1 timezone='Europe/Berlin' user=web "

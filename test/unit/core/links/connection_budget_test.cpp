@@ -61,7 +61,7 @@ TEST_CASE("reserved_connections leaves less than num_init_children for clients")
     const auto limits_with = [&values](int reserved, int clients) {
         values.reserved_connections = reserved;
         values.max_client_connections = clients;
-        return core::client_limits_of(values, 20'000, 0);
+        return core::client_limits_of(values, 20'000);
     };
     CHECK(limits_with(0, 0).client_count > 10'000);
     CHECK_FALSE(limits_with(0, 0).is_reserved);
@@ -82,32 +82,29 @@ TEST_CASE("Clients leave file descriptors for servers and checks")
     values.login_count_max = 5'000;
     values.backends.resize(3);
     for (const std::size_t files : {1'024, 4'096, 20'000, 1'000'000}) {
-        const auto most = core::client_limits_of(values, files, 0).client_count;
-        for (const auto now : {std::size_t{0}, most / 2, most, most + 1, 2 * files}) {
-            const auto found = core::client_limits_of(values, files, now);
-            CAPTURE(files, now, found.client_count, found.login_count, found.connection_count);
-            CHECK(found.client_count == most);
-            CHECK(found.login_count > 0);
-            CHECK(found.connection_count + 3 * (32 * 4 + 4) < files);
-            // Who may come is not refused before he could say what he wants.
-            CHECK(std::min(now, most) + found.login_count <= found.connection_count);
-        }
+        const auto found = core::client_limits_of(values, files);
+        CAPTURE(files, found.client_count, found.connection_count);
+        CHECK(found.connection_count + 3 * (32 * 4 + 4) < files);
+        CHECK(found.client_count + 100 < found.connection_count);  // for cancel requests
+        CHECK(found.client_count + 1'000 > files);
     }
-    CHECK(core::client_limits_of(values, 1'024, 0).client_count > 300);
-    CHECK(core::client_limits_of(values, 1'000'000, 0).client_count > 700'000);
-    CHECK(core::client_limits_of(values, 0, 0).client_count == 1);
+    CHECK(core::client_limits_of(values, 1'024).client_count > 300);
+    CHECK(core::client_limits_of(values, 0).client_count == 1);
+    CHECK(core::client_limits_of(values, 20'000).login_count == 5'000);
+    values.num_init_children = 500;
+    CHECK(core::client_limits_of(values, 20'000).connection_count < 20'000 - 3 * 500 * 4);
+    values.num_init_children = 50'000;
+    CHECK(core::client_limits_of(values, 20'000).client_count == 7'500);
 }
 
-TEST_CASE("Half as many clients as there may be open files are served, and may come all at once")
+TEST_CASE("Each feature with a connection of its own is counted")
 {
     config::settings values;
-    values.num_init_children = 32;
-    values.max_pool = 4;
-    values.login_count_max = 5'000;
-    values.backends.resize(3);
-    CHECK(core::client_limits_of(values, 20'000, 0).client_count > 10'000);
-    CHECK(core::client_limits_of(values, 20'000, 5'000).login_count == 5'000);
-    CHECK(core::client_limits_of(values, 20'000, 9'999).login_count > 4'000);
+    CHECK(core::own_connection_count(values) == 4);
+    values.role_check_period = std::chrono::seconds{1};
+    values.auth_query = "SELECT";
+    values.causal_reads = config::causality::global;
+    CHECK(core::own_connection_count(values) == core::own_connection_count_max);
 }
 
 TEST_CASE("Configured limits of clients hold where the open files allow more")
@@ -115,9 +112,8 @@ TEST_CASE("Configured limits of clients hold where the open files allow more")
     config::settings values;
     values.max_client_connections = 20;
     values.login_count_max = 5'000;
-    CHECK(core::client_limits_of(values, 1'000'000, 0).client_count == 20);
-    CHECK(core::client_limits_of(values, 1'000'000, 20).login_count == 60);
-    CHECK(core::client_limits_of(values, 1'000'000, 20).connection_count == 140);
+    CHECK(core::client_limits_of(values, 1'000'000).client_count == 20);
+    CHECK(core::client_limits_of(values, 1'000'000).login_count == 60);
     values.login_count_max = 7;
-    CHECK(core::client_limits_of(values, 1'000'000, 0).login_count == 7);
+    CHECK(core::client_limits_of(values, 1'000'000).login_count == 7);
 }

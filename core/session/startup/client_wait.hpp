@@ -1,0 +1,32 @@
+#pragma once
+
+#include "core/runtime/deadlines.hpp"
+#include "core/session/parts/client.hpp"
+
+#include <optional>
+
+namespace pgtorii::core {
+
+/// Times the steps in which a login waits for its client, and closes the login if login_pressure
+/// says so. A step is a whole message or the TLS handshake, so single bytes gain no time.
+class client_wait {
+public:
+    explicit client_wait(client& whose) : client_(whose), check_(whose.events, event_pause) {}
+    ~client_wait() { end_step(); }
+    client_wait(const client_wait&) = delete;
+    client_wait& operator=(const client_wait&) = delete;
+
+    /// Call it before each wait for the client. The first call begins a step.
+    void continue_step();
+    void end_step();
+    /// Call it when the client has logged in.
+    void note_success();
+
+private:
+    client& client_;
+    runtime::deadline check_;
+    std::optional<clock::time_point> since_;
+    bool was_slow_ = false;
+};
+
+}  // namespace pgtorii::core
