@@ -327,6 +327,11 @@ constexpr parameter pgtorii_rows[] = {
         "process (global). A standby serves a read only after it has replayed those writes.")
         .at_reload()
         .ours(),
+    row<&settings::causal_reads_by_table>("causal_reads_by_table", "on",
+                                          "Makes a causal read depend only on the writes to the "
+                                          "tables that it reads. If off, it depends on all writes.")
+        .at_reload()
+        .ours(),
     row<&settings::causal_reads_poll>(
         "causal_reads_poll", "10ms",
         "Interval at which servers are polled for their LSN while a causal read needs it.")
@@ -336,7 +341,8 @@ constexpr parameter pgtorii_rows[] = {
     row<&settings::causal_reads_timeout>(
         "causal_reads_timeout", "100ms",
         "Maximum time that a causal read waits for a standby to replay the required WAL before it "
-        "is sent to the primary; 0 disables waiting.")
+        "is sent to the primary; 0 disables waiting. Unless the file sets this parameter, reads "
+        "wait only if the primary has no weight.")
         .range(0, 3600000)
         .at_reload()
         .ours(),

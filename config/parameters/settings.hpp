@@ -180,6 +180,8 @@ struct settings {
     std::string config_directory;
     /// Not a parameter: the users, such as sr_check_user, whose passwords came from pool_passwd.
     std::vector<std::string> users_from_pool_passwd;
+    /// Not a parameter: the file sets causal_reads_timeout, and so asks for a wait.
+    bool has_causal_reads_timeout = false;
 
     // connections
     string_list listen_addresses;
@@ -424,6 +426,7 @@ struct settings {
     string_list database_client_limit_list;  ///< "name:count"
     int max_client_connections{};            ///< Zero: as many as there are file descriptors.
     causality causal_reads{};
+    bool causal_reads_by_table{};
     std::chrono::milliseconds causal_reads_poll{};
     std::chrono::milliseconds causal_reads_timeout{};
     std::int64_t repair_bytes_max{};              ///< Zero: no repair.

@@ -91,7 +91,8 @@ private:
     int known_primary_;
     int open_primary_;  // the same, or -1 while it does not accept connections
     routing::facts_memo memo_;
-    const routing::catalog_facts no_names_{.tables = {}, .names = 0};
+    const routing::catalog_facts no_names_{
+        .tables = {}, .read_keys = routing::table_keys{}, .names = 0};
     /// By the pool's key and the session's statements.
     std::unordered_map<std::string, routing::catalog_namespace_ptr> spaces_;
     std::size_t space_bytes_ = 0;  // added since unused ones were last dropped

@@ -138,11 +138,6 @@ public:
     std::uint32_t cancels_under_way =
         0;  ///< While not zero, nothing new is sent and it is not handed on.
 
-    /// Causal reads: the newest ticket whose floor this server is known to have replayed, and the
-    /// floor's timeline.
-    std::uint64_t replayed_ticket = 0;
-    std::uint32_t replayed_timeline = 0;
-
     /// Null unless resolve_commits can mark transactions here.
     std::unique_ptr<primary_run> run;
     clock::time_point run_seen_at{};  ///< primary_run::seen_at by the local clock.

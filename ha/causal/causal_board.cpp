@@ -1,31 +1,13 @@
 #include "ha/causal/causal_board.hpp"
 
-#include "core/base/always_assert.hpp"
+#include <algorithm>
 
 namespace pgtorii::ha {
 
-// Version, values, version. A reader that sees a value of a newer writing sees, by the release and
-// acquire on that value, the odd version before it too, and reads again.
-void causal_board::cell::store(std::uint64_t number, const floor& value)
+void causal_board::raise(number& known, std::uint64_t ticket)
 {
-    const auto version = version_.load(std::memory_order_relaxed);
-    version_.store(version + 1, std::memory_order_relaxed);
-    number_.store(number, std::memory_order_release);
-    lsn_.store(value.lsn, std::memory_order_release);
-    timeline_.store(value.timeline, std::memory_order_release);
-    version_.store(version + 2, std::memory_order_release);
-}
-
-causal_board::floor causal_board::cell::load(std::uint64_t& number) const
-{
-    for (;;) {
-        const auto before = version_.load(std::memory_order_acquire);
-        number = number_.load(std::memory_order_acquire);
-        floor value;
-        value.lsn = lsn_.load(std::memory_order_acquire);
-        value.timeline = timeline_.load(std::memory_order_acquire);
-        const auto after = version_.load(std::memory_order_relaxed);
-        if (before == after && before % 2 == 0) return value;
+    auto before = known.load();
+    while (before < ticket && !known.compare_exchange_weak(before, ticket)) {
     }
 }
 
@@ -35,7 +17,7 @@ std::uint64_t causal_board::request()
 {
     // A read-modify-write: what happened before this call happened before the sampler's load that
     // sees the ticket, and so before the question that it sends after that.
-    const auto ticket = requested_.fetch_add(1) + 1;
+    const auto ticket = add_ticket();
     wake_if_asleep();
     return ticket;
 }
@@ -43,9 +25,8 @@ std::uint64_t causal_board::request()
 std::uint64_t causal_board::request_for_notification()
 {
     const auto ticket = request();
-    auto known = notified_.load();
-    while (known < ticket && !notified_.compare_exchange_weak(known, ticket)) {
-    }
+    note_write_of_all(ticket);
+    raise(notified_, ticket);
     return ticket;
 }
 
@@ -60,42 +41,51 @@ void causal_board::wake_if_asleep()
     if (is_asleep_.load() && is_asleep_.exchange(false)) wake_();
 }
 
-std::optional<causal_board::floor> causal_board::floor_for(std::uint64_t ticket) const
+void causal_board::add_waiter()
 {
-    std::uint64_t covered = 0;
-    const auto known = floor_.load(covered);
-    if (known.timeline == 0 || covered < ticket) return std::nullopt;
-    return known;
+    has_waiters_.store(true);
+    want();
+    if (!is_hurried_.exchange(true)) wake_();
 }
 
-bool causal_board::is_current(const floor& known) const
+void causal_board::end_ddl()
 {
-    std::uint64_t covered = 0;
-    return known.timeline != 0 && floor_.load(covered).timeline == known.timeline;
+    widen_writes();
+    --ddl_count_;
 }
 
-bool causal_board::has_replayed(int node, const floor& wanted) const
+std::uint64_t causal_board::last_write(std::size_t database,
+                                       std::span<const std::uint32_t> tables) const
 {
-    if (node < 0 || static_cast<std::size_t>(node) >= node_count_max) return false;
-    std::uint64_t unused = 0;
-    const auto replayed = replayed_[static_cast<std::size_t>(node)].load(unused);
-    return replayed.timeline == wanted.timeline && replayed.lsn >= wanted.lsn && is_current(wanted);
+    if (ddl_count_.load() > 0) return last_ticket();
+    auto last = all_tables_.load();
+    for (const auto each : tables)
+        last = std::max(last, buckets_[bucket_of(database, each)].load());
+    return last;
 }
 
-void causal_board::publish_floor(std::uint64_t covered, const floor& known)
+bool causal_board::has_replayed(int node, std::uint64_t ticket)
 {
-    floor_.store(covered, known);
+    if (static_cast<std::size_t>(node) >= node_count_max) return false;
+    auto& cell = nodes_[static_cast<std::size_t>(node)];
+    if (!cell.is_used.load()) cell.is_used.store(true);
+    return cell.replayed.load() >= ticket;
 }
 
-void causal_board::forget_floors()
+causal_board::progress causal_board::progress_of(int node) const
 {
-    floor_.store(0, {});
+    const auto& cell = nodes_.at(static_cast<std::size_t>(node));
+    return {cell.replayed.load(), cell.sampled.load(), cell.lsn.load(), cell.lag.load()};
 }
 
-void causal_board::publish_position(int node, const floor& replayed)
+// The order is the reverse of that in progress_of(), so that `lsn` is never older than `sampled`.
+void causal_board::publish(int node, const progress& made)
 {
-    always_assert(node >= 0 && static_cast<std::size_t>(node) < node_count_max);
-    replayed_[static_cast<std::size_t>(node)].store(0, replayed);
+    auto& cell = nodes_.at(static_cast<std::size_t>(node));
+    cell.lag = made.lag;
+    cell.lsn = made.lsn;
+    cell.sampled = made.sampled;
+    cell.replayed = made.replayed;
 }
 
 bool causal_board::fall_asleep(std::uint64_t requested_before)

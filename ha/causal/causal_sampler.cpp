@@ -11,10 +11,7 @@ static_assert(causal_board::node_count_max > config::backend_index_max);
 void causal_sampler::configure(const config::settings& settings)
 {
     // WAL positions of different servers say something of each other only in one history.
-    const bool has_history =
-        settings.backend_clustering_mode == config::clustering_mode::streaming_replication;
-    is_on_ = has_history &&
-             (settings.causal_reads != config::causality::off || settings.memory_cache_enabled);
+    is_on_ = settings.backend_clustering_mode == config::clustering_mode::streaming_replication;
     poll_ = std::max<clock::duration>(settings.causal_reads_poll, std::chrono::milliseconds(1));
     lifetime_ = std::max<clock::duration>(want_lifetime, settings.causal_reads_timeout);
 }
@@ -25,9 +22,10 @@ void causal_sampler::on_view(const cluster_view& view)
     // While no primary is known, what is known of the last one stays true.
     if (view.primary >= 0 && view.primary != primary_) {
         primary_ = view.primary;
-        forget_floors();
+        forget_history();
     }
-    for (auto id = view.nodes.size(); id < nodes_.size(); ++id) place(static_cast<int>(id), {});
+    for (auto id = view.nodes.size(); id < nodes_.size(); ++id)
+        forget_position(static_cast<int>(id));
     nodes_.resize(view.nodes.size());
     for (const auto& seen : view.nodes) {
         auto& node = nodes_[static_cast<std::size_t>(seen.id)];
@@ -38,19 +36,20 @@ void causal_sampler::on_view(const cluster_view& view)
         if (is_same) continue;
         const bool is_other_server =
             std::exchange(node.server_generation, seen.generation_min) != seen.generation_min;
-        if (is_other_server && is_primary) forget_floors();
+        if (is_other_server && is_primary) forget_history();
         node.is_valid = seen.is_valid();
         node.is_primary = is_primary;
         node.addresses = seen.addresses;
         node.next = clock::time_point::min();
         ++node.generation;
-        place(seen.id, {});
+        node.has_failed = false;
+        forget_position(seen.id);
     }
 }
 
 void causal_sampler::add_deferred_ticket()
 {
-    board_.add_ticket();
+    board_.note_write_of_all(board_.add_ticket());
     ++requested_;  // read_requests() still notices the tickets of sessions
 }
 
@@ -67,7 +66,7 @@ void causal_sampler::step(clock::time_point now)
 
 void causal_sampler::read_requests(clock::time_point now)
 {
-    const auto requested = board_.requested();
+    const auto requested = board_.last_ticket();
     if (requested != requested_) last_call_ = now;
     requested_ = requested;
 }
@@ -86,9 +85,12 @@ bool causal_sampler::is_needed(clock::time_point now) const
 bool causal_sampler::is_behind(const record& node) const
 {
     if (!is_standby(node)) return false;
-    if (node.position.timeline == 0) return true;
-    if (floor_.timeline == 0) return false;
-    return node.position.timeline != floor_.timeline || node.position.lsn < floor_.lsn;
+    return node.position.timeline == 0 || node.ticket < history_.newest_ticket();
+}
+
+bool causal_sampler::has_question(const record& node) const
+{
+    return node.is_primary ? has_open_ticket() : node.needs_renewal || is_behind(node);
 }
 
 clock::time_point causal_sampler::due(int node) const
@@ -97,7 +99,8 @@ clock::time_point causal_sampler::due(int node) const
     if (!is_awake_ || id >= nodes_.size() || !nodes_[id].is_valid) {
         return clock::time_point::max();
     }
-    return nodes_[id].next;
+    const auto& at = nodes_[id];
+    return board_.has_waiters() && has_question(at) ? std::min(at.next, at.hurried_next) : at.next;
 }
 
 std::optional<position_question> causal_sampler::begin(int node, clock::time_point now)
@@ -105,29 +108,38 @@ std::optional<position_question> causal_sampler::begin(int node, clock::time_poi
     if (due(node) > now) return std::nullopt;
     auto& at = nodes_[static_cast<std::size_t>(node)];
     at.next = now + poll_;
-    if (at.is_primary) {
-        read_requests(now);
-        if (!has_open_ticket()) return std::nullopt;
-    } else if (!is_behind(at)) {
-        return std::nullopt;
-    }
+    board_.note_poll();
+    read_requests(now);
+    if (!has_question(at)) return std::nullopt;
+    at.needs_renewal = false;
+    at.hurried_next = now + at.hurried_interval;
+    at.hurried_interval = std::min(2 * at.hurried_interval, poll_);
     return position_question{.node = node,
                              .of_primary = at.is_primary,
                              .covers = requested_,
-                             .generation = at.generation};
+                             .generation = at.generation,
+                             .time = now};
 }
 
-void causal_sampler::on_answer(const position_question& asked, const causal_board::floor& position)
+void causal_sampler::on_answer(const position_question& asked, const wal_position& position)
 {
     const auto id = static_cast<std::size_t>(asked.node);
     if (id >= nodes_.size() || nodes_[id].generation != asked.generation) return;
-    if (!asked.of_primary) return place(asked.node, position);
-    always_assert(asked.covers >= covered_ || position.timeline == 0);
+    auto& at = nodes_[id];
+    if (!asked.of_primary) {
+        at.position = position;
+        at.answered = asked;
+        at.has_failed = position.timeline == 0;
+        return publish(asked.node);
+    }
     if (position.timeline == 0) return;
-    covered_ = asked.covers;
-    floor_ = position;
-    board_.publish_floor(covered_, floor_);
-    has_news_ = true;
+    at.hurried_interval = hurried_poll;
+    std::vector<std::uint64_t> in_use;
+    for (const auto& each : nodes_) {
+        if (is_standby(each)) in_use.push_back(each.ticket);
+    }
+    history_.add({asked.covers, position, asked.time}, in_use);
+    publish_all();
 }
 
 void causal_sampler::on_failure(const position_question& asked, clock::time_point now,
@@ -135,30 +147,58 @@ void causal_sampler::on_failure(const position_question& asked, clock::time_poin
 {
     const auto id = static_cast<std::size_t>(asked.node);
     if (id >= nodes_.size() || nodes_[id].generation != asked.generation) return;
-    nodes_[id].next = now + pause;
-    if (!asked.of_primary) place(asked.node, {});
+    nodes_[id].next = nodes_[id].hurried_next = now + pause;
+    nodes_[id].has_failed = !asked.of_primary;
+    forget_position(asked.node);
 }
 
 void causal_sampler::on_disconnected(int node)
 {
-    if (static_cast<std::size_t>(node) < nodes_.size()) place(node, {});
+    if (static_cast<std::size_t>(node) < nodes_.size()) forget_position(node);
 }
 
-void causal_sampler::place(int node, const causal_board::floor& position)
+bool causal_sampler::renew(int node, clock::time_point now)
 {
-    auto& known = nodes_[static_cast<std::size_t>(node)].position;
-    if (known == position) return;
-    known = position;
-    board_.publish_position(node, position);
+    auto& at = nodes_.at(static_cast<std::size_t>(node));
+    if (!board_.take_use(node) || !is_standby(at)) return false;
+    at.needs_renewal = true;
+    last_call_ = now;
+    return true;
+}
+
+void causal_sampler::publish(int node)
+{
+    auto& at = nodes_[static_cast<std::size_t>(node)];
+    causal_board::progress made;
+    if (at.has_failed) made.lag = causal_board::unknown_lag;
+    if (at.position.timeline != 0) {
+        made = {.replayed = history_.ticket_at(at.position),
+                .sampled = at.answered.covers,
+                .lsn = at.position.timeline == history_.timeline() ? at.position.lsn : 0};
+        made.lag = history_.lag_of(made.replayed, at.answered.time);
+        if (std::exchange(at.ticket, made.replayed) < made.replayed)
+            at.hurried_interval = hurried_poll;
+    }
+    if (made == board_.progress_of(node)) return;
+    board_.publish(node, made);
     has_news_ = true;
 }
 
-void causal_sampler::forget_floors()
+void causal_sampler::publish_all()
 {
-    covered_ = 0;
-    floor_ = {};
-    board_.forget_floors();
-    has_news_ = true;
+    for (std::size_t id = 0; id < nodes_.size(); ++id) publish(static_cast<int>(id));
+}
+
+void causal_sampler::forget_position(int node)
+{
+    nodes_[static_cast<std::size_t>(node)].position = {};
+    publish(node);
+}
+
+void causal_sampler::forget_history()
+{
+    history_.clear();
+    publish_all();
 }
 
 }  // namespace pgtorii::ha

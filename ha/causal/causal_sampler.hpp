@@ -3,6 +3,7 @@
 #include "config/parameters/settings.hpp"
 #include "core/base/clock.hpp"
 #include "ha/causal/causal_board.hpp"
+#include "ha/causal/ticket_history.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <chrono>
@@ -18,6 +19,7 @@ struct position_question {
     bool of_primary = false;
     std::uint64_t covers = 0;      ///< Tickets up to this one are satisfied by the answer.
     std::uint64_t generation = 0;  ///< An answer from before the node's last change is dropped.
+    clock::time_point time{};
 };
 
 /// Which server is asked for its WAL position and when, what an answer means for the board, and
@@ -25,15 +27,15 @@ struct position_question {
 /// control thread, as the writing side of the board.
 ///
 /// It is *awake* while somebody needs it: until ten polls after the last request or want, and
-/// longer while tickets are open or a valid standby has not replayed the newest floor, but then at
+/// longer while tickets are open or a valid standby has not replayed the newest ticket, but then at
 /// most `want_lifetime` (or causal_reads_timeout, if that is longer) after it. Awake, each node is
 /// looked at once a poll, and asked only if its answer could change something. Asleep, nothing is
-/// asked until the board wakes it.
+/// asked until the board wakes it. While a session waits, questions follow each other sooner,
+/// except to a standby that makes no progress.
 ///
 /// Invariants:
 /// - `covers` is read from the board when a question begins, before its driver sends it: a ticket
-/// is
-///   satisfied only by a question begun after it.
+///   is satisfied only by a question begun after it.
 /// - Answers of a server that was the primary at their question and is another one's standby now
 ///   are dropped, as are those of a node that has been away meanwhile.
 /// - A standby's position is known only while the connection that has told it stands: a standby
@@ -43,15 +45,15 @@ public:
     static constexpr int polls_after_want = 10;
     static constexpr clock::duration want_lifetime = std::chrono::seconds(10);
     static constexpr clock::duration pause_after_failure = std::chrono::milliseconds(500);
+    static constexpr clock::duration hurried_poll = std::chrono::microseconds(500);
 
     explicit causal_sampler(causal_board& board) : board_(board) {}
 
-    /// causal_reads, causal_reads_poll and causal_reads_timeout; at first it is off, and with
-    /// another mode than streaming replication it always is.
+    /// The sampler is off until then, and in any mode but streaming replication.
     void configure(const config::settings& settings);
     /// The cluster has changed. To be told before any session is.
     void on_view(const cluster_view& view);
-    /// Adds a ticket that starts no sampling until a session needs it.
+    /// Adds a write of all tables that starts no sampling until a session needs it.
     void add_deferred_ticket();
 
     /// Looks whether it is still needed, and falls asleep if not. Before due() and begin().
@@ -63,15 +65,18 @@ public:
     /// The node's turn. Null: there is nothing to ask it now.
     std::optional<position_question> begin(int node, clock::time_point now);
     /// What it has answered.
-    void on_answer(const position_question& asked, const causal_board::floor& position);
+    void on_answer(const position_question& asked, const wal_position& position);
     /// It has not answered, or there was no connection.
     void on_failure(const position_question& asked, clock::time_point now,
                     clock::duration pause = pause_after_failure);
     /// The connection to the node has ended, or is about to.
     void on_disconnected(int node);
+    /// Returns true, and has the standby queried again, if reads have relied on its position since
+    /// the last call.
+    bool renew(int node, clock::time_point now);
 
-    /// Whether the board has changed since the last call.
-    bool take_news() { return std::exchange(has_news_, false); }
+    /// Returns true if sessions wait, and the board has changed since the last call.
+    bool take_news() { return std::exchange(has_news_, false) && board_.take_waiters(); }
 
 private:
     struct record {
@@ -80,17 +85,26 @@ private:
         std::uint32_t server_generation = 0;  // node_view::generation_min
         std::vector<socket_address> addresses;
         std::uint64_t generation = 0;
-        causal_board::floor position;  // of a standby; zeros: not known
+        wal_position position;       // of a standby; zeros: not known
+        position_question answered;  // that gave the position
+        std::uint64_t ticket = 0;    // the last that it was known to have replayed
+        bool has_failed = false;
+        bool needs_renewal = false;
         clock::time_point next = clock::time_point::min();
+        clock::time_point hurried_next = clock::time_point::min();  // if a session waits
+        clock::duration hurried_interval = hurried_poll;
     };
 
     static bool is_standby(const record& node) { return node.is_valid && !node.is_primary; }
     void read_requests(clock::time_point now);
     bool is_needed(clock::time_point now) const;
-    bool has_open_ticket() const { return requested_ > covered_; }
+    bool has_open_ticket() const { return requested_ > history_.newest_ticket(); }
     bool is_behind(const record& node) const;
-    void place(int node, const causal_board::floor& position);
-    void forget_floors();
+    bool has_question(const record& node) const;
+    void publish(int node);
+    void publish_all();
+    void forget_position(int node);
+    void forget_history();
 
     causal_board& board_;
     bool is_on_ = false;
@@ -99,8 +113,7 @@ private:
     std::vector<record> nodes_;
     int primary_ = -1;             // the last one that was known
     std::uint64_t requested_ = 0;  // as last read from the board
-    std::uint64_t covered_ = 0;
-    causal_board::floor floor_;  // the newest; zeros: not known
+    ticket_history history_;
     std::optional<clock::time_point> last_call_;
     bool is_awake_ = false;
     bool has_news_ = false;

@@ -61,7 +61,6 @@ causal_watch::~causal_watch() = default;
 void causal_watch::configure(const settings_ptr& settings)
 {
     sampler_.configure(*settings);
-    is_on_ = settings->causal_reads != config::causality::off || settings->memory_cache_enabled;
     configs_ = cluster_config_of(*settings).nodes;
     mode_ = settings->backend_clustering_mode == config::clustering_mode::streaming_replication
                 ? settings->causal_reads
@@ -79,7 +78,7 @@ void causal_watch::cover_earlier_writes()
     // Only reads after set_config() need the ticket, and many applications have none.
     case config::causality::session: sampler_.add_deferred_ticket(); break;
     // Every read needs it. Sampling at once keeps the standbys usable if the primary fails.
-    case config::causality::global: board_.request(); break;
+    case config::causality::global: board_.note_write_of_all(board_.request()); break;
     }
 }
 
@@ -103,7 +102,7 @@ void causal_watch::on_view(const cluster_view& view)
 
 void causal_watch::add_servers()
 {
-    while (is_on_ && servers_.size() < nodes_.size()) {
+    while (servers_.size() < nodes_.size()) {
         servers_.push_back(std::make_shared<server>(home_, static_cast<int>(servers_.size())));
         tasks_.spawn([this, at = servers_.back()] { return sample(at); });
     }
@@ -166,6 +165,8 @@ runtime::awaitable<void> causal_watch::sample(server_ptr at)
             sampler_.on_failure(*question, clock::now());
         }
         tell(*at, answer ? error_code() : answer.error());
+        // The standbys may lack the new position.
+        if (question->of_primary && board_.has_waiters()) on_wake();
         if (sampler_.take_news()) on_sample_();
     }
 }
@@ -199,6 +200,13 @@ runtime::awaitable<void> causal_watch::until_due(server_ptr at)
         if (at->channel && !sampler_.is_awake()) {
             due = at->channel->answered + idle_time;
             if (due <= now) {
+                // A server that is shutting down waits for its connections to close.
+                const bool is_open = !nodes_[static_cast<std::size_t>(at->node)].is_closed;
+                if (is_open && sampler_.renew(at->node, now)) {
+                    sampler_.step(now);
+                    on_wake();
+                    continue;
+                }
                 disconnect(*at);
                 due = clock::time_point::max();
             }
@@ -241,7 +249,7 @@ void causal_watch::take_unasked(server& at)
 
 /// Asks once; opens the connection first when there is none. A server that has no position gives
 /// zeros.
-runtime::awaitable<result<causal_board::floor>> causal_watch::ask(server_ptr at, bool of_primary)
+runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool of_primary)
 {
     const bool is_new = !at->channel;
     if (is_new) at->channel = std::make_shared<channel>(home_, at->login);
@@ -268,7 +276,7 @@ runtime::awaitable<result<causal_board::floor>> causal_watch::ask(server_ptr at,
     if (!failure && at->channel != used) failure = errc::connection_lost;
     if (failure) co_return failure;
     used->answered = clock::now();
-    co_return used->talk.position().value_or(causal_board::floor());
+    co_return used->talk.position().value_or(wal_position());
 }
 
 /// The log hears of a server that can't be asked once, and once when it can be asked again.

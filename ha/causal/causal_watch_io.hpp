@@ -23,8 +23,8 @@ namespace pgtorii::ha {
 /// that one which hangs delays no other. causal_sampler decides, the board tells the sessions.
 ///
 /// A connection to a server is opened when it is first asked, closed when it fails, when an answer
-/// takes longer than `answer_limit`, and `idle_time` after the last answer. With causal_reads = off
-/// nothing runs.
+/// takes longer than `answer_limit`, and `idle_time` after the last answer. A standby that reads
+/// rely on is queried again instead.
 ///
 /// Belongs to the control thread.
 class causal_watch {
@@ -35,7 +35,7 @@ public:
     static constexpr clock::duration login_limit = std::chrono::seconds(5);
     static constexpr clock::duration idle_time = std::chrono::seconds(30);
 
-    /// `on_sample` is called on the control thread after each answer that has changed the board.
+    /// `on_sample` is called on the control thread when the board has changed and sessions wait.
     causal_watch(boost::asio::io_context& control, const settings_ptr& settings,
                  causal_board& board, std::function<void()> on_sample);
     ~causal_watch();
@@ -63,7 +63,7 @@ private:
 
     runtime::awaitable<void> sample(server_ptr at);
     runtime::awaitable<void> until_due(server_ptr at);
-    runtime::awaitable<result<causal_board::floor>> ask(server_ptr at, bool of_primary);
+    runtime::awaitable<result<wal_position>> ask(server_ptr at, bool of_primary);
     void watch_channel(const server_ptr& at);
     void take_unasked(server& at);
     void add_servers();
@@ -79,7 +79,6 @@ private:
     causal_sampler sampler_;
     std::function<void()> on_sample_;
     runtime::tls_context_ptr tls_;
-    bool is_on_ = false;
     bool has_seen_primary_ = false;
     config::causality mode_ = config::causality::off;
     config::causality covered_mode_ = config::causality::off;  // see cover_earlier_writes()

@@ -50,22 +50,22 @@ std::uint64_t page_start_of(std::uint64_t lsn, std::uint32_t segment_offset, std
     return lsn;
 }
 
-std::optional<causal_board::floor> position_of_primary(std::span<const reply_column> row)
+std::optional<wal_position> position_of_primary(std::span<const reply_column> row)
 {
     const auto lsn = lsn_from(row[0].text);
     const auto timeline = timeline_from(row[1].text);
     const auto offset = number_from<std::uint32_t>(row[2].text, 10);
     const auto page = number_from<std::uint32_t>(row[3].text, 10);
     if (!lsn || !timeline || *timeline == 0 || !offset || !page || *offset > *lsn) return {};
-    return causal_board::floor{.lsn = page_start_of(*lsn, *offset, *page), .timeline = *timeline};
+    return wal_position{.lsn = page_start_of(*lsn, *offset, *page), .timeline = *timeline};
 }
 
-std::optional<causal_board::floor> position_of_standby(std::span<const reply_column> row)
+std::optional<wal_position> position_of_standby(std::span<const reply_column> row)
 {
     const auto lsn = lsn_from(row[0].text);
     const auto timeline = number_from<std::uint32_t>(row[1].text, 10);
     if (!lsn || !timeline || *timeline == 0) return {};
-    return causal_board::floor{.lsn = *lsn, .timeline = *timeline};
+    return wal_position{.lsn = *lsn, .timeline = *timeline};
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "ha/causal/causal_board.hpp"
+#include "ha/causal/ticket_history.hpp"
 #include "ha/client/server_talk.hpp"
 
 #include <optional>
@@ -20,7 +20,7 @@ public:
     /// timeline.
     void ask(bool of_primary);
     /// The answer to the last question. Nullopt: the server has none.
-    std::optional<causal_board::floor> position() const { return position_; }
+    std::optional<wal_position> position() const { return position_; }
 
 private:
     error_code on_row(std::span<const std::byte> body) override;
@@ -31,7 +31,7 @@ private:
     // Prepared on this connection.
     bool has_insert_query_ = false;
     bool has_replay_query_ = false;
-    std::optional<causal_board::floor> position_;
+    std::optional<wal_position> position_;
 };
 
 }  // namespace pgtorii::ha

@@ -1,9 +1,11 @@
 #pragma once
 
+#include "routing/catalog/table_keys.hpp"
 #include "routing/sql/name_mask.hpp"
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -83,6 +85,9 @@ struct catalog_facts {
     std::vector<std::string> written_tables{};
     bool writes_are_known = false;  ///< `written_tables` is complete.
     bool reads_are_known = false;   ///< `tables` includes what functions read.
+    /// For `tables` and `trees`. Nullopt if a write to anything else could change the result.
+    std::optional<table_keys> read_keys{};
+    table_keys written_keys{};  ///< For `written_tables`.
     bool writes_unlogged_table = false;
     bool code_reads_numbers = false;  ///< currval(), lastval()
     /// Code may set a custom setting whose name no session state check can guess.

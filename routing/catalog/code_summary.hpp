@@ -35,6 +35,8 @@ inline constexpr unsigned reads_unknown = 1U << 16U;
 inline constexpr unsigned reads_transaction_time = 1U << 17U;
 inline constexpr unsigned computes_local_name = 1U << 18U;  ///< Of a custom setting.
 inline constexpr unsigned catches_refusal = 1U << 19U;      ///< A standby's refusal of a write.
+/// Reads what a write can change without naming it: a catalog, a foreign table, a large object.
+inline constexpr unsigned reads_beyond_tables = 1U << 20U;
 }  // namespace effect
 
 /// What a statement does to a relation besides reading it, as bits. The first four are those of

@@ -33,7 +33,7 @@ const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
          {&facts.tables, &facts.trees, &facts.written_tables, &facts.missing_relations,
           &facts.temporary_tables, &facts.searched_names}) {
         bytes += names->capacity() * sizeof(std::string);
-        for (const auto& each : *names) bytes += each.size();
+        for (const auto& each : *names) bytes += each.size() + sizeof(std::uint32_t);  // its key
     }
     make_room(bytes);
     const auto [place, is_new] = entries_.try_emplace({space.get(), text.get()});

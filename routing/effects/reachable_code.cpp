@@ -201,6 +201,7 @@ void code_walk::visit_relation(const object_visit& visit)
     // PostgreSQL does not check that an IMMUTABLE function reads no table.
     if (relation->is_system || inner.is_in_function) add_effects(effect::varies, inner);
     if (relation->kind == 'S') add_effects(effect::reads_server_state, inner);
+    if (relation->is_system || relation->has_foreign) effects_ |= effect::reads_beyond_tables;
     add_code(relation->code, inner);
     add_casts(relation->row_type, false, inner);
     if (environment_ && std::ranges::count(environment_->casts, relation->row_type,
@@ -370,6 +371,11 @@ void code_walk::finish()
                            }) > 0;
     if (facts_.has_unresolved_name) facts_.missing_relations.clear();
     facts_.has_unresolved_name |= !facts_.missing_relations.empty();
+
+    facts_.written_keys = table_keys{facts_.written_tables};
+    if (facts_.tables_are_all && facts_.reads_are_known && !facts_.has_unresolved_name &&
+        !has(reads_beyond_tables | reads_server_state | uses_cursor))
+        facts_.read_keys.emplace(facts_.tables).add(table_keys{facts_.trees});
 }
 
 resolution code_walk::run(std::string_view namespace_key, const query_facts& text)

@@ -161,6 +161,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
         found.reads = named;
     if (facts.calls_unknown_function && !catalog->reads_are_known) found.reads = extent::database;
     found.may_write_unlogged = catalog->writes_unlogged_table;
+    found.written_keys = catalog->written_keys;
     found.used_names = catalog->names;
     found.folds_settings = catalog->folds_settings;
     if (writes) found.writes = extent_of_writes(*catalog);
@@ -394,6 +395,7 @@ void verdict::add(const verdict& more)
     may_write_unlogged |= more.may_write_unlogged;
     tables.insert(tables.end(), more.tables.begin(), more.tables.end());
     written.insert(written.end(), more.written.begin(), more.written.end());
+    written_keys.add(more.written_keys);
     temporary.insert(temporary.end(), more.temporary.begin(), more.temporary.end());
 }
 

@@ -85,6 +85,7 @@ struct verdict {
     name_mask used_names = 0;           ///< Whose catalog facts it relies on.
     std::vector<std::string> tables{};  ///< "schema.name" of those that it reads.
     std::vector<std::string> written{};
+    table_keys written_keys{};  ///< For the same tables, also where the lists are omitted.
     std::vector<std::string> temporary{};  ///< The temporary relations that it creates.
 
     /// Of a statement that does nothing.

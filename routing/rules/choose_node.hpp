@@ -1,7 +1,11 @@
 #pragma once
 
 #include "config/parameters/redirect_list.hpp"
+#include "config/parameters/settings.hpp"
 #include "ha/view/cluster_view.hpp"
+
+#include <bitset>
+#include <cstdint>
 
 namespace pgtorii::routing {
 
@@ -13,6 +17,13 @@ class rules;
 /// configured means the main node.
 int choose_node(const ha::cluster_view& view, const config::redirect_list::entry* wish,
                 double draw);
+
+using node_set = std::bitset<config::backend_index_max + 1>;
+
+/// Works like choose_node(), by weighted rendezvous hashing: a change of one node moves only keys
+/// to or from that node. An `excluded` node counts as down, but may be the last resort.
+int choose_node_by_key(const ha::cluster_view& view, const config::redirect_list::entry* wish,
+                       std::uint64_t key, const node_set& excluded = {});
 
 /// prefer_lower_delay_standby: by weight among the valid standbys with a weight whose delay is the
 /// smallest (in time when delay_threshold_by_time is set, else in bytes), if that is not over the

@@ -150,6 +150,7 @@ void watch_for_overtaking_ddl(const client& client, std::uint32_t version, share
 
 void note_written(cache_parts session, const routing::verdict& found)
 {
+    add_writes(session.client(), session.work().written, found);
     auto* const cache = session.cluster().cache;
     if (!cache) return;
     for_each_written(session.client(), found,
@@ -198,8 +199,15 @@ void leave_writes(cache_parts session, const server_link& link)
         if (auto& writes = session.caching().writes)
             writes->add(session.cluster().cache->tables.of(session.client().database(), {}));
     }
-    if (is_writer && session.caching().writes && session.caching().writes->may_be_committed())
-        session.cluster().unfinished().keep(std::move(session.caching().writes), link);
+    if (!is_writer) return;
+    auto& cached = session.caching().writes;
+    const bool affects_cache = cached && cached->may_be_committed();
+    const auto& tracker = session.record().tracker;
+    const bool affects_reads = session.client().settings->causal_reads != config::causality::off &&
+                               !session.work().written.is_empty() &&
+                               (tracker.unit_may_commit() || !tracker.unit_is_open());
+    if (affects_cache || affects_reads)
+        session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
 }
 
 task<> announce_writes(cache_parts session, const unit& what, bool is_for_primary)

@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-// Reports a session's writes to the query cache.
+// Reports a session's writes to the query cache and to causal reads.
 
 /// Records that a statement with this verdict is about to be sent to the primary.
 void note_written(cache_parts session, const routing::verdict& found);

@@ -14,9 +14,8 @@ bool has_replayed_ddl(const client& client, server_link& link, clock::time_point
     if (!client.cluster().cache && client.settings->causal_reads == config::causality::off)
         return false;
     auto& board = client.cluster().causal;
-    const auto floor =
-        board.floor_for(link.plan_age.ticket(hidden_at, [&board] { return board.request(); }));
-    if (floor && board.has_replayed(link.node(), *floor)) return true;
+    const auto ticket = link.plan_age.ticket(hidden_at, [&board] { return board.request(); });
+    if (board.has_replayed(link.node(), ticket)) return true;
     board.want();
     return false;
 }

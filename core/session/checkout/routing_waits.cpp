@@ -6,6 +6,7 @@
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/internal_query.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/route/router.hpp"
@@ -61,7 +62,9 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     const auto start = session.home().loop.now();
     const auto catalog_until = start + client.settings->catalog_wait_timeout;
     const auto replay_until = start + client.settings->causal_reads_timeout;
+    bool is_causal_waiter = false;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
+        const bool was_causal_waiter = std::exchange(is_causal_waiter, false);
         if (must_check_state(session, route)) {
             co_await check_state_for_request(session, route);
             if (has_check_failed_transaction(session)) co_return route;
@@ -70,9 +73,14 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
         } else if (work.question) {
             ++work.lookup_count;
             work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
+        } else if (const auto left = replay_until - session.home().loop.now(); left.count() <= 0) {
+            work.way.has_waited = true;
+        } else if (was_causal_waiter) {
+            (void)co_await wait_for_event(client, event_causal, left);
         } else {
-            co_await session.causal().wait_for_sample(work.way.reader_node, replay_until);
-            work.way.has_waited = session.home().loop.now() >= replay_until;
+            // The request is routed again first, because a sample may have just arrived.
+            session.cluster().add_causal_waiter(client.id);
+            is_causal_waiter = true;
         }
         route = analyze_and_route(session, what);
     }

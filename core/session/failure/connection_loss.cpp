@@ -211,7 +211,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
                        .may_be_committed = has_committed || tracker.unit_may_commit()};
     const bool ends = loss_of(now) == loss::session_ends;
     // Its last statement may have been committed: the session's reads have to see it.
-    if (is_main && transaction.take_write()) session.causal().note_touched();
+    if (is_main && transaction.take_write()) session.causal().publish(work.written);
     const auto state_lost = state_lost_error(session.lease(), session.pinning(), node);
     if (!ends && is_answered_already(client, session.stream(), work, link)) {
         // With its next statement it hears of an open transaction. What was done without one is

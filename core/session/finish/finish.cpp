@@ -173,6 +173,7 @@ bool finish_request(client& client, const transaction& transaction, unit_at_work
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
         count_query(client, transaction, work, now, result.was_in_transaction);
     }
+    if (transaction.status() == 'I') work.written.clear();
     if (work.timer.has_sole() || !work.timer.is_empty()) [[unlikely]]
         end_timing(client, work.timer,
                    result.outcome == session_ended || !client.last_sqlstate().empty());

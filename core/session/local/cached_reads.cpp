@@ -49,18 +49,13 @@ std::uint64_t last_write_of(const std::vector<seen_table>& seen)
     return last;
 }
 
-/// Whether a node shows everything that was written before the ticket `last`.
-bool shows_last_writes(cluster_context& cluster, int node, std::uint64_t last)
+/// Returns the newest ticket whose writes the result of the current read will reflect.
+std::uint64_t ticket_of_result(local_parts session, int node)
 {
-    const auto& view = *cluster.view;
-    if (node == view.primary) return true;
-    if (!view.is_valid(node) || view.nodes[static_cast<std::size_t>(node)].may_be_several)
-        return false;
-    auto& board = cluster.causal;
-    const auto floor = board.floor_for(last);
-    const bool is_shown = floor && board.has_replayed(node, *floor);
-    if (!is_shown) board.want();
-    return is_shown;
+    const auto& cluster = session.cluster();
+    if (node == cluster.view->primary) return cluster.causal.last_ticket();
+    const auto replayed = node < 0 ? 0 : cluster.causal.progress_of(node).replayed;
+    return std::max(session.causal().ticket(), cluster.has_replayed(node, replayed) ? replayed : 0);
 }
 
 bool may_wait_for(const client& client, int node)
@@ -89,7 +84,7 @@ void note_definitions(local_parts session)
         only_describes(work.items) ||
         (work.facts && work.facts->first().kind == routing::statement_kind::begin);
     if (stays_open && replayed < ticket && node != cluster.view->primary) {
-        if (shows_last_writes(cluster, node, ticket)) {
+        if (cluster.has_replayed(node, ticket)) {
             replayed = ticket;
         } else if (may_wait_for(session.client(), node)) {
             // A recording without a key only asks for wait_for_replay().
@@ -114,7 +109,7 @@ bool send_if_cached(local_parts session, const unit& what, const cacheable_read&
 {
     auto& loop = session.home().loop;
     // What nothing invalidates may be older than what this session has to see.
-    const auto oldest = session.causal().is_on() ? session.causal().ticket() : 0;
+    const auto oldest = session.causal().ticket();
     const bool is_found = session.cluster().cache->results.find(
         static_cast<std::size_t>(loop.index()), key, hash, loop.now(),
         [&](const cached_result& known) {
@@ -171,13 +166,13 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read, w
     if (what.key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
     cached_result begun;
-    begun.ticket = client.cluster().causal.last_ticket();
+    begun.ticket = ticket_of_result(session, what.node);
     begun.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
         auto seen = read_table_versions(client, catalog);
         if (!seen) return cache_refusal::being_written;
         const auto last = last_write_of(*seen);
-        if (!shows_last_writes(client.cluster(), what.node, last)) {
+        if (!client.cluster().has_replayed(what.node, last)) {
             if (!may_wait_for(client, what.node)) return cache_refusal::not_replayed;
             awaited = last;
         }
@@ -204,14 +199,9 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
     const auto ticket = *recorded->awaited_ticket;
     const auto until = loop.now() + client.settings->causal_reads_timeout;
     admission.begin_wait(loop.now(), until - loop.now());
-    // The first minimum LSN is kept: later ones rise with the writes to other tables.
-    std::optional<ha::causal_board::floor> floor;
     do {
-        cluster.causal_waiters.push_back(client.id);
-        cluster.causal.want();
-        if (!floor) floor = cluster.causal.floor_for(ticket);
-        if (floor && cluster.causal.has_replayed(recorded->node(), *floor))
-            recorded->awaited_ticket.reset();
+        cluster.add_causal_waiter(client.id);
+        if (cluster.causal.has_replayed(recorded->node(), ticket)) recorded->awaited_ticket.reset();
     } while (recorded->awaited_ticket && loop.now() < until &&
              co_await wait_for_event(client, event_causal, until - loop.now()));
     admission.end_wait(until - loop.now());

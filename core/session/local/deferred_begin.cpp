@@ -116,7 +116,7 @@ bool may_set_on_standby(route_parts session, routing::setting_change change, std
     if (name == "role") {
         const auto& client = session.client();
         return session.cluster().roles.contains(
-            {session.lease().balanced_node, client.user(), client.catalog().generation, sql});
+            {session.work().way.reader_node, client.user(), client.catalog().generation, sql});
     }
     return name.find('.') != std::string_view::npos || name == "search_path" ||
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
@@ -125,7 +125,7 @@ bool may_set_on_standby(route_parts session, routing::setting_change change, std
 void route_setting_to_standby(route_parts session, const unit& what, unit_route& route)
 {
     auto& lease = session.lease();
-    const int node = lease.balanced_node;
+    const int node = session.work().way.reader_node;
     if (route.choice.target != routing::target::primary || node == lease.main_node() ||
         !is_fit(session.cluster(), lease, node) ||
         !session.record().tracker.traits().transaction_shareable) {

@@ -1,92 +1,44 @@
 #include "core/session/parts/causal_reads.hpp"
 
-#include "core/session/parts/lease.hpp"
-#include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/worker/cluster_context.hpp"
 
-#include <algorithm>
+#include <functional>
+#include <string_view>
 
 namespace pgtorii::core {
 
-using config::causality;
-using runtime::task;
+namespace {
 
-bool causal_reads::may_read_elsewhere() const
+std::size_t database_key(const client& client)
 {
-    return !lease_.is_exclusive;
+    return std::hash<std::string_view>{}(client.database());
 }
 
-void causal_reads::note_touched()
+}  // namespace
+
+// A write that the read must see precedes both tickets, so a session needs no list of its tables.
+std::uint64_t causal_reads::ticket_for(const routing::catalog_facts* read) const
 {
-    if (client_.settings->causal_reads == causality::off) return;
-    ticket_ = client_.cluster().causal.request();
-    floor_.reset();
+    if (!read || !read->read_keys || !client_.settings->causal_reads_by_table) return ticket();
+    const auto& board = client_.cluster().causal;
+    return std::min(ticket(), board.last_write(database_key(client_), read->read_keys->all()));
 }
 
-void causal_reads::take_newest_ticket()
+void causal_reads::publish(const write_set& written)
 {
-    const auto newest = client_.cluster().causal.last_ticket();
-    if (newest == ticket_) return;
-    ticket_ = newest;
-    floor_.reset();
+    // A reload may have enabled causal reads since the request began.
+    auto& cluster = client_.cluster();
+    if (is_on() || cluster.settings->causal_reads != config::causality::off)
+        ticket_ = written.publish(cluster.causal);
 }
 
-void causal_reads::take_notified_ticket()
+void add_writes(const client& client, write_set& written, const routing::verdict& found)
 {
-    const auto notified = client_.cluster().causal.notified_ticket();
-    if (notified <= ticket_) return;
-    ticket_ = notified;
-    floor_.reset();
-}
-
-bool causal_reads::has_replayed(int node)
-{
-    auto& board = client_.cluster().causal;
-    if (ticket_ == 0) return true;
-    // The server that has told of itself may be another one than this session reads from.
-    const auto& view = *client_.cluster().view;
-    if (view.is_valid(node) && view.nodes[static_cast<std::size_t>(node)].may_be_several)
-        return false;
-    if (!floor_ || !board.is_current(*floor_)) {
-        const auto found = board.floor_for(ticket_);
-        floor_ = found ? std::make_unique<const ha::causal_board::floor>(*found) : nullptr;
-        if (!floor_) return false;
-    }
-    // While a connection lives its server has not crashed, and replay does not go back: what was
-    // there once needs no newer position.
-    auto* const link = lease_.link_to(node);
-    const bool is_known =
-        link && link->replayed_ticket >= ticket_ && link->replayed_timeline == floor_->timeline;
-    if (is_known) return true;
-    if (!board.has_replayed(node, *floor_)) return false;
-    if (link) {
-        link->replayed_ticket = ticket_;
-        link->replayed_timeline = floor_->timeline;
-    }
-    return true;
-}
-
-bool causal_reads::can_wait() const
-{
-    return std::ranges::any_of(client_.cluster().view->nodes, [this](const ha::node_view& node) {
-        return node.is_valid() && node.id != client_.cluster().view->primary &&
-               !node.may_be_several && node.replay_lsn != 0;
-    });
-}
-
-task<> causal_reads::wait_for_sample(int node, clock::time_point until)
-{
-    auto& board = client_.cluster().causal;
-    const auto left = until - client_.home.loop.now();
-    if (left <= clock::duration::zero()) {
-        board.want();
-        co_return;
-    }
-    client_.cluster().causal_waiters.push_back(client_.id);
-    board.want();
-    // A sample may have come just before this session was listed.
-    if (has_replayed(node)) co_return;
-    (void)co_await wait_for_event(client_, event_causal, left);
+    // Unless the catalog cache is relied on, sessions do not report all that may outdate it.
+    if (client.settings->causal_reads != config::causality::off && client.catalog().is_relied_on())
+        written.add(client.cluster().causal, database_key(client), found);
+    else if (found.touches_data)
+        written.add_all();
 }
 
 }  // namespace pgtorii::core

@@ -47,7 +47,7 @@ struct session_state {
     core::transaction transaction{record.tracker};
     core::lease lease{client, record, transaction};
     core::pinning pinning{client};
-    causal_reads causal{client, lease};
+    causal_reads causal{client};
     core::idle_time idle_time{client};
     client_stream stream;
     core::pending_effects effects;

@@ -80,8 +80,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         co_return nothing;
     default: break;
     }
-    if (const auto& tracker = session.record().tracker; tracker.has_chosen_tenant())
-        session.causal().take_ticket(tracker);
+    session.causal().take_ticket(session.record().tracker);
     session.work().way.catalog_revision = client.catalog().revision();
     auto route = analyze_and_route(session, more);
     if (must_wait(session, route)) {

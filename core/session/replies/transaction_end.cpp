@@ -42,8 +42,10 @@ bool end_for_catalog(pin_parts session, server_link& link, transaction_outcome o
 
 void end_for_causal_reads(reply_parts session, transaction_outcome outcome)
 {
-    if (!session.transaction().may_have_written()) return;
-    session.causal().note_touched();
+    const auto& written = session.work().written;
+    if (!session.transaction().may_have_written() && written.is_empty()) return;
+    session.causal().publish(written);
+    if (!outcome.has_ended) return;
     // After AND CHAIN, the request's other statements may be in the new transaction.
     if (outcome.status == 'I' || session.record().tracker.unit_is_single())
         (void)session.transaction().take_write();
@@ -67,6 +69,9 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     const transaction_outcome outcome{.status = status,
                                       .has_ended = status == 'I' || work.now.has_ended_transaction,
                                       .is_main = is_main};
+    // This comes first, because the review of the catalog may widen the published writes.
+    if (outcome.has_ended || record.tracker.unit_may_commit())
+        end_for_causal_reads(session, outcome);
     // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
     if (!outcome.has_ended && record.tracker.unit_may_commit() &&
         session.effects().catalog.may_have_changed()) [[unlikely]]
@@ -84,7 +89,6 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     const bool needs_check = end_for_catalog(session, link, outcome);
     if (session.caching().writes && outcome.has_ended && !needs_check)
         end_writes(client, session.effects(), session.caching());
-    if (outcome.has_ended) end_for_causal_reads(session, outcome);
 
     // The server already had the name that RESET leads to there, so it has reported nothing.
     if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)

@@ -76,6 +76,7 @@ void unit_at_work::clear()
     portals.clear();
     process_ids.reset();
     names.clear();
+    written.clear();
     repair.forget();
     timer.clear();
     judged = nullptr;

@@ -10,6 +10,7 @@
 #include "core/session/request/repair.hpp"
 #include "core/session/request/request_progress.hpp"
 #include "core/session/request/sent_notes.hpp"
+#include "core/session/request/write_set.hpp"
 #include "core/statistics/statement_timer.hpp"
 #include "protocol/pg_error.hpp"
 #include "routing/rules/decision.hpp"
@@ -114,10 +115,13 @@ struct unit_way {
     routing::reason reason = routing::reason::read_balanced;
     /// When the request or its segment began; see database_catalog.
     std::uint64_t catalog_revision = 0;
+    /// The causal ticket that a standby must have replayed for all reads of the segment.
+    std::uint64_t needed_ticket = 0;
     int reader_node = -1;               ///< To which a read would go.
     bool has_end = true;                ///< What is routed is all of the unit.
     bool has_drawn = false;             ///< A load balance node, for this unit.
     bool has_waited = false;            ///< For what the way depends on: it takes what there is.
+    bool may_wait_for_replay = false;   ///< If the reason is not_replayed.
     bool is_pipeline = false;           ///< An extended unit that may run more than one statement.
     bool has_audited = false;           ///< Servers in doubt have been asked for it.
     bool has_looked_at_shared = false;  ///< And so has heard of DDL through other pgtorii.
@@ -171,9 +175,10 @@ struct unit_at_work {
     core::repair repair;
     own_work own;
     statement_timer timer;
-    // These two last as long as the transaction.
+    // These three last as long as the transaction.
     commit_tracker commit;
     read_history reads;
+    write_set written;
     // See session/replies/marked_replies.hpp.
     std::string held_results;
     std::string held_completion;      ///< A CommandComplete behind them.

@@ -23,6 +23,7 @@ inline void begin_routing(route_parts session)
 inline unit_route route_request(route_parts session, unit& what, const analyzed_request& analyzed)
 {
     using enum analyzed_request::kind;
+    session.work().way.needed_ticket = 0;
     switch (analyzed.what) {
     case query: return route_query(session, analyzed.sql);
     case long_query: return resolve(session, {routing::target::primary, routing::reason::unparsed});

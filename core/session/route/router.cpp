@@ -5,7 +5,7 @@
 #include "core/session/analyze/verdicts.hpp"
 #include "core/session/route/remembered_writes.hpp"
 #include "core/session/route/transaction_rules.hpp"
-#include "routing/rules/choose_node.hpp"
+#include "routing/catalog/code_summary.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -18,58 +18,21 @@ using routing::target;
 
 namespace {
 
-/// The session's load balance node: drawn when it begins, when the last one is not fit any more,
-/// and for each statement outside of transactions under statement_level_load_balance.
-void choose_balanced_node(route_parts session)
+/// Returns the causal ticket that a standby must have replayed to run a statement.
+std::uint64_t ticket_needed_by(route_parts session, const routing::query_facts& text,
+                               const routing::query_facts_ptr& prepared,
+                               const routing::catalog_facts* catalog)
 {
-    auto& client = session.client();
-    auto& home = session.home();
-    // Inside a transaction the reader that has joined goes on: another one would be one more
-    // participant.
-    const bool draws_anew = client.settings->statement_level_load_balance &&
-                            session.transaction().status() == 'I' &&
-                            !session.transaction().is_in_unit();
-    const auto draw = [&home] {
-        return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
-    };
-    if ((draws_anew && !std::exchange(session.work().way.has_drawn, true)) ||
-        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node)) {
-        const auto* const wish = client.rules()->redirect(
-            client.login_user(), client.login_database(), client.login_application());
-        session.lease().balanced_node = routing::choose_node(*session.cluster().view, wish, draw());
-    }
-    if (!client.settings->prefer_lower_delay_standby || session.transaction().status() != 'I' ||
-        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node))
-        return;
-    const auto& node =
-        session.cluster().view->nodes[static_cast<std::size_t>(session.lease().balanced_node)];
-    if (node.id == session.cluster().view->primary || !client.rules()->is_late(node)) return;
-    const int nearer =
-        routing::choose_least_delayed(*session.cluster().view, *client.rules(), draw());
-    if (nearer >= 0) session.lease().balanced_node = nearer;
-}
-
-/// The node for the read at hand: the load balance node, or another standby that has replayed what
-/// the read must see.
-void choose_reader(route_parts session)
-{
-    choose_balanced_node(session);
-    session.work().way.reader_node = session.lease().balanced_node;
-    if (!session.causal().is_on() ||
-        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node) ||
-        session.lease().balanced_node == session.cluster().view->primary)
-        return;
-    if (session.causal().has_replayed(session.lease().balanced_node) ||
-        session.transaction().status() != 'I' || session.transaction().is_in_unit())
-        return;
-    for (const auto& node : session.cluster().view->nodes) {
-        const bool may_serve = node.id != session.cluster().view->primary && node.weight > 0 &&
-                               is_fit(session.cluster(), session.lease(), node.id) &&
-                               !session.client().rules()->is_late(node);
-        if (!may_serve || !session.causal().has_replayed(node.id)) continue;
-        session.work().way.reader_node = node.id;
-        return;
-    }
+    const auto& first = text.first();
+    if (first.destination != routing::destination::balanced && !prepared &&
+        first.kind != statement_kind::pool_show)
+        return 0;
+    // The facts do not cover the arguments of EXECUTE, or a query that is given as a string.
+    const auto& run = prepared ? routing::content_of(prepared)->first() : first;
+    const bool has_all_tables = !run.runs_texts && !run.effects_unknown &&
+                                (!prepared || routing::is_nameless(text)) &&
+                                !session.effects().facts_may_be_stale();
+    return session.causal().ticket_for(has_all_tables ? catalog : nullptr);
 }
 
 /// A query whose content is judged: the only kind that the catalog is asked for.
@@ -92,7 +55,6 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
 {
     auto& work = session.work();
     auto& home = session.home();
-    choose_reader(session);
     auto known = session.record().tracker.traits();
     known.session_pinned =
         known.session_pinned || !session.record().settings.is_certain() ||
@@ -107,13 +69,14 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
                         settings.pin_unknown_functions != config::unknown_function_policy::trust;
     known.prepared = prepared.get();
     known.catalog = catalog_of(session, facts, prepared);
+    // One node runs all statements of a segment, perhaps with one snapshot.
+    if (session.causal().is_on())
+        work.way.needed_ticket = std::max(
+            work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, known.catalog));
+    known.is_not_replayed = !choose_reader(session);
     known.balanced_node = work.way.reader_node;
     known.is_remembered_write = !session.cluster().repaired.is_empty() &&
                                 is_remembered_write(session.client(), session.record(), sql);
-    known.is_not_replayed = session.causal().is_on() &&
-                            is_fit(session.cluster(), session.lease(), work.way.reader_node) &&
-                            work.way.reader_node != session.cluster().view->primary &&
-                            !session.causal().has_replayed(work.way.reader_node);
     if (session.client().rules()->parameters().disable_load_balance_on_write ==
         config::write_effect::dml_adaptive_global) {
         known.table_clock = &session.cluster().tables;
@@ -125,13 +88,6 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
 }
 
 }  // namespace
-
-bool is_fit(cluster_context& cluster, const lease& lease, int node)
-{
-    return node >= 0 && static_cast<std::size_t>(node) < cluster.view->nodes.size() &&
-           cluster.view->nodes[static_cast<std::size_t>(node)].is_valid() &&
-           node != cluster.view->leaving && !lease.avoids(node);
-}
 
 const routing::catalog_facts* catalog_of(analysis_parts session,
                                          const routing::query_facts_ptr& facts,
@@ -161,6 +117,8 @@ routing::decision judge(route_parts session, const routing::query_facts_ptr& fac
         routing::is_plain_read(*facts, known.catalog) ? facts.get() : nullptr;
     const auto decided =
         routing::decide(*facts, known, *session.cluster().view, *session.client().rules());
+    if (decided.reason == reason::not_replayed)
+        session.work().way.may_wait_for_replay = waits_for_replay(session);
     if (!known.catalog && !session.work().question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
@@ -177,7 +135,8 @@ unit_route resolve(route_parts session, routing::decision why)
     if (lease.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
     if (route.choice.target != target::balanced) return route;
-    if (!is_fit(session.cluster(), lease, work.way.reader_node)) choose_reader(session);
+    if (!is_fit(session.cluster(), lease, work.way.reader_node) && !choose_reader(session))
+        return {.node = route.node, .choice = {target::primary, reason::not_replayed}};
     if (is_fit(session.cluster(), lease, work.way.reader_node)) route.node = work.way.reader_node;
     if (route.node == lease.main_node()) route.choice.target = target::primary;
     return route;
@@ -225,8 +184,8 @@ bool must_wait(route_parts session, const unit_route& route)
 {
     if (must_check_state(session, route)) return true;
     return !session.work().way.has_waited &&
-           (session.work().question ||
-            (route.choice.reason == reason::not_replayed && session.causal().can_wait()));
+           (session.work().question || (route.choice.reason == reason::not_replayed &&
+                                        session.work().way.may_wait_for_replay));
 }
 
 bool must_answer_locally(const unit_at_work& work, const unit_route& route)
@@ -284,7 +243,7 @@ int spare_reader(route_parts session)
         const bool may_serve = node.id != session.cluster().view->primary &&
                                is_fit(session.cluster(), session.lease(), node.id) &&
                                !node.is_closed && !session.client().rules()->is_late(node);
-        if (may_serve && (!session.causal().is_on() || session.causal().has_replayed(node.id)))
+        if (may_serve && session.cluster().has_replayed(node.id, session.work().way.needed_ticket))
             return node.id;
     }
     return -1;
@@ -295,7 +254,8 @@ bool serve_elsewhere(route_parts session, unit_route& route)
     const int spare = spare_reader(session);
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
-    if (route.node < 0 || route.node == session.lease().main_node())
+    if (route.node < 0 || route.node == session.lease().main_node() ||
+        !session.cluster().has_replayed(route.node, session.work().way.needed_ticket))
         route.node = session.work().way.reader_node = spare;
     route.choice.target = routing::target::balanced;
     return true;

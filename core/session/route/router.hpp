@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
+#include "core/session/route/balancer.hpp"
 
 namespace pgtorii::core {
 
@@ -11,8 +12,6 @@ inline bool is_read_of_any(routing::reason why)
 {
     return why == routing::reason::read_balanced || why == routing::reason::catalog_unknown;
 }
-/// Returns true if reads may go to `node`, according to the cluster view and this session.
-bool is_fit(cluster_context& cluster, const lease& lease, int node);
 /// Returns the catalog facts for routing `facts`, or null if they are unknown or not needed.
 const routing::catalog_facts* catalog_of(analysis_parts session,
                                          const routing::query_facts_ptr& facts,

@@ -167,7 +167,7 @@ void note_bind(send_parts session, server_link& link, const unit_item& item)
     if (routing::needs_catalog(*content))
         act_on(session, link,
                verdict_now(session, content, link.node() == session.lease().main_node()));
-    else if (session.cluster().cache && link.node() == session.lease().main_node())
+    else if (link.node() == session.lease().main_node())
         note_written(session, verdict_now(session, content));  // FETCH may run the portal
 }
 
@@ -255,6 +255,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         work.repair.forbid_repetition();
         work.reads.note_effect();
         session.transaction().require_primary();
+        work.written.add_all();
         session.transaction().note_write();
         return;
     }

@@ -37,6 +37,7 @@ notification_hub& cluster_context::host_notifications()
 
 void cluster_context::require_replay()
 {
+    causal.widen_writes();
     if (cache) cache->tables.of({}, {})->note_written_elsewhere(causal.request());
 }
 
@@ -50,6 +51,7 @@ void cluster_context::suspect_catalog(database_catalog& catalog, routing::ddl_sc
 
 void cluster_context::invalidate_results(std::string_view database)
 {
+    causal.widen_writes();
     if (cache) cache->invalidate(database, causal.request());
 }
 
@@ -80,9 +82,26 @@ void cluster_context::publish(paused_databases now_paused)
     home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
 }
 
+bool cluster_context::has_replayed(int node, std::uint64_t ticket) const
+{
+    if (ticket == 0 || node == view->primary) return true;
+    // Behind a reader endpoint, the sampler may have reached another server than the session would.
+    if (!view->is_valid(node) || view->nodes[static_cast<std::size_t>(node)].may_be_several)
+        return false;
+    if (causal.has_replayed(node, ticket)) return true;
+    causal.want();
+    return false;
+}
+
+void cluster_context::add_causal_waiter(std::uint64_t session)
+{
+    causal_waiters_.push_back(session);
+    causal.add_waiter();
+}
+
 void cluster_context::on_causal_sample()
 {
-    for (const auto id : std::exchange(causal_waiters, {})) home_.wake(id, event_causal);
+    for (const auto id : std::exchange(causal_waiters_, {})) home_.wake(id, event_causal);
 }
 
 void cluster_context::end_sessions_of(const pool_set& pools, clock::time_point begun_before)

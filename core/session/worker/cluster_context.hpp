@@ -35,7 +35,7 @@ struct cluster_services {
     query_cache* cache = nullptr;  ///< Null if memory_cache_enabled is off.
     node_counters& counters;
     catalog_generations& generations;
-    /// Minimum LSNs of sessions and replay LSNs of standbys, for causal reads.
+    /// The last writes of tables and the progress of standbys, for causal reads.
     ha::causal_board& causal;
     /// Recent writes, for disable_load_balance_on_write = dml_adaptive_global.
     routing::written_table_clock& tables;
@@ -80,13 +80,11 @@ public:
     accepted_roles roles;
 
     clock::time_point next_run_warning_at{};  ///< Limits the rate of learn_run()'s warning.
-    /// Sessions that wait for a standby to replay their minimum LSN. A session that still waits
-    /// after a sample adds itself again. Ids of ended sessions are ignored.
-    std::vector<std::uint64_t> causal_waiters;
 
     catalog_service& catalog() { return *catalog_; }
     unfinished_writes& unfinished() { return *unfinished_; }
     /// After a change of a catalog, results are cached only from standbys that have replayed it.
+    /// This and the next two functions make earlier writes count for all tables in causal reads.
     void require_replay();
     /// Reports that code may have run DDL.
     void suspect_catalog(database_catalog& catalog,
@@ -101,7 +99,11 @@ public:
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }
     void publish(ha::cluster_view_ptr new_view);
     void publish(paused_databases now_paused);
-    /// Wakes the sessions in `causal_waiters` and empties it.
+    /// Returns true if a node is known to show all commits that precede a causal ticket.
+    bool has_replayed(int node, std::uint64_t ticket) const;
+    /// Has event_causal sent to a session once, at the next progress of a standby or change of the
+    /// view. The session must test its condition again before it waits.
+    void add_causal_waiter(std::uint64_t session);
     void on_causal_sample();
     void end_sessions_of(const pool_set& pools, clock::time_point begun_before);
     void end_sessions_of(std::string_view database);
@@ -111,6 +113,7 @@ public:
 
 private:
     session_home& home_;
+    std::vector<std::uint64_t> causal_waiters_;  // sessions that have ended are ignored
     std::unique_ptr<catalog_service> catalog_;
     std::unique_ptr<unfinished_writes> unfinished_;
     std::unique_ptr<notification_hub> hosted_hub_;

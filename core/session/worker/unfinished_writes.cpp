@@ -9,6 +9,7 @@ namespace pgtorii::core {
 
 void unfinished_writes::keep(std::unique_ptr<pending_writes> what, const server_link& by)
 {
+    causal_.begin_ddl();
     entries_.push_back({std::move(what), by.home(), by.node(), by.backend_pid});
     count_ = entries_.size();
 }
@@ -27,14 +28,21 @@ void unfinished_writes::look()
         catalog_.ask_process(which->of, which->node, which->backend_pid,
                              [this, which](std::optional<bool> runs) {
                                  which->is_asked_about = false;
-                                 if (runs == false) end(which);
+                                 // Its role or database may be gone. Only cached results would stay
+                                 // wrong for good.
+                                 constexpr int failure_count_max = 10;
+                                 const bool gives_up = !runs && !which->writes &&
+                                                       ++which->failure_count == failure_count_max;
+                                 if (runs == false || gives_up) end(which);
                              });
     }
 }
 
 void unfinished_writes::end(place which)
 {
-    which->writes->end(causal_.request());
+    const auto ticket = causal_.request();
+    if (which->writes) which->writes->end(ticket);
+    causal_.end_ddl();
     entries_.erase(which);
     count_ = entries_.size();
 }

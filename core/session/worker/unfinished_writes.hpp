@@ -19,7 +19,8 @@ class catalog_service;
 /// notices the loss only when it sends. Only the owning worker may use it, except for count().
 ///
 /// Invariant: results that depend on their tables are not cached until the server process has
-/// exited, or another server is the primary.
+/// exited, or another server is the primary. That moment counts as a write for causal reads, and
+/// until then every write counts for all tables.
 class unfinished_writes {
 public:
     unfinished_writes(const link_home& home, ha::causal_board& causal, catalog_service& catalog)
@@ -29,6 +30,7 @@ public:
     {
     }
 
+    /// `what` is null if no cached result depends on the writes.
     void keep(std::unique_ptr<pending_writes> what, const server_link& by);
     /// Asks the servers whether those processes still run. Call it each second while count() > 0.
     void look();
@@ -41,6 +43,7 @@ private:
         int node;
         std::uint32_t backend_pid;
         bool is_asked_about = false;
+        int failure_count = 0;
     };
     using place = std::list<entry>::iterator;
 

@@ -12,7 +12,7 @@
 using namespace pgtorii;
 using namespace pgtorii::ha;
 using namespace std::chrono_literals;
-using position = causal_board::floor;
+using position = wal_position;
 
 namespace {
 
@@ -59,6 +59,14 @@ struct bench {
         REQUIRE(question);
         sampler.on_answer(*question, at);
     }
+    /// Returns the ticket of a standby that reports this position.
+    std::uint64_t ticket_at(position replayed, int node = 1)
+    {
+        sampler.on_disconnected(node);
+        pass(10ms);
+        answer(node, replayed);
+        return board.progress_of(node).replayed;
+    }
     void pass(clock::duration time) { now += time; }
 
     int wake_count = 0;
@@ -93,10 +101,10 @@ TEST_CASE("A deferred ticket is sampled only when a session needs it")
     CHECK(ticket != 0);
     CHECK(at.wake_count == 0);
     CHECK_FALSE(at.turn_of(0));
-    CHECK_FALSE(at.board.floor_for(ticket));
+    CHECK(at.board.last_write(0, {}) == ticket);
     at.board.want();
     at.answer(0, {.lsn = 100, .timeline = 1});
-    CHECK(at.board.floor_for(ticket) == position{.lsn = 100, .timeline = 1});
+    CHECK(at.ticket_at({100, 1}) == ticket);
 }
 
 TEST_CASE("A deferred ticket does not hide the ticket of a session")
@@ -105,8 +113,7 @@ TEST_CASE("A deferred ticket does not hide the ticket of a session")
     const auto ticket = at.board.request();
     at.sampler.add_deferred_ticket();
     at.answer(0, {.lsn = 100, .timeline = 1});
-    CHECK(at.board.floor_for(ticket));
-    CHECK(at.board.floor_for(at.board.last_ticket()));
+    CHECK(at.ticket_at({100, 1}) == ticket + 1);
 }
 
 TEST_CASE("A ticket is met by a question that began after it, and by no other")
@@ -118,11 +125,12 @@ TEST_CASE("A ticket is met by a question that began after it, and by no other")
     CHECK(question->of_primary);
     const auto second = at.board.request();
     at.sampler.on_answer(*question, {.lsn = 100, .timeline = 1});
-    CHECK(at.board.floor_for(first) == position{.lsn = 100, .timeline = 1});
-    CHECK_FALSE(at.board.floor_for(second));
+    CHECK(at.ticket_at({1000, 1}) == first);
     at.pass(10ms);
     at.answer(0, {.lsn = 110, .timeline = 1});
-    CHECK(at.board.floor_for(second) == position{.lsn = 110, .timeline = 1});
+    CHECK(at.ticket_at({110, 1}) == second);
+    CHECK(at.ticket_at({109, 1}) == first);
+    CHECK(at.ticket_at({99, 1}) == 0);
 }
 
 TEST_CASE("Nobody is asked what would change nothing")
@@ -132,11 +140,11 @@ TEST_CASE("Nobody is asked what would change nothing")
     at.answer(0, {.lsn = 100, .timeline = 1});
     at.answer(1, {.lsn = 100, .timeline = 1});
     at.answer(2, {.lsn = 90, .timeline = 1});
-    CHECK(at.board.has_replayed(1, *at.board.floor_for(ticket)));
-    CHECK_FALSE(at.board.has_replayed(2, *at.board.floor_for(ticket)));
-    CHECK_FALSE(at.board.has_replayed(0, *at.board.floor_for(ticket)));
-    CHECK_FALSE(at.board.has_replayed(-1, *at.board.floor_for(ticket)));
-    CHECK_FALSE(at.board.has_replayed(1000, *at.board.floor_for(ticket)));
+    CHECK(at.board.has_replayed(1, ticket));
+    CHECK_FALSE(at.board.has_replayed(2, ticket));
+    CHECK_FALSE(at.board.has_replayed(0, ticket));
+    CHECK_FALSE(at.board.has_replayed(-1, ticket));
+    CHECK_FALSE(at.board.has_replayed(1000, ticket));
     at.pass(10ms);
     CHECK_FALSE(at.turn_of(0));  // all tickets are met
     CHECK_FALSE(at.turn_of(1));  // it has replayed the newest floor
@@ -204,14 +212,10 @@ TEST_CASE(
     }
 }
 
-TEST_CASE("With causal_reads = off, another mode or no standby nothing runs")
+TEST_CASE("With another mode or no standby nothing runs")
 {
     bench at;
     at.board.request();
-    SECTION("off")
-    {
-        at.sampler.configure(settings_with(config::causality::off));
-    }
     SECTION("logical replication")
     {
         auto settings = settings_with();
@@ -232,31 +236,27 @@ TEST_CASE("After a promotion no floor is known before the new primary has been a
     const auto ticket = at.board.request();
     at.answer(0, {.lsn = 100, .timeline = 1});
     at.answer(2, {.lsn = 100, .timeline = 1});
-    const auto floor = *at.board.floor_for(ticket);
-    CHECK(at.board.has_replayed(2, floor));
+    CHECK(at.board.has_replayed(2, ticket));
     at.pass(10ms);
     at.board.request();
     const auto late = at.turn_of(0);
     REQUIRE(late);
 
     at.sampler.on_view(view_of(-1, {false, true, true}));
-    CHECK(at.board.is_current(floor));  // nothing has been written since
+    CHECK(at.board.has_replayed(2, ticket));  // nothing has been written since
     at.sampler.on_view(view_of(1, {true, true, true}));
-    CHECK_FALSE(at.board.is_current(floor));
-    CHECK_FALSE(at.board.has_replayed(2, floor));
-    CHECK_FALSE(at.board.floor_for(ticket));
-    at.sampler.on_answer(*late, {.lsn = 150, .timeline = 1});  // from the old primary
-    CHECK_FALSE(at.board.floor_for(ticket));
+    CHECK_FALSE(at.board.has_replayed(2, ticket));
+    at.sampler.on_answer(*late, {.lsn = 100, .timeline = 1});  // from the old primary
+    CHECK_FALSE(at.board.has_replayed(2, ticket));
 
     at.answer(1, {.lsn = 120, .timeline = 2});
-    CHECK(at.board.floor_for(ticket) == position{.lsn = 120, .timeline = 2});
-    CHECK_FALSE(at.board.has_replayed(2, floor));
+    CHECK_FALSE(at.board.has_replayed(2, ticket));
     at.pass(10ms);
     at.answer(2, {.lsn = 130, .timeline = 1});  // far, but on another history
-    CHECK_FALSE(at.board.has_replayed(2, *at.board.floor_for(ticket)));
+    CHECK_FALSE(at.board.has_replayed(2, ticket));
     at.pass(10ms);
     at.answer(2, {.lsn = 130, .timeline = 2});
-    CHECK(at.board.has_replayed(2, *at.board.floor_for(ticket)));
+    CHECK(at.board.has_replayed(2, ticket));
 }
 
 TEST_CASE("A standby whose connection has ended has no position")
@@ -265,8 +265,9 @@ TEST_CASE("A standby whose connection has ended has no position")
     const auto ticket = at.board.request();
     at.answer(0, {.lsn = 100, .timeline = 1});
     at.answer(1, {.lsn = 100, .timeline = 1});
-    const auto floor = *at.board.floor_for(ticket);
+    at.board.add_waiter();
     CHECK(at.sampler.take_news());
+    at.board.add_waiter();
     CHECK_FALSE(at.sampler.take_news());
     SECTION("an idle one")
     {
@@ -283,7 +284,7 @@ TEST_CASE("A standby whose connection has ended has no position")
         at.sampler.on_disconnected(1);
         at.answer(1, {});
     }
-    CHECK_FALSE(at.board.has_replayed(1, floor));
+    CHECK_FALSE(at.board.has_replayed(1, ticket));
     CHECK(at.sampler.take_news());
     at.pass(10ms);
     const auto question = at.turn_of(1);
@@ -293,7 +294,64 @@ TEST_CASE("A standby whose connection has ended has no position")
     CHECK_FALSE(at.turn_of(1));
     at.pass(1ms);
     at.answer(1, {.lsn = 100, .timeline = 1});
-    CHECK(at.board.has_replayed(1, floor));
+    CHECK(at.board.has_replayed(1, ticket));
+}
+
+TEST_CASE("A waiter brings the polls forward, but not those of a standby that stands still")
+{
+    bench at;
+    at.board.request();
+    for (const int node : {0, 1}) at.answer(node, {100, 1});
+    CHECK_FALSE(at.sampler.take_news());  // no session waits
+    at.board.request();
+    at.pass(1ms);
+    CHECK_FALSE(at.turn_of(0));
+    const int wakes = at.wake_count;
+    at.board.add_waiter();
+    at.board.add_waiter();
+    CHECK(at.wake_count == wakes + 1);
+    at.answer(0, {200, 1});
+    at.answer(1, {100, 1});
+    int count = 0;
+    for (int i = 0; i < 1000; ++i) {
+        at.pass(1ms);
+        const auto question = at.turn_of(1);
+        if (question) at.sampler.on_answer(*question, {100, 1});
+        count += question ? 1 : 0;
+    }
+    CHECK(count < 110);
+    CHECK(at.board.progress_of(1).lag >= 990ms);
+    CHECK(at.ticket_at({200, 1}) == 2);
+    CHECK(at.board.progress_of(1).lag == 0ms);
+}
+
+TEST_CASE("A standby makes progress at any lag, and a paused one keeps its ticket")
+{
+    const std::uint64_t lag = GENERATE(1U, 100U, 2000U);
+    bench at;
+    for (std::uint64_t lsn = 1; lsn <= 10'000; ++lsn) {
+        REQUIRE(at.board.request() == lsn);
+        at.answer(0, {lsn, 1});
+        const auto replayed = lsn - std::min(lsn, lag);
+        const auto ticket = at.ticket_at({replayed, 1});
+        REQUIRE(ticket <= replayed);
+        REQUIRE(ticket + (lag < ticket_history::sample_count_max ? 0 : lag) >= replayed);
+        const auto paused = std::min<std::uint64_t>(lsn, 7);
+        REQUIRE(at.ticket_at({paused, 1}, 2) == paused);
+    }
+}
+
+TEST_CASE("The position of a standby is renewed only while reads rely on it")
+{
+    bench at;
+    const auto ticket = at.board.request();
+    for (const int node : {0, 1, 2}) at.answer(node, {100, 1});
+    CHECK(at.board.has_replayed(1, ticket));
+    at.pass(30s);
+    CHECK_FALSE(at.sampler.renew(2, at.now));
+    CHECK(at.sampler.renew(1, at.now));
+    CHECK(at.turn_of(1));
+    CHECK_FALSE(at.sampler.renew(1, at.now));
 }
 
 namespace {
@@ -326,18 +384,11 @@ public:
         loss_percent_ = 0;
         for (auto& node : nodes_) node = {.lsn = nodes_[primary()].lsn, .timeline = timeline_};
         const auto ticket = board_.request();
-        std::optional<position> floor;
-        for (int i = 0; i < 2000 && !floor; ++i) {
-            board_.want();
-            drive();
-            floor = board_.floor_for(ticket);
-        }
-        REQUIRE(floor);
-        for (int i = 0; i < 2000 && !is_served(*floor); ++i) {
+        for (int i = 0; i < 2000 && !is_served(ticket); ++i) {
             board_.want();
             drive();
         }
-        CHECK(is_served(*floor));
+        CHECK(is_served(ticket));
         for (int i = 0; i < 2000; ++i) drive();
         sampler_.step(now_ += causal_sampler::want_lifetime);
         CHECK_FALSE(sampler_.is_awake());
@@ -353,7 +404,6 @@ private:
     };
     struct written {
         position at;
-        int primary;
     };
 
     std::size_t primary() const { return static_cast<std::size_t>(primary_); }
@@ -368,7 +418,7 @@ private:
         switch (draw(16)) {
         case 0:
         case 1: write(); break;
-        case 2: board_.want(); break;
+        case 2: happens(50) ? board_.want() : board_.add_waiter(); break;
         case 3:
         case 4: begin(node); break;
         case 5:
@@ -393,7 +443,7 @@ private:
     void write()
     {
         nodes_[primary()].lsn += static_cast<std::uint64_t>(draw(50) + 1);
-        written_[board_.request()] = {.at = nodes_[primary()], .primary = primary_};
+        written_[board_.request()] = {.at = nodes_[primary()]};
         if (written_.size() > 30) written_.erase(written_.begin());
     }
     void begin(std::size_t node)
@@ -460,10 +510,10 @@ private:
         now_ += 1ms;
     }
 
-    bool is_served(const position& floor) const
+    bool is_served(std::uint64_t ticket) const
     {
         for (int node = 0; node < 3; ++node) {
-            if (node != primary_ && !board_.has_replayed(node, floor)) return false;
+            if (node != primary_ && board_.progress_of(node).replayed < ticket) return false;
         }
         return true;
     }
@@ -471,17 +521,14 @@ private:
     void check() const
     {
         for (const auto& [ticket, was] : written_) {
-            const auto floor = board_.floor_for(ticket);
-            if (!floor) continue;
-            const bool covers_it =
-                was.primary != primary_ || was.at.timeline != timeline_ || floor->lsn >= was.at.lsn;
+            // A promotion may have lost the write.
+            const auto lsn = was.at.timeline == timeline_ ? was.at.lsn : 0;
             // Checked by hand: millions of CHECKs take seconds.
-            if (!covers_it || floor->timeline != timeline_) FAIL("floor of ticket " << ticket);
             for (int node = 0; node < 3; ++node) {
-                if (!board_.has_replayed(node, *floor)) continue;
+                if (board_.progress_of(node).replayed < ticket) continue;
                 const auto& truth = nodes_[static_cast<std::size_t>(node)];
                 const bool is_true = valid_[static_cast<std::size_t>(node)] &&
-                                     truth.timeline == floor->timeline && truth.lsn >= floor->lsn;
+                                     truth.timeline == timeline_ && truth.lsn >= lsn;
                 if (!is_true) FAIL("node " << node << " has not replayed ticket " << ticket);
             }
         }
@@ -532,13 +579,11 @@ TEST_CASE("Threads that ask while the sampler falls asleep are all served")
         for (int i = 0; i < ask_count; ++i) {
             const auto own = written.fetch_add(1) + 1;
             const auto ticket = board.request();
-            auto floor = board.floor_for(ticket);
-            while (!floor) {
+            while (!board.has_replayed(1, ticket)) {
                 board.want();
                 std::this_thread::yield();
-                floor = board.floor_for(ticket);
             }
-            if (floor->lsn < own) all_covered = false;
+            if (board.progress_of(1).lsn < own) all_covered = false;
         }
         --running;
         board.want();
@@ -554,8 +599,10 @@ TEST_CASE("Threads that ask while the sampler falls asleep are all served")
         now += 60ms;  // it falls asleep at every second step without a call
         sampler.step(now);
         if (sampler.is_awake()) {
-            const auto question = sampler.begin(0, now);
-            if (question) sampler.on_answer(*question, {.lsn = written.load(), .timeline = 1});
+            std::uint64_t lsn = 0;
+            if (const auto question = sampler.begin(0, now))
+                sampler.on_answer(*question, {lsn = written.load(), 1});
+            if (const auto question = sampler.begin(1, now)) sampler.on_answer(*question, {lsn, 1});
             continue;
         }
         std::unique_lock lock(mutex);

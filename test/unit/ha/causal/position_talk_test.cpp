@@ -8,7 +8,7 @@
 using namespace pgtorii;
 using namespace pgtorii::ha;
 using protocol::message_buffer;
-using position = causal_board::floor;
+using position = wal_position;
 
 namespace {
 

@@ -1,0 +1,32 @@
+#include "core/session/request/write_set.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::core {
+
+void write_set::add(ha::causal_board& board, std::size_t database, const routing::verdict& found)
+{
+    const bool may_run_ddl = found.catalog != routing::catalog_effect::none;
+    if (may_run_ddl && !ddl_) {
+        board.begin_ddl();
+        ddl_.reset(&board);
+    }
+    has_all_ |= may_run_ddl || found.writes > routing::extent::tables;
+    if (has_all_ || found.writes == routing::extent::nothing) return;
+    for (const auto table : found.written_keys.all()) {
+        const auto bucket =
+            static_cast<std::uint16_t>(ha::causal_board::bucket_of(database, table));
+        const auto at = std::ranges::lower_bound(buckets_, bucket);
+        if (at == buckets_.end() || *at != bucket) buckets_.insert(at, bucket);
+    }
+}
+
+std::uint64_t write_set::publish(ha::causal_board& board) const
+{
+    const auto ticket = board.request();
+    if (has_all_) board.note_write_of_all(ticket);
+    for (const auto each : buckets_) board.note_write(each, ticket);
+    return ticket;
+}
+
+}  // namespace pgtorii::core

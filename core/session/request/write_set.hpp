@@ -1,0 +1,41 @@
+#pragma once
+
+#include "ha/causal/causal_board.hpp"
+#include "routing/effects/verdict.hpp"
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Collects the tables that a transaction may write, for causal reads. It keeps its memory for the
+/// next transaction.
+class write_set {
+public:
+    /// Records a statement that is about to be sent. `database` is the hash of its database's name.
+    /// If the statement may run DDL, the writes of all sessions count for all tables until clear().
+    void add(ha::causal_board& board, std::size_t database, const routing::verdict& found);
+    void add_all() { has_all_ = true; }
+    bool is_empty() const { return !has_all_ && buckets_.empty(); }
+    /// Returns the ticket of a commit that has happened, or may have.
+    std::uint64_t publish(ha::causal_board& board) const;
+    /// Requires that the catalog cache has been told of the transaction's DDL.
+    void clear()
+    {
+        buckets_.clear();
+        has_all_ = false;
+        ddl_.reset();
+    }
+
+private:
+    struct end_ddl {
+        void operator()(ha::causal_board* board) const { board->end_ddl(); }
+    };
+
+    std::vector<std::uint16_t> buckets_;  // sorted
+    std::unique_ptr<ha::causal_board, end_ddl> ddl_;
+    bool has_all_ = false;
+};
+
+}  // namespace pgtorii::core

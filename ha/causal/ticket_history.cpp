@@ -1,0 +1,45 @@
+#include "ha/causal/ticket_history.hpp"
+
+#include "core/base/always_assert.hpp"
+
+#include <algorithm>
+#include <iterator>
+
+namespace pgtorii::ha {
+
+void ticket_history::add(const sample& newest, std::span<const std::uint64_t> in_use)
+{
+    always_assert(newest.ticket >= newest_ticket() && 2 * in_use.size() < sample_count_max);
+    if (newest.position.timeline != timeline()) clear();
+    auto added = newest;
+    // A crash of the primary loses the WAL that it had not flushed.
+    while (!samples_.empty() && samples_.back().position.lsn >= added.position.lsn) {
+        added.time = samples_.back().time;
+        samples_.pop_back();
+    }
+    samples_.push_back(added);
+    if (samples_.size() <= sample_count_max) return;
+    std::uint64_t previous = 0;
+    auto dropped = samples_.begin();
+    const auto needs_it = [&](std::uint64_t ticket) {
+        return previous <= ticket && ticket <= dropped->ticket;
+    };
+    while (std::ranges::any_of(in_use, needs_it)) previous = (dropped++)->ticket;
+    samples_.erase(dropped);
+}
+
+std::uint64_t ticket_history::ticket_at(const wal_position& replayed) const
+{
+    if (replayed.timeline != timeline()) return 0;
+    const auto next = std::ranges::upper_bound(
+        samples_, replayed.lsn, {}, [](const sample& each) { return each.position.lsn; });
+    return next == samples_.begin() ? 0 : std::prev(next)->ticket;
+}
+
+clock::duration ticket_history::lag_of(std::uint64_t ticket, clock::time_point now) const
+{
+    const auto next = std::ranges::upper_bound(samples_, ticket, {}, &sample::ticket);
+    return next == samples_.end() || now < next->time ? clock::duration::zero() : now - next->time;
+}
+
+}  // namespace pgtorii::ha

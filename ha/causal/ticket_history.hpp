@@ -1,0 +1,50 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <span>
+
+namespace pgtorii::ha {
+
+struct wal_position {
+    std::uint64_t lsn = 0;
+    std::uint32_t timeline = 0;  ///< Zero if the position is unknown.
+    friend bool operator==(const wal_position&, const wal_position&) = default;
+};
+
+/// Holds samples of the primary's WAL position on one timeline, and translates the replay position
+/// of a standby into a ticket of the causal_board. A dropped sample can only lower that ticket.
+class ticket_history {
+public:
+    static constexpr std::size_t sample_count_max = 512;
+
+    struct sample {
+        std::uint64_t ticket;  ///< Was taken before the primary was queried.
+        wal_position position;
+        clock::time_point time;
+    };
+
+    /// `in_use` has the last known ticket of each standby. The sample that a standby has reached
+    /// and the next one are kept, so that it makes progress at any lag.
+    void add(const sample& newest, std::span<const std::uint64_t> in_use);
+    void clear() { samples_.clear(); }
+
+    /// Return zero if there is no sample.
+    std::uint64_t newest_ticket() const { return samples_.empty() ? 0 : samples_.back().ticket; }
+    std::uint32_t timeline() const
+    {
+        return samples_.empty() ? 0 : samples_.back().position.timeline;
+    }
+    /// Returns the newest ticket whose commits all precede a position, or zero.
+    std::uint64_t ticket_at(const wal_position& replayed) const;
+    /// Returns the age of the oldest sample after a ticket, or zero if there is none.
+    clock::duration lag_of(std::uint64_t ticket, clock::time_point now) const;
+
+private:
+    std::deque<sample> samples_;  // tickets and LSNs ascend
+};
+
+}  // namespace pgtorii::ha
