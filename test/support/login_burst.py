@@ -64,6 +64,7 @@ class Burst:
         harness.need_open_files(count + 1000)
         for _ in range(count):
             made = socket.create_connection(("127.0.0.1", self._port), timeout=harness.WAIT_LIMIT)
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # leaves no TIME_WAIT
             made.sendall(wire.start_up(user=user, database=database))
             self._selector.register(made, selectors.EVENT_READ, _Client(password, self._sql))
 

@@ -14,6 +14,7 @@ std::optional<core::budget_shortage> shortage(int children, int pools, int most,
     config::settings values;
     values.num_init_children = children;
     values.max_pool = pools;
+    values.role_check_period = {};
     values.max_client_connections = clients;
     values.node_connection_limit_list.items = std::move(limits);
     ha::node_view node;
@@ -100,8 +101,7 @@ TEST_CASE("Clients leave file descriptors for servers and checks")
 TEST_CASE("Each feature with a connection of its own is counted")
 {
     config::settings values;
-    CHECK(core::own_connection_count(values) == 4);
-    values.role_check_period = std::chrono::seconds{1};
+    CHECK(core::own_connection_count(values) == 5);
     values.auth_query = "SELECT";
     values.causal_reads = config::causality::global;
     CHECK(core::own_connection_count(values) == core::own_connection_count_max);
