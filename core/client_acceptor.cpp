@@ -41,8 +41,8 @@ client_acceptor::client_acceptor(session_home& here, const std::vector<session_h
         runtime::descriptor own{::fcntl(each.fd(), F_DUPFD_CLOEXEC, 0)};
         defer_accept(own.get());
         const auto failure = own.is_open()
-                                 ? sockets_.emplace_back().watch_listener(
-                                       here.loop.source(), std::move(own), events_, event_arrival)
+                                 ? sockets_.emplace_back().watch(here.loop.source(), std::move(own),
+                                                                 events_, event_arrival, 0)
                                  : runtime::last_error();
         if (failure) throw std::system_error(failure.value(), std::generic_category(), each.name());
     }

@@ -12,9 +12,9 @@
 
 namespace pgtorii::core {
 
-/// Accepts clients on one worker. The acceptors of all workers wait on the same listening sockets:
-/// a new client wakes an idle worker, if there is one, and usually stays there, so no second thread
-/// is woken. Used on its worker only; created and destroyed while the worker does not run.
+/// Accepts all clients on one worker, and spreads them over the workers. If several watched the
+/// sockets, each client would wake them all: EPOLLEXCLUSIVE has no effect in a nested epoll set.
+/// Used on its worker only; created and destroyed while the worker does not run.
 class client_acceptor {
 public:
     /// `all`: the homes of every worker. A client goes to one with the fewest sessions. Throws if a

@@ -4,6 +4,7 @@
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
+#include "core/runtime/worker_count.hpp"
 #include "core/service_manager.hpp"
 #include "core/session/client_session.hpp"
 
@@ -55,12 +56,6 @@ int backlog_of(const config::settings& settings)
     return static_cast<int>(std::clamp<std::int64_t>(wanted, 4'096, 10'000));
 }
 
-int worker_count_of(const config::settings& settings)
-{
-    if (settings.worker_threads > 0) return settings.worker_threads;
-    return static_cast<int>(std::max(1U, std::thread::hardware_concurrency()));
-}
-
 }  // namespace
 
 void gate::log(config::message_level level, std::string_view message, std::string_view detail,
@@ -80,7 +75,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
                [this](signal_request request, int number) { on_signal(request, number); }),
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
-      figures_(worker_count_of(*settings_)),
+      figures_(runtime::worker_count_of(*settings_)),
       services_{.make_session = make_client_session,
                 .cancels = cancels_,
                 .figures = figures_,
@@ -94,7 +89,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
                 .calculations = calculations_,
                 .look_ups = look_ups_,
                 .names = names_,
-                .worker_count = worker_count_of(*settings_),
+                .worker_count = runtime::worker_count_of(*settings_),
                 .descriptor_count_max = raise_descriptor_limit(),
                 .ask_console =
                     [this](console_question asked, std::function<void(std::string)> deliver) {
@@ -131,8 +126,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
         homes_.push_back(made->home.get());
         lanes_.push_back(std::move(made));
     }
-    for (auto& each : lanes_)
-        each->acceptor = std::make_unique<client_acceptor>(*each->home, homes_, listeners_);
+    acceptor_ = std::make_unique<client_acceptor>(*homes_.front(), homes_, listeners_);
 }
 
 gate::~gate() = default;
@@ -214,15 +208,14 @@ void gate::run(const std::function<void()>& ready)
     tasks_.spawn([this] { return sweep(); });
     if (watchdog_) watchdog_acceptor_->open();
     cluster_->start();
-    for (auto& each : lanes_)
-        each->loop.post([acceptor = each->acceptor.get()] { acceptor->open(); });
+    lanes_.front()->loop.post([this] { acceptor_->open(); });
     ready();
     control_.run();
     for (auto& each : lanes_) each->loop.stop();
     for (auto& each : lanes_) each->thread.join();
+    acceptor_.reset();
     // Sessions that were cut short give back what they hold, while pool and registry are there.
     for (auto& each : lanes_) {
-        each->acceptor.reset();
         each->home.reset();
         each->cluster.reset();
     }
@@ -262,10 +255,9 @@ void gate::stop(stop_mode mode)
 }
 
 /// Returns when no worker accepts clients any more, and all that came stand in the counts.
-awaitable<> gate::close_acceptors()
+awaitable<> gate::close_acceptor()
 {
-    for (auto& each : lanes_)
-        each->loop.post([acceptor = each->acceptor.get()] { acceptor->close(); });
+    lanes_.front()->loop.post([this] { acceptor_->close(); });
     co_await synchronize_workers();
 }
 
@@ -306,7 +298,7 @@ awaitable<> gate::finish_sessions()
 awaitable<> gate::shut_down()
 {
     runtime::timer pause{control_.get_executor()};
-    co_await close_acceptors();
+    co_await close_acceptor();
     listeners_.clear();
     while (*stopping_ == stop_mode::smart && session_count() > 0) {
         pause.expires_after(smart_look_period);

@@ -81,13 +81,12 @@ private:
         // These are made and destroyed on the control thread while the loop does not run.
         std::unique_ptr<cluster_context> cluster;
         std::unique_ptr<session_home> home;
-        std::unique_ptr<client_acceptor> acceptor;
         std::thread thread;
     };
 
     void open_listeners();
     void start_workers();
-    runtime::awaitable<> close_acceptors();
+    runtime::awaitable<> close_acceptor();
     void on_signal(signal_request request, int signal_number);
     runtime::awaitable<> sweep();
     runtime::awaitable<> finish_sessions();
@@ -128,6 +127,7 @@ private:
     std::vector<listening_socket> listeners_;
     std::vector<session_home*> homes_;  // of the lanes
     std::vector<std::unique_ptr<lane>> lanes_;
+    std::unique_ptr<client_acceptor> acceptor_;  // on the first worker
     // Behind the lanes: what runs there posts to their workers.
     runtime::side_threads calculations_;
     runtime::side_threads look_ups_;

@@ -269,8 +269,9 @@ constexpr parameter pgtorii_rows[] = {
         "Uses TLS between watchdog nodes. Each node presents ssl_cert, which must be signed by "
         "ssl_ca_cert and issued for the node's hostname. Must be the same on all watchdog nodes.")
         .ours(),
-    row<&settings::worker_threads>(
-        "worker_threads", "0", "Number of threads that serve clients; 0 starts one per CPU core.")
+    row<&settings::worker_threads>("worker_threads", "0",
+                                   "Number of threads that serve clients; 0 starts one per CPU "
+                                   "core, within the CPU limit of the container or service.")
         .range(0, 1024)
         .ours(),
     row<&settings::query_wait_timeout>("query_wait_timeout", "2min",

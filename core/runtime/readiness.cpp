@@ -21,7 +21,7 @@ readiness::readiness() : epoll_(::epoll_create1(EPOLL_CLOEXEC))
     if (!epoll_.is_open()) throw std::system_error(errno, std::generic_category(), "epoll_create1");
 }
 
-void readiness::wait(int timeout)
+int readiness::wait(int timeout)
 {
     batch told;
     told.count = ::epoll_wait(epoll_.get(), told.events.data(), batch_count_max, timeout);
@@ -32,6 +32,7 @@ void readiness::wait(int timeout)
             static_cast<watched_descriptor*>(event.data.ptr)->on_events(event.events);
     }
     current_ = nullptr;
+    return told.next;
 }
 
 error_code readiness::add(int fd, watched_descriptor& target, std::uint32_t interest)
@@ -67,20 +68,7 @@ error_code watched_descriptor::watch(readiness& source, descriptor fd, event_set
 {
     in_bit_ = in_bit;
     out_bit_ = out_bit;
-    return begin(source, std::move(fd), target, EPOLLIN | EPOLLRDHUP | EPOLLET);
-}
-
-error_code watched_descriptor::watch_listener(readiness& source, descriptor fd, event_set& target,
-                                              std::uint32_t in_bit)
-{
-    in_bit_ = in_bit;
-    out_bit_ = 0;
-    return begin(source, std::move(fd), target, EPOLLIN | EPOLLET | EPOLLEXCLUSIVE);
-}
-
-error_code watched_descriptor::begin(readiness& source, descriptor fd, event_set& target,
-                                     std::uint32_t interest)
-{
+    constexpr std::uint32_t interest = EPOLLIN | EPOLLRDHUP | EPOLLET;
     always_assert(!is_open() && fd.is_open());
     const auto failure = source.add(fd.get(), *this, interest);
     if (failure) return failure;

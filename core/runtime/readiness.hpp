@@ -26,8 +26,10 @@ public:
     readiness& operator=(const readiness&) = delete;
 
     /// Waits for events and raises the bits of the descriptors that they concern. `timeout`:
-    /// milliseconds, -1: no limit.
-    void wait(int timeout);
+    /// milliseconds, -1: no limit. Returns the number of events.
+    int wait(int timeout);
+    /// Is readable while there are events.
+    int fd() const { return epoll_.get(); }
 
     /// Registers or changes; `interest` as in epoll_event::events.
     error_code add(int fd, watched_descriptor& target, std::uint32_t interest);
@@ -57,10 +59,6 @@ public:
     /// first want_write on.
     error_code watch(readiness& source, descriptor fd, event_set& target, std::uint32_t in_bit,
                      std::uint32_t out_bit);
-    /// The same for a listening socket at which other workers wait, too: an event wakes one of them
-    /// that is idle, if there is one. `fd`: this worker's own duplicate.
-    error_code watch_listener(readiness& source, descriptor fd, event_set& target,
-                              std::uint32_t in_bit);
     /// Ends the watch and gives the descriptor away (to the pool, or to another worker).
     descriptor unwatch();
     /// Ends the watch and keeps the descriptor. It can be read and written as before, and is not
@@ -99,8 +97,6 @@ public:
         false;  ///< EPOLLRDHUP, EPOLLHUP or EPOLLERR came: read until the end, short reads or not.
 
 private:
-    error_code begin(readiness& source, descriptor fd, event_set& target, std::uint32_t interest);
-
     readiness* source_ = nullptr;
     event_set* target_ = nullptr;
     descriptor fd_;
