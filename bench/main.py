@@ -273,7 +273,8 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     """The command line."""
     every = [row.key for row in (*workloads.WORKLOADS, *workloads.IDLE)]
     parser = argparse.ArgumentParser(prog="bench/run", description=__doc__,
-                                     epilog="For the servers' load on large schemas: bench/run --server-load --help")
+                                     epilog="For the servers' load on large schemas: bench/run --server-load --help. "
+                                            "For queues, pipelines and locks: bench/run --under-load --help")
     parser.add_argument("--quick", action="store_true",
                         help="fewer rounds, less bulk data and fewer idle clients")
     parser.add_argument("--only", metavar="NAME,...", default=workloads.DEFAULT,

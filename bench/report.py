@@ -22,6 +22,17 @@ def _student_t(degrees: int) -> float:
     return 1.96 + 2.372 / degrees + 2.823 / degrees**2 + 2.556 / degrees**3
 
 
+def paired_ratio(values: list[float], references: list[float]) -> str:
+    """The geometric mean of at least two rounds' ratios, with its 95 % confidence interval."""
+    logs = [math.log(value / reference) for value, reference in zip(values, references)]
+    return "{:.2f} ({:.2f}–{:.2f})".format(math.exp(statistics.fmean(logs)), *_interval_of(logs))
+
+
+def _interval_of(logs: list[float]) -> tuple[float, float]:
+    error = _student_t(len(logs) - 1) * statistics.stdev(logs) / math.sqrt(len(logs))
+    return math.exp(statistics.fmean(logs) - error), math.exp(statistics.fmean(logs) + error)
+
+
 class Results:
     """Samples by workload and target; a value of one round is compared with the same round's."""
 
@@ -65,10 +76,7 @@ class Results:
     def interval(self, workload: str, target: str, measure: str) -> tuple[float, float] | None:
         """The 95 % confidence interval of ratio(); None with fewer than two rounds."""
         logs = self._log_ratios(workload, target, measure)
-        if len(logs) < 2:
-            return None
-        error = _student_t(len(logs) - 1) * statistics.stdev(logs) / math.sqrt(len(logs))
-        return math.exp(statistics.fmean(logs) - error), math.exp(statistics.fmean(logs) + error)
+        return _interval_of(logs) if len(logs) >= 2 else None
 
     def set_calls(self, workload: str, target: str, calls: dict[str, float]) -> None:
         """System calls of a transaction by name; they count as one round."""

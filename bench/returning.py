@@ -21,7 +21,7 @@ class Returning:
     ready_count: int = 0
 
 
-def come_back(port: int, database: str, count: int, limit: float) -> list[float]:
+def come_back(port: int, database: str, count: int, limit: float, user: str = "postgres") -> list[float]:
     """Seconds until each of `count` clients, who all connect at once, has its first answer."""
     took: list[float] = []
     waiting = selectors.DefaultSelector()
@@ -41,7 +41,7 @@ def come_back(port: int, database: str, count: int, limit: float) -> list[float]
             for key, events in found:
                 client = key.data
                 if events & selectors.EVENT_WRITE:
-                    client.socket.sendall(wire.start_up(user="postgres", database=database))
+                    client.socket.sendall(wire.start_up(user=user, database=database))
                     waiting.modify(client.socket, selectors.EVENT_READ, client)
                 elif _is_served(client):
                     took.append(time.monotonic() - client.began)
@@ -56,8 +56,8 @@ def come_back(port: int, database: str, count: int, limit: float) -> list[float]
 def _is_served(client: Returning) -> bool:
     """Takes what has come, and asks once the client is let in."""
     got = client.socket.recv(8192)
-    if not got:
-        raise RuntimeError(f"a client was turned away: {client.received[:200]!r}")
+    if not got or b"SERROR\0" in got:
+        raise RuntimeError(f"a client was turned away: {(client.received + got)[:200]!r}")
     client.received = (client.received + got)[-1024:]
     if not client.received.endswith(READY):
         return False

@@ -12,6 +12,7 @@ import harness
 
 DATABASE = "bench"  # not postgres: Pgpool-II never keeps a connection to that one for reuse
 SERVER_CONNECTIONS = 900
+COLD_USER = "bench_cold"  # has no pool when a proxy has started
 SCRAM_USER = "bench_scram"  # proves himself to the proxies; servers trust him
 SCRAM_PASSWORD = "bench"  # noqa: S105: of this user alone
 

@@ -87,7 +87,7 @@ def _hba_file(site: Site) -> Path:
 
 def _pgbouncer(site: Site, pool_mode: str) -> list[str]:
     (site.directory / "users.txt").write_text(
-        f'"postgres" ""\n"{servers.SCRAM_USER}" "{servers.scram_verifier()}"\n')
+        f'"postgres" ""\n"{servers.COLD_USER}" ""\n"{servers.SCRAM_USER}" "{servers.scram_verifier()}"\n')
     config = site.directory / "pgbouncer.ini"
     config.write_text(f"""\
 [databases]
@@ -221,6 +221,27 @@ def with_many_pools(workers: int) -> Kind:
     """pgtorii with transaction pooling, and room for connections to many databases."""
     return Kind("pgtorii-many-pools", "pgtorii", lambda site: _pgtorii(site, workers, "transaction", "max_pool = 8\n"),
                 TRANSACTION_REFERENCE, shares_links=True)
+
+
+def with_settings(title: str, workers: int, more: str = "") -> Kind:
+    """pgtorii with transaction pooling and further lines of pgpool.conf."""
+    return Kind(title, title, lambda site: _pgtorii(site, workers, "transaction", more), TRANSACTION_REFERENCE,
+                shares_links=True)
+
+
+def from_init(title: str, files: Path, more: str = "") -> Kind:
+    """pgtorii with the files that `pgtorii init` has written, except for ports, paths and client passwords."""
+    def command(site: Site) -> list[str]:
+        subprocess.run(["cp", "-a", f"{files}/.", site.directory], check=True)
+        ports = {"port": site.port, "pcp_port": harness.hold_port(), "rest_port": harness.hold_port()}
+        ports |= {f"backend_port{number}": port for number, port in enumerate(site.server_ports)}
+        conf = site.directory / "pgpool.conf"
+        conf.write_text(conf.read_text() + "".join(f"{name} = {port}\n" for name, port in ports.items()) + more +
+                        f"work_dir = '{site.directory}'\npid_file_name = '{site.directory}/pid'\n"
+                        f"unix_socket_directories = '{site.directory}'\npcp_socket_dir = '{site.directory}'\n")
+        return [str(site.program), "-n", "-f", str(conf), "-a", str(_hba_file(site))]
+
+    return Kind(title, title, command)
 
 
 class Proxy:

@@ -274,6 +274,7 @@ WORKLOADS: tuple[Workload, ...] = (
             counted=MANY_COUNTED),
     Pgbench("prepared", "select-only, prepared statements, 8 clients", ("-M", "prepared"),
             counted=MANY_COUNTED),
+    Pgbench("simple-1", "select-only, simple protocol, 1 client", (), clients=1),
     Pgbench("simple-200", "select-only, simple protocol, 200 clients", (), clients=200),
     Pgbench("orm-read", "two reads in a transaction, simple protocol, 8 clients", (),
             script="orm-read.sql", counted=MANY_COUNTED),
