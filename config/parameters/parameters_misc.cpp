@@ -322,6 +322,12 @@ constexpr parameter pgtorii_rows[] = {
         "are still accepted. With 0, only the system's open file limit applies.")
         .at_reload()
         .ours(),
+    row<&settings::load_balance_policy>(
+        "load_balance_policy", "weighted",
+        "Chooses the node for reads by weight (weighted), or for each transaction as the one of "
+        "two nodes that runs fewer requests for its weight (least_busy).")
+        .at_reload()
+        .ours(),
     row<&settings::causal_reads>(
         "causal_reads", "off",
         "Makes reads see earlier writes of the same session (session) or of all sessions of this "

@@ -80,6 +80,7 @@ enum class write_effect : std::uint8_t {
 enum class delay_logging : std::uint8_t { always, if_over_threshold, none };
 enum class lifecheck : std::uint8_t { query, heartbeat, external };
 enum class cache_store : std::uint8_t { shmem, memcached };
+enum class balance_policy : std::uint8_t { weighted, least_busy };
 enum class causality : std::uint8_t { off, session, global };
 /// Which standby takes the place of a lost primary: the one with the most WAL, or the lowest id.
 enum class candidate_rule : std::uint8_t { lsn, main };
@@ -425,6 +426,7 @@ struct settings {
     string_list user_client_limit_list;      ///< "name:count"
     string_list database_client_limit_list;  ///< "name:count"
     int max_client_connections{};            ///< Zero: as many as there are file descriptors.
+    balance_policy load_balance_policy{};
     causality causal_reads{};
     bool causal_reads_by_table{};
     std::chrono::milliseconds causal_reads_poll{};

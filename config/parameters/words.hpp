@@ -88,6 +88,10 @@ inline constexpr word cache_stores[] = {
     named("shmem", cache_store::shmem),
     named("memcached", cache_store::memcached),
 };
+inline constexpr word balance_policies[] = {
+    named("weighted", balance_policy::weighted),
+    named("least_busy", balance_policy::least_busy),
+};
 inline constexpr word causalities[] = {
     named("off", causality::off),
     named("session", causality::session),
@@ -185,6 +189,8 @@ consteval std::span<const word> words_of()
         return word_lists::lifechecks;
     else if constexpr (std::is_same_v<Enum, cache_store>)
         return word_lists::cache_stores;
+    else if constexpr (std::is_same_v<Enum, balance_policy>)
+        return word_lists::balance_policies;
     else if constexpr (std::is_same_v<Enum, causality>)
         return word_lists::causalities;
     else if constexpr (std::is_same_v<Enum, candidate_rule>)

@@ -87,14 +87,18 @@ public:
         return {count.load(), std::chrono::nanoseconds{nanoseconds.load()}};
     }
 
+    node_counts of(int id) const
+    {
+        node_counts counts;
+        copy(nodes_.at(index(id)).statements, counts.statements);
+        copy(nodes_.at(index(id)).errors, counts.errors);
+        return counts;
+    }
     /// The counts of all nodes that can exist; the index is the node id.
     std::vector<node_counts> snapshot() const
     {
         std::vector<node_counts> counts(node_count_max);
-        for (std::size_t node = 0; node < node_count_max; ++node) {
-            copy(nodes_[node].statements, counts[node].statements);
-            copy(nodes_[node].errors, counts[node].errors);
-        }
+        for (int id = 0; has(id); ++id) counts[index(id)] = of(id);
         return counts;
     }
 

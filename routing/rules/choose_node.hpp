@@ -20,6 +20,14 @@ int choose_node(const ha::cluster_view& view, const config::redirect_list::entry
 
 using node_set = std::bitset<config::backend_index_max + 1>;
 
+template <class Predicate>
+node_set nodes_where(const ha::cluster_view& view, Predicate is_member)
+{
+    node_set found;
+    for (const auto& node : view.nodes) found[static_cast<std::size_t>(node.id)] = is_member(node);
+    return found;
+}
+
 /// Works like choose_node(), by weighted rendezvous hashing: a change of one node moves only keys
 /// to or from that node. An `excluded` node counts as down, but may be the last resort.
 int choose_node_by_key(const ha::cluster_view& view, const config::redirect_list::entry* wish,

@@ -2,6 +2,7 @@
 
 #include "core/session/analyze/process_lookups.hpp"
 #include "core/session/analyze/verdicts.hpp"
+#include "core/session/checkout/rebalancing.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
@@ -59,9 +60,7 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     auto& work = session.work();
     auto& client = session.client();
     auto route = analyze_and_route(session, what);
-    const auto start = session.home().loop.now();
-    const auto catalog_until = start + client.settings->catalog_wait_timeout;
-    const auto replay_until = start + client.settings->causal_reads_timeout;
+    auto start = session.home().loop.now();
     bool is_causal_waiter = false;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         const bool was_causal_waiter = std::exchange(is_causal_waiter, false);
@@ -70,10 +69,16 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
             if (has_check_failed_transaction(session)) co_return route;
         } else if (awaits_session_lookup(work)) {
             client.note(co_await client.wait());
+        } else if (must_review_node(session)) {
+            co_await review_balanced_node(session);
+            start = session.home().loop.now();
         } else if (work.question) {
+            const auto until = start + client.settings->catalog_wait_timeout;
             ++work.lookup_count;
-            work.way.has_waited = !co_await wait_for_facts(session, work.question, catalog_until);
-        } else if (const auto left = replay_until - session.home().loop.now(); left.count() <= 0) {
+            work.way.has_waited = !co_await wait_for_facts(session, work.question, until);
+        } else if (const auto left =
+                       start + client.settings->causal_reads_timeout - session.home().loop.now();
+                   left.count() <= 0) {
             work.way.has_waited = true;
         } else if (was_causal_waiter) {
             (void)co_await wait_for_event(client, event_causal, left);

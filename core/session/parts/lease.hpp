@@ -7,6 +7,7 @@
 #include "core/runtime/task.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/listener_state.hpp"
+#include "core/session/parts/node_review.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/parts/sequence_reservation.hpp"
 #include "core/session/parts/session_record.hpp"
@@ -83,6 +84,7 @@ public:
     /// The client has authenticated to one server, and can use only that connection.
     bool is_exclusive = false;
     int balanced_node = -1;  ///< The session's load balance node, or -1.
+    node_review balance_review;
 
     bool shares_links() const
     {

@@ -1,6 +1,5 @@
 #include "core/session/route/balancer.hpp"
 
-#include "routing/rules/choose_node.hpp"
 #include "routing/sql/mixed_hash.hpp"
 
 #include <algorithm>
@@ -11,25 +10,10 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns the session's key for rendezvous hashing.
-std::uint64_t balance_key(const client& client)
-{
-    return routing::mixed_hash(static_cast<std::uint64_t>(client.began.time_since_epoch().count()),
-                               client.id);
-}
-
 const config::redirect_list::entry* redirect_of(const client& client)
 {
     return client.rules()->redirect(client.login_user(), client.login_database(),
                                     client.login_application());
-}
-
-template <class Predicate>
-routing::node_set nodes_where(const ha::cluster_view& view, Predicate is_member)
-{
-    routing::node_set found;
-    for (const auto& node : view.nodes) found[static_cast<std::size_t>(node.id)] = is_member(node);
-    return found;
 }
 
 /// Returns the standby that has a part of the open transaction or request, or -1. It serves all
@@ -54,38 +38,111 @@ bool may_substitute(route_parts session, const ha::node_view& node)
            !session.client().rules()->is_late(node);
 }
 
-/// The session's load balance node: drawn when it begins, when the last one is not fit any more,
-/// and for each statement outside of transactions under statement_level_load_balance.
+routing::node_set unfit_nodes(route_parts session)
+{
+    return routing::nodes_where(*session.cluster().view, [&](const ha::node_view& node) {
+        return !is_fit(session.cluster(), session.lease(), node.id);
+    });
+}
+
+double draw(session_home& home)
+{
+    return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
+}
+
+/// Draws two nodes by weight. The second wins only if it is less busy, so the weights apply to idle
+/// nodes, and a failing node never gets more than its weight.
+int choose_least_busy(route_parts session)
+{
+    auto& home = session.home();
+    auto& cluster = session.cluster();
+    const auto& view = *cluster.view;
+    const auto* const wish = redirect_of(session.client());
+    const std::uint64_t key = home.random();
+    auto excluded =
+        unfit_nodes(session) | routing::nodes_where(view, [&](const ha::node_view& node) {
+            return node.id != view.primary && session.client().rules()->is_late(node);
+        });
+    const int first = routing::choose_node_by_key(view, wish, key, excluded);
+    if (first < 0 || (wish && wish->target != config::redirect_target::standby)) return first;
+    excluded.set(static_cast<std::size_t>(first));
+    const int second = routing::choose_node_by_key(view, wish, key, excluded);
+    const auto weight_of = [&view](int node) {
+        return view.nodes[static_cast<std::size_t>(node)].weight;
+    };
+    // Without a second candidate, the choice falls back to the primary.
+    if (excluded[static_cast<std::size_t>(second)] || weight_of(second) <= 0 ||
+        (wish && second == view.primary))
+        return first;
+    const auto running_on = [&home](int node) {
+        return static_cast<double>(home.services.figures.busy_count(node));
+    };
+    const bool is_less_busy =
+        running_on(second) * weight_of(first) < running_on(first) * weight_of(second);
+    return is_less_busy && !cluster.failures.is_failing(cluster.counters, second, home.loop.now())
+               ? second
+               : first;
+}
+
+/// Gives the session another node than its own until a review brings it back.
+void displace(route_parts session, int node)
+{
+    session.lease().balanced_node = node;
+    session.lease().balance_review.postpone(session.cluster().balance_epoch(),
+                                            session.home().loop.now() + std::chrono::seconds{1});
+}
+
+void choose_new_node(route_parts session)
+{
+    const auto& client = session.client();
+    auto& cluster = session.cluster();
+    auto& lease = session.lease();
+    lease.balance_review.settle(cluster.balance_epoch());
+    if (client.settings->load_balance_policy == config::balance_policy::least_busy) {
+        lease.balanced_node = choose_least_busy(session);
+    } else if (client.settings->statement_level_load_balance) {
+        lease.balanced_node =
+            routing::choose_node(*cluster.view, redirect_of(client), draw(client.home));
+    } else {
+        lease.balanced_node = assigned_node(client);
+        if (!is_fit(cluster, lease, lease.balanced_node))
+            displace(session, assigned_node(client, unfit_nodes(session)));
+    }
+}
+
+/// Makes the changes of the load balance node that need no wait. The others are in
+/// checkout/rebalancing.hpp.
 void choose_balanced_node(route_parts session)
 {
-    auto& client = session.client();
-    auto& home = session.home();
-    // Inside a transaction the reader that has joined goes on: another one would be one more
-    // participant.
-    const bool draws_anew = client.settings->statement_level_load_balance &&
-                            session.transaction().status() == 'I' &&
-                            !session.transaction().is_in_unit();
-    const auto draw = [&home] {
-        return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
-    };
-    if ((draws_anew && !std::exchange(session.work().way.has_drawn, true)) ||
-        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node)) {
-        const auto* const wish = client.rules()->redirect(
-            client.login_user(), client.login_database(), client.login_application());
-        session.lease().balanced_node = routing::choose_node(*session.cluster().view, wish, draw());
-    }
+    const auto& client = session.client();
+    auto& cluster = session.cluster();
+    const auto& lease = session.lease();
+    const bool draws_anew = !has_fixed_node(*client.settings) && !session.transaction().is_open() &&
+                            !std::exchange(session.work().way.has_drawn, true);
+    if (draws_anew || !is_fit(cluster, lease, lease.balanced_node)) choose_new_node(session);
     if (!client.settings->prefer_lower_delay_standby || session.transaction().status() != 'I' ||
-        !is_fit(session.cluster(), session.lease(), session.lease().balanced_node))
+        !is_fit(cluster, lease, lease.balanced_node))
         return;
-    const auto& node =
-        session.cluster().view->nodes[static_cast<std::size_t>(session.lease().balanced_node)];
-    if (node.id == session.cluster().view->primary || !client.rules()->is_late(node)) return;
+    const auto& node = cluster.view->nodes[static_cast<std::size_t>(lease.balanced_node)];
+    if (node.id == cluster.view->primary || !client.rules()->is_late(node)) return;
     const int nearer =
-        routing::choose_least_delayed(*session.cluster().view, *client.rules(), draw());
-    if (nearer >= 0) session.lease().balanced_node = nearer;
+        routing::choose_least_delayed(*cluster.view, *client.rules(), draw(client.home));
+    if (nearer >= 0) displace(session, nearer);
 }
 
 }  // namespace
+
+std::uint64_t balance_key(const client& client)
+{
+    return routing::mixed_hash(static_cast<std::uint64_t>(client.began.time_since_epoch().count()),
+                               client.id);
+}
+
+int assigned_node(const client& client, const routing::node_set& excluded)
+{
+    return routing::choose_node_by_key(*client.cluster().view, redirect_of(client),
+                                       balance_key(client), excluded);
+}
 
 bool is_fit(cluster_context& cluster, const lease& lease, int node)
 {
@@ -104,7 +161,7 @@ bool choose_reader(route_parts session)
     if (way.needed_ticket == 0 || cluster.has_replayed(way.reader_node, way.needed_ticket))
         return true;
     if (joined >= 0) return false;
-    const auto excluded = nodes_where(*cluster.view, [&](const ha::node_view& node) {
+    const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
         return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
     });
     const int other = routing::choose_node_by_key(*cluster.view, nullptr,
@@ -140,7 +197,7 @@ bool may_overflow_to(route_parts session, int node)
     const auto& cluster = session.cluster();
     // A session that keeps to one node relies on never seeing older data than before.
     const bool may_change =
-        settings.statement_level_load_balance || settings.causal_reads == config::causality::global;
+        !has_fixed_node(settings) || settings.causal_reads == config::causality::global;
     if (!may_change || !cluster.view->is_valid(node) || joined_standby(session) >= 0 ||
         !may_substitute(session, cluster.view->nodes[static_cast<std::size_t>(node)]))
         return false;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/session/parts/stage_parts.hpp"
+#include "routing/rules/choose_node.hpp"
 
 // Chooses the node for the reads that the routing rules allow on a standby.
 
@@ -8,6 +9,25 @@ namespace pgtorii::core {
 
 /// Returns true if reads may go to `node`, according to the cluster view and this session.
 bool is_fit(cluster_context& cluster, const lease& lease, int node);
+/// Returns true if a session keeps its load balance node from one transaction to the next.
+inline bool has_fixed_node(const config::settings& settings)
+{
+    return !settings.statement_level_load_balance &&
+           settings.load_balance_policy == config::balance_policy::weighted;
+}
+/// Returns the session's key for rendezvous hashing.
+std::uint64_t balance_key(const client& client);
+/// Returns the node that the weights and redirect lists give to a session.
+int assigned_node(const client& client, const routing::node_set& excluded = {});
+/// Returns true if review_balanced_node() must run before this request.
+inline bool must_review_node(route_parts session)
+{
+    if (!session.lease().balance_review.is_due(session.cluster().balance_epoch(),
+                                               session.home().loop.now())) [[likely]]
+        return false;
+    const auto& facts = session.work().facts;
+    return !session.transaction().is_open() && facts && !routing::writes_rows(facts->first());
+}
 /// Sets unit_way::reader_node to the session's load balance node. If that lacks the needed ticket,
 /// another standby may serve this transaction. Returns false if the chosen node lacks it.
 bool choose_reader(route_parts session);

@@ -182,7 +182,7 @@ bool must_check_state(analysis_parts session, const unit_route& route)
 
 bool must_wait(route_parts session, const unit_route& route)
 {
-    if (must_check_state(session, route)) return true;
+    if (must_check_state(session, route) || must_review_node(session)) return true;
     return !session.work().way.has_waited &&
            (session.work().question || (route.choice.reason == reason::not_replayed &&
                                         session.work().way.may_wait_for_replay));

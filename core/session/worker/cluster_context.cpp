@@ -5,6 +5,8 @@
 #include "core/notify/notification_hub.hpp"
 #include "core/session/worker/unfinished_writes.hpp"
 
+#include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace pgtorii::core {
@@ -55,16 +57,28 @@ void cluster_context::invalidate_results(std::string_view database)
     if (cache) cache->invalidate(database, causal.request());
 }
 
+void cluster_context::note_balance_change()
+{
+    ++balance_epoch_;
+    balance_changed_at_ = clock::now();
+}
+
 void cluster_context::publish(settings_ptr new_settings)
 {
     settings = std::move(new_settings);
-
+    note_balance_change();
     rules = std::make_shared<const routing::rules>(routing::make_rules(*settings));
     idle.release_unreserved();
 }
 
 void cluster_context::publish(ha::cluster_view_ptr new_view)
 {
+    const auto capacity = [](const ha::node_view& node) {
+        return std::tuple{node.is_valid(), node.is_closed, node.weight_normalized};
+    };
+    if (view->primary != new_view->primary ||
+        !std::ranges::equal(view->nodes, new_view->nodes, {}, capacity, capacity))
+        note_balance_change();
     view = std::move(new_view);
     idle.drop_if([this](const server_link& link) {
         const auto node = static_cast<std::size_t>(link.node());

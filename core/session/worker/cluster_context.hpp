@@ -8,6 +8,7 @@
 #include "core/session/worker/session_home.hpp"
 #include "core/settings/accepted_roles.hpp"
 #include "core/settings/audited_settings.hpp"
+#include "core/statistics/failure_rates.hpp"
 #include "core/statistics/node_counters.hpp"
 #include "core/statistics/pin_board.hpp"
 #include "ha/causal/causal_board.hpp"
@@ -78,8 +79,13 @@ public:
     routing::repair_memory repaired;
     audited_settings audited;
     accepted_roles roles;
+    failure_rates failures;
 
     clock::time_point next_run_warning_at{};  ///< Limits the rate of learn_run()'s warning.
+
+    /// Changes when the nodes that take reads, their weights or the redirect lists may have.
+    std::uint16_t balance_epoch() const { return balance_epoch_; }
+    clock::time_point balance_changed_at() const { return balance_changed_at_; }
 
     catalog_service& catalog() { return *catalog_; }
     unfinished_writes& unfinished() { return *unfinished_; }
@@ -112,7 +118,11 @@ public:
     void evict_idle_sessions(int node, node_wait awaited);
 
 private:
+    void note_balance_change();
+
     session_home& home_;
+    std::uint16_t balance_epoch_ = 0;
+    clock::time_point balance_changed_at_{};
     std::vector<std::uint64_t> causal_waiters_;  // sessions that have ended are ignored
     std::unique_ptr<catalog_service> catalog_;
     std::unique_ptr<unfinished_writes> unfinished_;

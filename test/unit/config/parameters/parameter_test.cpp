@@ -228,7 +228,7 @@ TEST_CASE("Rows are complete")
             CHECK(row.get(values, index) == held);
         }
     });
-    CHECK(count == 203 + 95);
+    CHECK(count == 203 + 96);
 }
 
 TEST_CASE("No two rows write to the same member")
