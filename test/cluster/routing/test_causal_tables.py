@@ -156,6 +156,20 @@ def test_a_snapshot_that_an_unwritten_table_fixes_has_all_writes(cluster):
                     assert way(client, READS[0]) == number, (options, WAYS.index(way))
 
 
+def test_a_request_goes_to_the_standby_that_suits_all_its_reads(cluster):
+    own, other = (str(standby.port) for standby in cluster.standbys)
+    with Gate(cluster, causal_reads="global", causal_reads_timeout=LONG,
+              user_redirect_preference_list="postgres:1") as gate, gate.wire() as client:
+        run(client, READS[0])
+        catch_up(cluster, client)
+        harness.wait_until(lambda: client.query(QUIET).one == own, "its own standby is current")
+        with paused(cluster.standbys[0]):
+            number = client.query(f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n").one
+            rows = client.ask(step(QUIET), step(READS[0]), step(QUIET), SYNC).rows
+            assert rows == [(other,), (number,), (other,)]
+            assert client.query(QUIET).one == own
+
+
 def test_an_open_pipeline_sees_later_writes(cluster):
     with Gate(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)

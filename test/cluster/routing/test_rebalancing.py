@@ -17,7 +17,7 @@ TICK = "UPDATE clock SET n = n + 1"
 def prepare(cluster):
     cluster.run("""CREATE TABLE clock AS SELECT 0 AS n; CREATE ROLE sharer LOGIN SUPERUSER;
         CREATE FUNCTION nap() RETURNS text STABLE LANGUAGE sql AS
-            $$ SELECT pg_sleep(60)::text $$""")
+            $$ SELECT pg_sleep(3600)::text $$""")
 
 
 class Readers(contextlib.ExitStack):
