@@ -334,7 +334,7 @@ constexpr parameter pgtorii_rows[] = {
         "process (global). A standby serves a read only after it has replayed those writes.")
         .at_reload()
         .ours(),
-    row<&settings::causal_reads_by_table>("causal_reads_by_table", "on",
+    row<&settings::causal_reads_by_table>("causal_reads_by_table", "off",
                                           "Makes a causal read depend only on the writes to the "
                                           "tables that it reads. If off, it depends on all writes.")
         .at_reload()

@@ -161,7 +161,7 @@ class Stage(contextlib.ExitStack):
         return client.log_in(**{"user": "postgres", "database": "postgres", **start_up})
 
     def start_gate(self, **more) -> Gate:
-        usual = {"catalog_check_interval": "500ms", "causal_reads_poll": 1}
+        usual = {"catalog_check_interval": "500ms", "causal_reads_poll": 1, "causal_reads_by_table": "on"}
         gate = Gate(self.cluster, **usual | self.settings | more)
         self.callback(lambda: gate.process.returncode is not None or gate.stop())
         return gate

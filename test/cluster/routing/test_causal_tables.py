@@ -67,6 +67,10 @@ READS = [f"SELECT max(n) FROM {table}"
 QUIET = "SELECT current_setting('port') FROM quiet"
 
 
+def by_table(cluster, **settings) -> Gate:
+    return Gate(cluster, causal_reads_by_table="on", **settings)
+
+
 def prepare(cluster):
     cluster.run(SCHEMA)
 
@@ -116,7 +120,7 @@ def catch_up(cluster, client) -> None:
 def check_all_writes(cluster, seed, **settings):
     """After each write, with replay paused, every read must give what the primary gives."""
     chance = random.Random(seed)
-    with Gate(cluster, causal_reads_timeout=0, **settings) as gate, gate.wire() as reader, \
+    with by_table(cluster, causal_reads_timeout=0, **settings) as gate, gate.wire() as reader, \
             gate.wire() as other, wire.Wire(cluster.primary.port).log_in(user="postgres") as primary:
         writer = other if settings["causal_reads"] == "global" else reader
         for write in chance.sample(NARROW + OTHERS, len(NARROW + OTHERS)):
@@ -147,7 +151,7 @@ def test_no_read_is_stale_with_the_query_cache(cluster):
 
 def test_a_snapshot_that_an_unwritten_table_fixes_has_all_writes(cluster):
     for options in ("", r"-c default_transaction_isolation=repeatable\ read"):
-        with Gate(cluster, causal_reads="global") as gate, gate.wire(options=options) as client:
+        with by_table(cluster, causal_reads="global") as gate, gate.wire(options=options) as client:
             catch_up(cluster, client)
             with paused(*cluster.standbys):
                 number = run(client, f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n")[0]
@@ -158,8 +162,8 @@ def test_a_snapshot_that_an_unwritten_table_fixes_has_all_writes(cluster):
 
 def test_a_request_goes_to_the_standby_that_suits_all_its_reads(cluster):
     own, other = (str(standby.port) for standby in cluster.standbys)
-    with Gate(cluster, causal_reads="global", causal_reads_timeout=LONG,
-              user_redirect_preference_list="postgres:1") as gate, gate.wire() as client:
+    with by_table(cluster, causal_reads="global", causal_reads_timeout=LONG,
+                  user_redirect_preference_list="postgres:1") as gate, gate.wire() as client:
         run(client, READS[0])
         catch_up(cluster, client)
         harness.wait_until(lambda: client.query(QUIET).one == own, "its own standby is current")
@@ -171,7 +175,7 @@ def test_a_request_goes_to_the_standby_that_suits_all_its_reads(cluster):
 
 
 def test_an_open_pipeline_sees_later_writes(cluster):
-    with Gate(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
+    with by_table(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)
         with paused(*cluster.standbys):
             reader.send(step(QUIET), FLUSH).answer(until="C")
@@ -181,7 +185,7 @@ def test_an_open_pipeline_sees_later_writes(cluster):
 
 def test_a_trigger_counts_before_its_creation_is_reported(cluster):
     cluster.run("CREATE TABLE late (n int)")
-    with Gate(cluster, causal_reads="global") as gate, gate.wire() as client, gate.wire() as migration, \
+    with by_table(cluster, causal_reads="global") as gate, gate.wire() as client, gate.wire() as migration, \
             cluster.primary.session() as locker:
         run(client, "INSERT INTO late VALUES (0)", "SELECT max(n) FROM audit")
         locker.run("SELECT pg_advisory_lock(1)")
@@ -198,7 +202,7 @@ def test_a_trigger_counts_before_its_creation_is_reported(cluster):
 
 
 def test_a_commit_counts_although_its_connection_is_lost(cluster):
-    with Gate(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
+    with by_table(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)
         with paused(*cluster.standbys):
             number = next(_numbers)
@@ -210,7 +214,7 @@ def test_a_commit_counts_although_its_connection_is_lost(cluster):
 
 
 def test_reads_can_depend_on_all_writes(cluster):
-    with Gate(cluster, causal_reads="global", causal_reads_by_table="off") as gate, gate.wire() as client:
+    with Gate(cluster, causal_reads="global") as gate, gate.wire() as client:
         catch_up(cluster, client)
         with paused(*cluster.standbys):
             run(client, "INSERT INTO plain VALUES (0)")
@@ -227,8 +231,8 @@ def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
             count += is_on_standby(cluster, client)
         return count
 
-    with Gate(cluster, weights=(1, 1, 1), causal_reads="session", causal_reads_poll="10s",
-              user_redirect_preference_list="postgres:standby") as gate, gate.wire() as client:
+    with by_table(cluster, weights=(1, 1, 1), causal_reads="session", causal_reads_poll="10s",
+                  user_redirect_preference_list="postgres:standby") as gate, gate.wire() as client:
         assert count_on_standbys(client) <= 5
         gate.reload(backend_weight0=0)
         assert count_on_standbys(client) >= 10
@@ -237,7 +241,7 @@ def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
 
 
 def test_a_read_does_not_wait_for_standbys_that_are_far_behind(cluster):
-    with Gate(cluster, causal_reads="session", causal_reads_poll="20ms") as gate, gate.wire() as client:
+    with by_table(cluster, causal_reads="session", causal_reads_poll="20ms") as gate, gate.wire() as client:
         catch_up(cluster, client)
         with paused(*cluster.standbys):
             run(client, "UPDATE quiet SET n = 1")
