@@ -3,6 +3,7 @@
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/console_client.hpp"
+#include "core/session/finish/abandoned_pipeline.hpp"
 #include "core/session/replication_client.hpp"
 #include "core/session/request_loop.hpp"
 #include "core/session/session_report.hpp"
@@ -105,8 +106,9 @@ task<> client_session::leave()
     try {
         if (!session_.work)
             session_.work = session_.home().take_work();  // an exception took it away
+        if (has_queued(*session_.work)) co_await abandon_pipeline(session_);
         if (session_.client.pool) session_.lease.forget_numbers();
-        if (!session_.client.is_ending) release_links(session_);
+        if (!session_.client.is_ending && !has_queued(*session_.work)) release_links(session_);
         co_await reset_and_release_links(session_);
     } catch (const std::exception&) {
         is_clean = false;

@@ -22,7 +22,9 @@
 #include "core/session/parts/connections.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/relay.hpp"
+#include "core/session/replies/replies.hpp"
 #include "core/session/route/route.hpp"
+#include "core/session/send/queued_requests.hpp"
 #include "core/session/send/send.hpp"
 #include "protocol/message.hpp"
 
@@ -31,6 +33,19 @@ namespace pgtorii::core {
 using runtime::task;
 
 namespace {
+
+[[gnu::always_inline]] inline void begin_request(session_state& session)
+{
+    auto& client = session.client;
+    auto& work = *session.work;
+    client.begin_request();
+    work.timer.wait_time = {};
+    if (session.transaction.status() == 'I') {
+        work.commit.begin_transaction(client.settings->resolve_commits);
+        work.reads.begin_transaction();
+    }
+    if (!session.transaction.is_deferred()) work.deferral_limit.reset();
+}
 
 /// Serves one request up to its ReadyForQuery. Returns false if the session is over. This is a
 /// coroutine of its own, so that an idle client costs no memory for what a request needs.
@@ -42,13 +57,7 @@ task<bool> serve_request(session_state& session, unit what)
     auto& work = *session.work;
     request_result result;
     auto& route = result.route;
-    client.begin_request();
-    work.timer.wait_time = {};
-    if (session.transaction.status() == 'I') {
-        work.commit.begin_transaction(client.settings->resolve_commits);
-        work.reads.begin_transaction();
-    }
-    if (!session.transaction.is_deferred()) work.deferral_limit.reset();
+    begin_request(session);
     if (must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));
 
@@ -133,9 +142,60 @@ task<bool> serve_request(session_state& session, unit what)
 
     if (session.lease.has_extra_turn()) [[unlikely]]
         release_signal_slot(session);
-    if (bypasses_primary || work.is_timeout_suspended) restart_idle_timeout(session);
+    if ((bypasses_primary || work.is_timeout_suspended) && !has_queued(work))
+        restart_idle_timeout(session);
     if (!session.transaction.is_open()) work.deferral_limit.reset();
     co_return finish_request(client, session.transaction, *session.work, result);
+}
+
+/// Serves the requests that were sent ahead, and those that join them meanwhile. They have passed
+/// the stages up to `send`. Returns false if the session is over.
+task<bool> serve_pipeline(session_state& session)
+{
+    auto& client = session.client;
+    auto& work = *session.work;
+    const bool is_on_standby = work.pipeline->node() != work.pipeline->main_node();
+    for (std::size_t count = 1; has_queued(work); ++count) {
+        relay_state state{session.lease.link_to(work.pipeline->node())};
+        const auto what = work.pipeline->queued().front().as_unit();
+        const bool wants_cancel = client.wants_cancel;
+        begin_request(session);
+        client.wants_cancel = wants_cancel;
+        client.gather_output();
+        request_result result;
+        result.was_in_transaction = session.transaction.status() != 'I';
+        result.route = {state.link->node(), resume_queued(session, *state.link).choice};
+        result.watch.emplace(client.home.figures, result.route.node, result.route.choice,
+                             client.home.loop.now());
+        apply_kept_replies(session, *state.link);
+        if (state.link->ledger.is_idle() && !work.repair.is_due() &&
+            !state.link->residue.has(residue::lost))
+            state.now = relay_state::status::done;
+        while (state.is_running()) {
+            if (auto detour = relay(session, state, what))
+                co_await detour;
+            else if (state.is_running())
+                take_relay_events(session, state, co_await client.wait());
+        }
+        if (must_settle(work, state))
+            result.take(co_await settle_request(session, state));
+        else
+            result.take(close_request(session, state.link));
+        if (!finish_request(client, session.transaction, work, result)) co_return false;
+        // With a fast client and a fast server, nothing else would let other sessions run.
+        if (count % pipeline::request_count_max == 0) {
+            client.events.yield(event_link_in);
+            const auto events = co_await client.wait();
+            client.note(events);
+            note_idle(client, session.lease, session.idle_time, events);
+        }
+    }
+    work.pipeline.reset();
+    if (is_on_standby &&
+        (session.transaction.is_open() || is_bound(session.lease, session.pinning)))
+        restart_idle_timeout(session);
+    if (!session.transaction.is_open()) work.deferral_limit.reset();
+    co_return true;
 }
 
 /// The process stops, and the client has all its answers and no transaction.
@@ -213,6 +273,8 @@ task<bool> go_idle(session_state& session, bool& is_over)
 task<bool> begin_work(session_state& session, bool& is_over)
 {
     auto& client = session.client;
+    if (session.work->pipeline) [[unlikely]]
+        return serve_pipeline(session);
     is_over = session.lease.has_news() && !handle_idle_events(session);
     if (is_over) return {};
     if (session.effects.has_unconfirmed_names() && !session.transaction.is_open() &&

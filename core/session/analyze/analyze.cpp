@@ -4,6 +4,7 @@
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"
 #include "core/session/analyze/process_lookups.hpp"
+#include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
 
@@ -26,6 +27,8 @@ prepared_ptr known_statement(const session_record& record, std::string_view name
 /// Reads the messages one by one: each has its place.
 class unit_reader {
 public:
+    explicit unit_reader(bool takes_any_text) : takes_any_text_(takes_any_text) {}
+
     const prepared_ptr& statement() const { return statement_; }
     bool has_executed() const { return last_ == 'E'; }
 
@@ -50,7 +53,7 @@ private:
         const auto parse = protocol::read_parse(body);
         if (!parse || !parse->statement.empty()) return false;
         statement_ = statement_of(client, record, lease, *parse);
-        return statement_->facts->is_self_contained;
+        return statement_->facts->is_self_contained || takes_any_text_;
     }
 
     bool take_bind(const session_record& record, std::span<const std::byte> body)
@@ -60,7 +63,8 @@ private:
         if (statement_) return bind->statement.empty();
         statement_ = known_statement(record, bind->statement);
         note_bind_formats(statement_, *bind, body);
-        return statement_ && statement_->facts && statement_->facts->is_self_contained;
+        return statement_ && statement_->facts &&
+               (statement_->facts->is_self_contained || takes_any_text_);
     }
 
     static bool takes_portal(const result<protocol::named_object>& described)
@@ -76,14 +80,15 @@ private:
 
     prepared_ptr statement_;
     char last_ = 0;
+    bool takes_any_text_;
 };
 
 /// False: the unit is another one.
-bool read_single_statement(analysis_parts session, std::size_t length)
+bool read_single_statement(analysis_parts session, std::size_t length, bool takes_any_text = false)
 {
     auto& items = session.work().items;
     const auto bytes = session.client().input.bytes().first(length);
-    unit_reader reader;
+    unit_reader reader{takes_any_text};
     prepared_ptr bound;
     for (std::size_t at = 0; at < length;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
@@ -167,6 +172,24 @@ analyzed_request analyze_request(analysis_parts session, const unit& what)
     return what.type == unit::kind::query
                ? analyze_query(session.client(), session.record(), work, what)
                : analyze_extended(session, what);
+}
+
+std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& what)
+{
+    auto& work = session.work();
+    if (what.type == unit::kind::query) {
+        auto sql = protocol::as_text(
+            session.client().input.bytes().first(what.bytes).subspan(protocol::frame_header::size));
+        sql = sql.substr(0, sql.find('\0'));
+        analyze(session.client(), work, sql);
+        return sql;
+    }
+    work.items.reserve(std::string_view{"PBDES"}.size());
+    if (!read_single_statement(session, what.bytes, true)) return std::nullopt;
+    const auto& statement = *work.items.front().statement;
+    work.facts = statement.facts;
+    work.way.is_single_statement = true;
+    return statement.text;
 }
 
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,

@@ -27,6 +27,10 @@ struct analyzed_request {
 
 /// Analyzes a request, or the next segment of the current one. May be called again after a wait.
 analyzed_request analyze_request(analysis_parts session, const unit& what);
+/// Analyzes a complete request behind the current one into the empty `items`, `facts` and `way` of
+/// unit_at_work. Returns its text, or nullopt unless it is a Query or a single statement.
+std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& what);
+
 /// Returns the facts of a text, and makes them those of the current request.
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
                                         std::string_view sql);

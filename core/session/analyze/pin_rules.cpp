@@ -343,7 +343,8 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     }
     if (!effects.facts_may_be_stale()) return false;
     const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
-                           !session.client().is_over() && !session.work().own.is_at_work;
+                           !session.client().is_over() && !session.work().own.is_at_work &&
+                           !has_queued(session.work());
     if (can_check)
         now.hold_ready_for_catalog_check();
     else if (effects.catalog.has_unknown_change())

@@ -203,9 +203,10 @@ void leave_writes(cache_parts session, const server_link& link)
     auto& cached = session.caching().writes;
     const bool affects_cache = cached && cached->may_be_committed();
     const auto& tracker = session.record().tracker;
-    const bool affects_reads = session.client().settings->causal_reads != config::causality::off &&
-                               !session.work().written.is_empty() &&
-                               (tracker.unit_may_commit() || !tracker.unit_is_open());
+    const bool affects_reads =
+        session.client().settings->causal_reads != config::causality::off &&
+        !session.work().written.is_empty() &&
+        (tracker.unit_may_commit() || !tracker.unit_is_open() || has_queued(session.work()));
     if (affects_cache || affects_reads)
         session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
 }
@@ -235,6 +236,14 @@ task<shared_results::sight> look_up_in_memcached(cache_parts session,
     session.effects().shared_cache.note_version(shared_version_in(found),
                                                 session.transaction().status() == 'I');
     co_return found;
+}
+
+void suspend_results(const client& client, const routing::verdict& found, pending_writes& guard)
+{
+    for_each_written(client, found, [&](std::string_view database, std::string_view table) {
+        guard.suspend(client.cluster().cache->tables.of(database, table));
+    });
+    guard.begin();
 }
 
 }  // namespace pgtorii::core

@@ -29,4 +29,7 @@ runtime::task<> announce_writes(cache_parts session, const unit& what, bool is_f
 runtime::task<shared_results::sight>
 look_up_in_memcached(cache_parts session, std::vector<std::string> tables, std::string item);
 
+/// Keeps the cache from serving or storing results of the written tables while `guard` lives.
+void suspend_results(const client& client, const routing::verdict& found, pending_writes& guard);
+
 }  // namespace pgtorii::core

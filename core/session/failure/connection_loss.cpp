@@ -210,6 +210,10 @@ task<bool> lose_link(connection_parts session, server_link& link)
                        .in_transaction = transaction.status() != 'I' || is_open,
                        .may_be_committed = has_committed || tracker.unit_may_commit()};
     const bool ends = loss_of(now) == loss::session_ends;
+    // A FATAL error is also the answer to the queued requests.
+    if (has_queued(work))
+        now.may_be_committed |=
+            ends ? work.pipeline->has_writes() : is_open && work.pipeline->commits_block();
     // Its last statement may have been committed: the session's reads have to see it.
     if (is_main && transaction.take_write()) session.causal().publish(work.written);
     const auto state_lost = state_lost_error(session.lease(), session.pinning(), node);

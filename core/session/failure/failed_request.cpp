@@ -101,8 +101,10 @@ void abandon_request(refusal_parts session)
 void report_shutdown(refusal_parts session)
 {
     if (session.lease().is_message_under_way()) return;
-    const bool is_in_doubt =
-        session.record().tracker.unit_may_commit() && !is_terminated_by_sql(session.work());
+    const bool has_queued_writes =
+        has_queued(session.work()) && session.work().pipeline->has_writes();
+    const bool is_in_doubt = (session.record().tracker.unit_may_commit() || has_queued_writes) &&
+                             !is_terminated_by_sql(session.work());
     session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
 }
 

@@ -2,10 +2,12 @@
 
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/lost_pipeline.hpp"
 #include "core/session/finish/catalog_checks.hpp"
 #include "core/session/finish/commit_barrier.hpp"
 #include "core/session/finish/signal_wait.hpp"
 #include "core/session/local/cached_reads.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
 
@@ -124,6 +126,7 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
 {
     using enum request_outcome;
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
+    session.client.flush();
     auto& now = session.work->now;
     auto* const link = relayed.link;
     bool is_lost = relayed.now == relay_state::status::link_lost;
@@ -142,6 +145,12 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
         outcome = close_request(session, link);
     else if (!leave_request(session) || !co_await lose_link(session, *link))
         outcome = session_ended;
+    if (outcome == connection_lost && has_queued(*session.work)) fail_queued(session);
+    // Only the primary answers in a failed transaction.
+    if (outcome == answered && now.awaits_abort() && has_queued(*session.work)) {
+        take_back_queued(session.client, *session.work, *link);
+        drop_link(session.client, session.lease, *session.work, *link);
+    }
     if (outcome != session_ended && now.awaits_abort() && !co_await abort_on_primary(session))
         outcome = session_ended;
     co_return outcome;

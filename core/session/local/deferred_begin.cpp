@@ -74,6 +74,16 @@ bool is_certain_to_succeed(const sole_statement& statement)
     return !statement.has_parameters && std::ranges::none_of(statement.sql, routing::is_high);
 }
 
+/// Returns true if `input` goes on after its first request.
+bool has_several_requests(std::span<const std::byte> input)
+{
+    while (const auto message = protocol::whole_message(input)) {
+        input = input.subspan(message->whole.size());
+        if (message->type == 'Q' || message->type == 'S') return !input.empty();
+    }
+    return false;
+}
+
 /// Sends what the server would have sent for a transaction control statement.
 void answer_control(reply_parts session, server_link& primary, const unit& what,
                     const sole_statement& statement, std::string_view tag)
@@ -156,6 +166,10 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
     auto& client = session.client();
     const auto& facts = session.work().facts;
     if (!facts || facts->first().kind != statement_kind::begin) return false;
+    // Requests can be sent behind a BEGIN only if the client will learn of its failure.
+    if (has_several_requests(client.unread().subspan(what.bytes)) &&
+        !session.transaction().expects_standby_only())
+        return false;
     const auto& begin = facts->first();
     const bool is_unbound =
         !session.pinning().is_pinned() && !session.pinning().has_state() &&

@@ -160,7 +160,7 @@ bool client::write_output()
 void client::send(std::span<const std::byte> bytes)
 {
     if (is_gone || bytes.empty()) return;
-    if (!output.is_empty()) {
+    if (!output.is_empty() || is_gathering_) {
         output.append(bytes);
         return;
     }

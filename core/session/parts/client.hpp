@@ -163,7 +163,13 @@ public:
     /// Works like read(), but also returns false if no new bytes have arrived.
     bool read_more(std::size_t wanted);
     /// Sends pending output. Returns false if the client is gone.
-    bool flush() { return !is_gone && (output.is_empty() || write_output()); }
+    bool flush()
+    {
+        is_gathering_ = false;
+        return !is_gone && (output.is_empty() || write_output());
+    }
+    /// Keeps all that is sent in `output` until the next flush(), to save system calls.
+    void gather_output() { is_gathering_ = true; }
     void send(std::span<const std::byte> bytes);
     /// Sends and clears the worker's reply buffer.
     void send_replies();
@@ -251,6 +257,7 @@ private:
 
     session_activity activity_ = session_activity::logging_in;  // as counted in the statistics
     std::array<char, 5> sqlstate_{};
+    bool is_gathering_ = false;
     cluster_context* cluster_ = nullptr;           // null before the startup message
     std::unique_ptr<application_names> names_;     // null: both are the pool's
     std::unique_ptr<std::string> held_notices_;    // null: none

@@ -21,6 +21,7 @@ public:
     input_buffer& operator=(const input_buffer&) = delete;
 
     std::size_t size() const { return end_ - begin_; }
+    std::size_t capacity() const { return capacity_; }
     bool is_empty() const { return begin_ == end_; }
     std::span<std::byte> bytes() { return {data_.get() + begin_, size()}; }
     std::span<const std::byte> bytes() const { return {data_.get() + begin_, size()}; }
@@ -48,6 +49,17 @@ public:
     {
         begin_ += static_cast<std::uint32_t>(count);
         if (begin_ == end_) give_back();
+    }
+
+    /// Puts consumed bytes back in front. Views into the buffer end with it.
+    void prepend(std::span<const std::byte> earlier)
+    {
+        if (earlier.empty()) return;
+        (void)prepare(size() + earlier.size() + 1);
+        auto* const first = data_.get() + begin_;
+        std::memmove(first + earlier.size(), first, size());
+        std::memcpy(first, earlier.data(), earlier.size());
+        commit(earlier.size());
     }
 
 private:

@@ -1,6 +1,7 @@
 #include "core/session/relay/relay.hpp"
 
 #include "core/session/checkout/transaction_keepalive.hpp"
+#include "core/session/failure/lost_pipeline.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
 #include "core/session/relay/retry_on_primary.hpp"
@@ -8,6 +9,8 @@
 #include "core/session/relay/streaming.hpp"
 #include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/replies.hpp"
+#include "core/session/send/queued_requests.hpp"
+#include "core/session/send/send_ahead.hpp"
 
 #include <utility>
 
@@ -86,6 +89,13 @@ task<> retry(connection_parts session, relay_state& state, const unit& what)
 
 task<> retry_after_loss(connection_parts session, relay_state& state, const unit& what)
 {
+    session.client().flush();
+    take_back_queued(session.client(), session.work(), *state.link);
+    if (has_queued(session.work())) {
+        note_unanswered(session, *state.link);
+        state.now = relay_state::status::link_lost;
+        co_return;
+    }
     if (co_await may_retry_after_loss(session.client(), session.lease(), session.work(),
                                       *state.link))
         co_await retry(session, state, what);
@@ -124,6 +134,8 @@ task<> relay(session_state& session, relay_state& state, const unit& what)
     always_assert(state.is_running());
     auto& work = *session.work;
     auto& link = *state.link;
+    if (!session.client.input.is_empty() || work.pipeline) [[unlikely]]
+        send_ahead(session, link, what);
     do {
         if (!pump_request(session, link)) return retry_after_loss(session, state, what);
         const bool is_answered = link.ledger.is_idle() && !work.now.is_open_ended();

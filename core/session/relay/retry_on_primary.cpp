@@ -6,6 +6,7 @@
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
+#include "core/session/failure/lost_pipeline.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/route/remembered_writes.hpp"
@@ -89,8 +90,14 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     auto& work = session.work();
     auto& client = session.client();
     const auto messages = work.repair.begin_again();
-    if (auto* const standby = session.lease().link_to(work.now.node()))
+    if (auto* const standby = session.lease().link_to(work.now.node())) {
         leave_standby(session, *standby);
+        // The answers to later reads may be older than what the primary will show.
+        const bool has_later_reads = has_queued(work);
+        take_back_queued(client, work, *standby);
+        if (has_later_reads) drop_link(client, session.lease(), work, *standby);
+    }
+    client.flush();
     session.caching().recorded = nullptr;
     work.way.plain_read = nullptr;  // if it was thought to be one
     client.log(config::message_level::debug1,

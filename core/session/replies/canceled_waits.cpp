@@ -23,10 +23,17 @@ bool may_wait_for_standbys(pin_parts session, const server_link& link)
 
 }  // namespace
 
-void cancel_statement(pin_parts session, server_link& link)
+void note_cancel_sent(pin_parts session, const server_link& link)
 {
     if (may_wait_for_standbys(session, link))
         session.work().now.commit_wait.note(commit_wait::sign::cancel_sent);
+}
+
+void cancel_statement(pin_parts session, server_link& link)
+{
+    note_cancel_sent(session, link);
+    // The server may have reached any of the queued requests.
+    if (session.work().pipeline) session.work().pipeline->note_cancel();
     session.lease().cancel(link);
 }
 
@@ -59,7 +66,7 @@ bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earli
          .ends_query = reply.kind == protocol::expected_kind::query && is_last,
          .is_of_sync = reply.kind == protocol::expected_kind::sync,
          .has_failed = work.now.has_failed(),
-         .can_wait = !work.now.is_open_ended() &&
+         .can_wait = !work.now.is_open_ended() && !has_queued(work) &&
                      work.unconfirmed_replies.size() + header.total() <= unconfirmed_bytes_max});
     if (!was_holding && action == commit_wait::action::pass) return false;
 

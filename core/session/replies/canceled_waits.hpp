@@ -13,6 +13,9 @@ namespace pgtorii::core {
 /// Forwards the client's cancel request for what runs on `link`.
 void cancel_statement(pin_parts session, server_link& link);
 
+/// Records that a cancel request may hit the commit of the current request.
+void note_cancel_sent(pin_parts session, const server_link& link);
+
 /// Called before replies are read while replication is synchronous.
 void note_slow_commit(pin_parts session, const server_link& link);
 

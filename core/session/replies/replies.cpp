@@ -397,6 +397,12 @@ void pass_and_log(client& client, cache_state& caching, unit_at_work& work, serv
     pass(client, caching, work, passed.last(ready_bytes));
 }
 
+/// Returns true if the connection's next reply belongs to a request that is still queued.
+bool is_between_requests(const unit_at_work& work, const server_link& link)
+{
+    return has_queued(work) && link.node() == work.pipeline->node() && link.ledger.is_idle();
+}
+
 /// Walks over a run of the link's replies, forwards what is the client's, and tells how far it
 /// came; the rest (less than a message that must be seen whole) is to be presented again. Nullopt:
 /// a misfit.
@@ -476,6 +482,7 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
             link.skip_is_forwarded = is_clients;
             break;
         }
+        if (header->type == 'Z' && is_between_requests(work, link)) break;
     }
     // Not in the loop: it is the way of every row.
     if (client.settings->log_backend_messages == config::message_detail::none &&
@@ -503,10 +510,32 @@ bool apply_replies(reply_parts session, server_link& link, std::span<const std::
     return scan_replies(session, link, replies) == replies.size();
 }
 
+void apply_kept_replies(reply_parts session, server_link& link)
+{
+    auto& client = session.client();
+    auto& pipeline = *session.work().pipeline;
+    if (pipeline.replies().empty()) return;
+    if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
+    client.is_in_message = true;
+    const auto used = scan_replies(session, link, pipeline.replies());
+    client.is_in_message = session.lease().is_message_under_way();
+    if (!used) link.residue.add(residue::lost);
+    pipeline.consume_replies(used.value_or(pipeline.replies().size()));
+    if (!is_between_requests(session.work(), link)) {
+        link.carry.assign(pipeline.replies().begin(), pipeline.replies().end());
+        pipeline.consume_replies(link.carry.size());
+    }
+    if (client.has_held_notices()) client.release_notices();
+}
+
 bool reply_reader::read(server_link& link) const
 {
     auto& session = *session_;
     auto& client = session.client;
+    if (has_queued(*session.work)) [[unlikely]] {
+        if (is_between_requests(*session.work, link)) return true;
+        client.gather_output();
+    }
     const auto scratch = session.home().loop.scratch();
     const auto carried = link.carry.size();
     if (carried > 0) std::ranges::copy(link.carry, scratch.begin());
@@ -521,7 +550,10 @@ bool reply_reader::read(server_link& link) const
     const auto used = scan_replies(session, link, bytes);
     client.is_in_message = session.lease.is_message_under_way();
     if (!used) return false;
-    link.carry.assign(bytes.begin() + static_cast<std::ptrdiff_t>(*used), bytes.end());
+    if (is_between_requests(*session.work, link)) [[unlikely]]
+        session.work->pipeline->keep_replies(bytes.subspan(*used));
+    else
+        link.carry.assign(bytes.begin() + static_cast<std::ptrdiff_t>(*used), bytes.end());
     if (client.has_held_notices()) client.release_notices();
     return true;
 }

@@ -42,6 +42,10 @@ bool pump_internal(query_parts session, server_link& link);
 /// Handles whole messages as if `link` had sent them. Returns false if they do not fit its ledger.
 bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies);
 
+/// Handles the replies to the current request that were read while it was queued. If they do not
+/// fit the ledger, the next pump finds the connection lost.
+void apply_kept_replies(reply_parts session, server_link& link);
+
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.
 /// The session's pending effects must need no review.
 void complete_without_server(reply_parts session, server_link& primary,

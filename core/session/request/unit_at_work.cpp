@@ -75,6 +75,7 @@ void unit_at_work::clear()
     clear_list(needed_statements);
     portals.clear();
     process_ids.reset();
+    pipeline.reset();
     names.clear();
     written.clear();
     repair.forget();

@@ -22,6 +22,8 @@ int joined_standby(route_parts session)
 {
     if (!session.transaction().is_open()) return -1;
     const auto& lease = session.lease();
+    const auto& work = session.work();
+    if (work.pipeline && work.now.node() != lease.main_node()) return work.now.node();
     for (const auto& link : lease.links) {
         if (link->node() != lease.main_node() &&
             (link->residue.has(residue::read_transaction) || link->ledger.awaits_sync()))

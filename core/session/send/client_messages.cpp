@@ -109,7 +109,8 @@ void show_earlier_reads(session_home& home, const transaction& transaction,
     send_built(home, link);
 }
 
-/// What a verdict means for the session's links, its later reads and the query cache.
+}  // namespace
+
 void act_on(send_parts session, server_link& link, const routing::verdict& found)
 {
     note_verdict(session, link, found);
@@ -130,6 +131,8 @@ void act_on(send_parts session, server_link& link, const routing::verdict& found
     if (found.touches_data && session.cluster().cache)
         session.cluster().cache->writers.add(link.backend_pid, session.home().loop.now());
 }
+
+namespace {
 
 /// A FunctionCall is about to be sent.
 void expect_call(send_parts session, server_link& link, std::uint32_t function)
@@ -232,10 +235,11 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     const bool is_main = link.node() == session.lease().main_node();
     if (work.commit.is_enabled())
         track_statements(session, runs_content ? *routing::content_of(facts) : *facts);
-    const bool is_plain = facts->is_plain_read && !session.cluster().cache &&
-                          !session.effects().facts_may_be_stale() &&
-                          (facts.get() == work.way.plain_read ||
-                           routing::is_plain_read(*facts, catalog_of(session, facts, nullptr)));
+    const bool is_plain =
+        facts->is_plain_read && !session.cluster().cache &&
+        !session.effects().facts_may_be_stale() &&
+        (facts.get() == work.way.plain_read ||
+         (!work.pipeline && routing::is_plain_read(*facts, catalog_of(session, facts, nullptr))));
     if (is_plain) {
         session.record().tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
@@ -291,8 +295,11 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
             link.catalog_counters.note_known_write(session.home().loop.now());
     }
-    act_on(session, link,
-           verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
+    if (const auto* const sent_with = work.pipeline ? work.pipeline->current_verdict() : nullptr)
+        act_on(session, link, *sent_with);
+    else
+        act_on(session, link,
+               verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
     if (session.effects().may_have_temporary()) note_temporary_ddl(session.record(), *facts);
 }
 
@@ -330,8 +337,8 @@ void read_long_text(send_parts session, std::span<const std::byte> part)
     pin(session, why);
 }
 
-void send_query(send_parts session, server_link& link, const unit& what,
-                std::span<const std::byte> bytes)
+void note_query(send_parts session, server_link& link, std::span<const std::byte> bytes,
+                bool is_whole)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -339,12 +346,9 @@ void send_query(send_parts session, server_link& link, const unit& what,
 
     const std::string_view begun{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
     work.query_text = begun.substr(0, kept_statement_bytes);
-    if (what.is_whole) {
+    if (is_whole) {
         const std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, total - 6};
         count_statements(session.cluster(), link, *work.facts);
-        if (work.facts.get() != work.way.plain_read &&
-            must_discard_sequences(session, link, work.facts))
-            send_internal_query(session.home(), link, "DISCARD SEQUENCES");
         note_sent(session, link, work.facts);
         work.now.has_effects =
             !work.facts->is_plain_read && routing::has_session_effects(*work.facts);
@@ -369,6 +373,17 @@ void send_query(send_parts session, server_link& link, const unit& what,
         if (!work.timer.is_empty() || !time_sole(client, work, *work.facts, by))
             time_query(client, session.record(), work, begun, by);
     }
+}
+
+void send_query(send_parts session, server_link& link, const unit& what,
+                std::span<const std::byte> bytes)
+{
+    auto& work = session.work();
+    const auto total = protocol::peek_header(bytes)->total();
+    if (what.is_whole && work.facts.get() != work.way.plain_read &&
+        must_discard_sequences(session, link, work.facts))
+        send_internal_query(session.home(), link, "DISCARD SEQUENCES");
+    note_query(session, link, bytes, what.is_whole);
     if (!link.statements.empty()) {
         link.statements.erase(std::string{});
         close_stale_names(session.home(), session.record(), work, link);

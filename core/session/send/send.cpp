@@ -98,6 +98,26 @@ void keep_portal(const transaction& transaction, unit_at_work& work, int node)
         work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);
 }
 
+void begin_sending(send_parts session, const server_link& link, const unit& what,
+                   std::span<const std::byte> bytes)
+{
+    session.transaction().forget_ended_reads();
+    begin_unit(session.work());
+    session.work().reads.before_read(session.cluster().view->loss_count);
+    keep_for_retry(session, link, what, bytes);
+}
+
+void keep_for_retry_in_transaction(send_parts session, const server_link& link, const unit& what,
+                                   std::span<const std::byte> bytes)
+{
+    auto& work = session.work();
+    const bool may_move = link.node() != session.lease().main_node() &&
+                          work.way.reason != routing::reason::portal_place;
+    if (may_move ? is_small_request(session.client(), work, what)
+                 : may_repeat_in_transaction(session, what))
+        work.repair.offer(bytes, !may_move);
+}
+
 void send_request(send_parts session, server_link& link, const unit& what)
 {
     auto& work = session.work();
@@ -108,12 +128,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
     const int main = lease.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.way.carries_begin));
-    if (is_new) {
-        transaction.forget_ended_reads();
-        begin_unit(work);
-        work.reads.before_read(session.cluster().view->loss_count);
-        keep_for_retry(session, link, what, bytes);
-    }
+    if (is_new) begin_sending(session, link, what, bytes);
     if (lacks_name(session.client(), link) && link.ledger.is_idle())
         send_internal_query(session.home(), link, name_statement(session.client()));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
@@ -156,11 +171,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
-        const bool may_move =
-            link.node() != main && work.way.reason != routing::reason::portal_place;
-        if (may_move ? is_small_request(session.client(), work, what)
-                     : may_repeat_in_transaction(session, what))
-            work.repair.offer(bytes, !may_move);
+        keep_for_retry_in_transaction(session, link, what, bytes);
     }
     session.client().input.consume(bytes.size());
 }

@@ -16,4 +16,12 @@ void queue_begin(send_parts session, server_link& link);
 /// Records the portal of a single statement, if it may outlive the request.
 void keep_portal(const transaction& transaction, unit_at_work& work, int node);
 
+/// Starts the progress of a new request. Outside a transaction, keeps a read for a retry.
+void begin_sending(send_parts session, const server_link& link, const unit& what,
+                   std::span<const std::byte> bytes);
+
+/// Keeps a request of a transaction block if it may be retried. Its effects must be recorded.
+void keep_for_retry_in_transaction(send_parts session, const server_link& link, const unit& what,
+                                   std::span<const std::byte> bytes);
+
 }  // namespace pgtorii::core

@@ -1,0 +1,12 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+namespace pgtorii::core {
+
+/// Ends the pipeline of a session that is over. The writes of a client that is gone run to their
+/// end. The connection is not reused if requests remain queued.
+runtime::task<> abandon_pipeline(connection_parts session);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,69 @@
+#include "core/session/request/pipeline.hpp"
+
+#include "core/base/always_assert.hpp"
+#include <algorithm>
+
+namespace pgtorii::core {
+
+void pipeline::note_sent(request_effect effect, bool replaces_unnamed, bool keeps_reads)
+{
+    using enum request_effect;
+    if (effect == begin || effect == commit || effect == rollback) is_in_block_ = effect == begin;
+    has_replaced_unnamed_ |= replaces_unnamed;
+    keeps_reads_ |= keeps_reads;
+}
+
+void pipeline::push(queued_request request)
+{
+    always_assert(has_room());
+    bytes_ += request.messages.size();
+    queued_.push_back(std::move(request));
+}
+
+queued_request& pipeline::advance()
+{
+    always_assert(!queued_.empty());
+    current_ = std::move(queued_.front());
+    queued_.pop_front();
+    bytes_ -= current_->messages.size();
+    return *current_;
+}
+
+void pipeline::keep_replies(std::span<const std::byte> bytes)
+{
+    always_assert(replies().empty());
+    replies_.assign(bytes.begin(), bytes.end());
+    replies_at_ = 0;
+}
+
+std::string pipeline::take_repeatable()
+{
+    using enum request_effect;
+    const auto is_repeatable = [](const queued_request& each) {
+        return each.effect == read || each.effect == begin || each.effect == rollback;
+    };
+    const auto first = std::find_if_not(queued_.rbegin(), queued_.rend(), is_repeatable).base();
+    std::string messages;
+    for (auto each = first; each != queued_.end(); ++each) messages += each->messages;
+    queued_.erase(first, queued_.end());
+    bytes_ -= messages.size();
+    close();
+    return messages;
+}
+
+bool pipeline::commits_block() const
+{
+    const auto end = std::ranges::find_if(queued_, [](const queued_request& each) {
+        return each.effect == request_effect::commit || each.effect == request_effect::rollback;
+    });
+    return end != queued_.end() && end->effect == request_effect::commit;
+}
+
+bool pipeline::has_writes() const
+{
+    return std::ranges::any_of(queued_, [](const queued_request& each) {
+        return each.effect == request_effect::write || each.effect == request_effect::commit;
+    });
+}
+
+}  // namespace pgtorii::core

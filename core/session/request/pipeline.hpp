@@ -1,0 +1,147 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+#include "core/cache/query_cache.hpp"
+#include "core/session/request/client_stream.hpp"
+#include "core/session/request/request_analysis.hpp"
+#include "routing/effects/verdict.hpp"
+
+#include <deque>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// What a pipelined request does to data and to its transaction.
+enum class request_effect : std::uint8_t {
+    read,
+    unproven_read,  ///< It counts as a read, but must not run twice.
+    write,
+    begin,
+    commit,
+    rollback,
+};
+
+/// A request that has been sent behind the current one, with the analysis of that moment.
+struct queued_request {
+    std::string messages;          ///< As the client has sent them.
+    std::vector<unit_item> items;  ///< Empty for a Query.
+    routing::query_facts_ptr facts;
+    routing::verdict verdict;
+    routing::decision choice;
+    unit_way way;
+    request_effect effect = request_effect::read;
+
+    std::span<const std::byte> bytes() const { return std::as_bytes(std::span{messages}); }
+    unit as_unit() const
+    {
+        return {.type = items.empty() ? unit::kind::query : unit::kind::extended,
+                .bytes = messages.size()};
+    }
+};
+
+/// Returns true if the request with these items drops or replaces the unnamed statement.
+inline bool replaces_unnamed(const std::vector<unit_item>& items)
+{
+    return items.empty() || items.front().type == 'P';
+}
+
+/// The requests that one server connection has been sent behind the current request. No I/O.
+///
+/// The rest of the session, including the connection's ledger, learns of a queued request only when
+/// it becomes the current one. Nothing else may be sent on the connection while any is queued.
+class pipeline {
+public:
+    static constexpr std::size_t request_count_max = 1024;
+    static constexpr std::size_t bytes_max = 1024 * 1024;
+    static constexpr std::size_t request_bytes_max = 64 * 1024;
+    /// After this time the pipeline drains, so that the session does its work between requests.
+    static constexpr std::chrono::milliseconds duration_max{100};
+
+    /// `main` is the node of the session's writes. `is_in_block` applies before the first request.
+    pipeline(int node, int main, bool is_in_block, clock::time_point now)
+        : node_(node),
+          main_(main),
+          began_(now),
+          is_in_block_(is_in_block)
+    {
+    }
+
+    int node() const { return node_; }
+    int main_node() const { return main_; }
+    const std::deque<queued_request>& queued() const { return queued_; }
+
+    // Sending.
+    /// Records a request that has been sent, the first one included.
+    void note_sent(request_effect effect, bool replaces_unnamed, bool keeps_reads);
+    void push(queued_request request);
+    /// Lets no further request join.
+    void close() { is_closed_ = true; }
+    bool has_room() const
+    {
+        return !is_closed_ && queued_.size() < request_count_max && bytes_ < bytes_max;
+    }
+    /// Returns true if there is room for enough requests to be worth a system call.
+    bool wants_more() const
+    {
+        return !is_closed_ && queued_.size() <= request_count_max / 2 && bytes_ <= bytes_max / 2;
+    }
+    /// Returns true once the first request has been answered.
+    bool has_advanced() const { return current_.has_value(); }
+    bool has_expired(clock::time_point now) const { return now - began_ >= duration_max; }
+    void note_cancel() { was_canceled_ = is_closed_ = true; }
+    bool was_canceled() const { return was_canceled_; }
+
+    // The state behind the last request sent.
+    bool is_in_block() const { return is_in_block_; }
+    bool would_commit(request_effect next) const
+    {
+        return next == request_effect::commit || (next == request_effect::write && !is_in_block_);
+    }
+    bool has_replaced_unnamed() const { return has_replaced_unnamed_; }
+    /// Returns true if reads follow on the primary, whatever their own route.
+    bool keeps_reads() const { return keeps_reads_; }
+
+    // Answering.
+    /// Makes the oldest queued request the current one. The result is valid until the next call.
+    queued_request& advance();
+    /// Returns the verdict with which the current request was sent, or null for the first request.
+    const routing::verdict* current_verdict() const
+    {
+        return current_ ? &current_->verdict : nullptr;
+    }
+    /// Keeps the bytes that were read behind the current request's ReadyForQuery.
+    void keep_replies(std::span<const std::byte> bytes);
+    std::span<const std::byte> replies() const { return std::span{replies_}.subspan(replies_at_); }
+    void consume_replies(std::size_t count) { replies_at_ += count; }
+
+    // Losing the connection.
+    /// Removes the requests at the end that may run again, and returns their messages. A read in
+    /// front of a write may not, because it could see that write.
+    std::string take_repeatable();
+    /// Returns true if a queued COMMIT ends the block that is open behind the current request.
+    bool commits_block() const;
+    /// Returns true if a queued request writes or commits.
+    bool has_writes() const;
+
+    /// Suspends the cached results of the tables that queued requests write.
+    pending_writes cache_guard;
+
+private:
+    std::deque<queued_request> queued_;
+    std::optional<queued_request> current_;
+    std::size_t bytes_ = 0;
+    std::vector<std::byte> replies_;
+    std::size_t replies_at_ = 0;
+    int node_;
+    int main_;
+    clock::time_point began_;
+    bool is_in_block_;
+    bool is_closed_ = false;
+    bool was_canceled_ = false;
+    bool has_replaced_unnamed_ = false;
+    bool keeps_reads_ = false;
+};
+
+}  // namespace pgtorii::core

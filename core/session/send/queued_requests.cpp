@@ -1,0 +1,86 @@
+#include "core/session/send/queued_requests.hpp"
+
+#include "core/session/analyze/named_statements.hpp"
+#include "core/session/analyze/parameter_types.hpp"
+#include "core/session/checkout/sequence_values.hpp"
+#include "core/session/parts/statement_log.hpp"
+#include "core/session/parts/statement_statistics.hpp"
+#include "core/session/replies/canceled_waits.hpp"
+#include "core/session/send/client_messages.hpp"
+#include "core/session/send/send.hpp"
+#include "protocol/message.hpp"
+
+namespace pgtorii::core {
+
+namespace {
+
+void expect_queued_query(send_parts session, server_link& link, std::span<const std::byte> bytes)
+{
+    note_query(session, link, bytes, true);
+    link.statements.erase(std::string{});
+    end_unnamed(session.record(), session.work());
+    link.ledger.expect(protocol::expected_kind::query);
+    session.work().now.sent_query(false);
+}
+
+void expect_queued_items(send_parts session, server_link& link, std::span<const std::byte> bytes)
+{
+    auto& work = session.work();
+    const bool is_away = link.node() != session.lease().main_node();
+    keep_portal(session.transaction(), work, link.node());
+    work.now.await_sync();
+    for (const auto& item : work.items) {
+        expect_item(session, link, item, is_away);
+        if (needs_internal_describe(item, bytes.subspan(item.offset + item.total)))
+            link.ledger.expect(protocol::expected_kind::describe_statement,
+                               work.described.add(item.statement), true);
+    }
+}
+
+}  // namespace
+
+const queued_request& resume_queued(send_parts session, server_link& link)
+{
+    auto& work = session.work();
+    auto& request = work.pipeline->advance();
+    const auto what = request.as_unit();
+    work.items = std::move(request.items);
+    work.facts = request.facts;
+    work.way = request.way;
+    work.question = nullptr;
+    // DDL has overtaken an earlier request, whose new code may have changed what names mean.
+    if (session.effects().facts_may_be_stale() && request.effect == request_effect::write)
+        request.verdict.writes = routing::extent::database;
+    session.client().log_received(request.bytes());
+
+    session.transaction().begin_unit(work.pipeline->main_node());
+    begin_sending(session, link, what, request.bytes());
+    work.now.send_to(link.node());
+    if (session.client().catalog().has_changed_since(work.way.catalog_revision))
+        link.residue.add(residue::hidden_settings);
+    // Only facts that were lost meanwhile can ask for a discard, which is then left to the next.
+    if (work.facts.get() != work.way.plain_read &&
+        must_discard_sequences(session, link, work.facts))
+        link.residue.add(residue::foreign_sequences);
+    if (what.type == unit::kind::query)
+        expect_queued_query(session, link, request.bytes());
+    else
+        expect_queued_items(session, link, request.bytes());
+    if (session.transaction().status() == 'T')
+        keep_for_retry_in_transaction(session, link, what, request.bytes());
+    if (work.pipeline->was_canceled()) note_cancel_sent(session, link);
+    return request;
+}
+
+void note_unanswered(send_parts session, server_link& link)
+{
+    for (const auto& each : session.work().pipeline->queued()) {
+        act_on(session, link, each.verdict);
+        session.client().log_received(each.bytes());
+        if (!each.items.empty() && session.client().settings->log_statement)
+            session.client().log_statement(each.items.front().statement->text);
+    }
+    if (session.caching().writes) session.caching().writes->begin();
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,350 @@
+#include "core/session/send/send_ahead.hpp"
+
+#include "core/session/analyze/analyze.hpp"
+#include "core/session/analyze/extended_messages.hpp"
+#include "core/session/analyze/parameter_types.hpp"
+#include "core/session/analyze/verdicts.hpp"
+#include "core/session/cache/invalidation.hpp"
+#include "core/session/checkout/outdated_plans.hpp"
+#include "core/session/checkout/statement_preparation.hpp"
+#include "core/session/checkout/statement_replay.hpp"
+#include "core/session/parts/internal_messages.hpp"
+#include "core/session/request/pipeline.hpp"
+#include "core/session/route/route.hpp"
+#include "core/session/send/client_messages.hpp"
+#include "protocol/byte_reader.hpp"
+#include "protocol/message.hpp"
+#include <optional>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+/// Sets the analysis of the current request aside, so that the stages can examine a later one.
+/// Their results are in `later` afterwards.
+class scoped_analysis {
+public:
+    scoped_analysis(unit_at_work& work, queued_request& later) : work_(work), later_(later)
+    {
+        exchange();
+    }
+    ~scoped_analysis() { exchange(); }
+    scoped_analysis(const scoped_analysis&) = delete;
+    scoped_analysis& operator=(const scoped_analysis&) = delete;
+
+private:
+    void exchange()
+    {
+        std::swap(work_.items, later_.items);
+        std::swap(work_.facts, later_.facts);
+        std::swap(work_.way, later_.way);
+        std::swap(work_.question, question_);
+    }
+
+    unit_at_work& work_;
+    queued_request& later_;
+    routing::query_facts_ptr question_;
+};
+
+/// Returns true for a query, data change, BEGIN, COMMIT or ROLLBACK that changes no session state.
+bool is_pipelined_text(const client& client, const routing::query_facts& text)
+{
+    if (text.is_plain_read) return true;
+    if (text.is_multi() || text.names_statements || text.uses_process_ids) return false;
+    const auto& first = text.first();
+    if (routing::begins_or_ends(first))
+        return !first.chain && client.mode != config::pool_mode::statement;
+    using enum routing::statement_kind;
+    return first.kind != show && first.kind != empty && !routing::has_session_effects(text) &&
+           !first.has_into && first.told_settings.empty();
+}
+
+/// Returns the verdict of the analyzed request, or nullopt if later requests may depend on it.
+std::optional<routing::verdict> pipelined_verdict(analysis_parts session, bool is_main)
+{
+    using routing::verdict;
+    const auto& text = session.work().facts;
+    if (text.get() == session.work().way.plain_read && !session.cluster().cache)
+        return verdict::harmless();
+    auto found = verdict_now(session, text, is_main);
+    unsigned allowed = verdict::sequence_values | verdict::reads_sequences;
+    if (found.doubt != routing::doubt::none) {
+        // Where nothing depends on verdicts, the catalog is not read and no check follows.
+        if (!routing::is_unlikely(found.doubt) || needs_verdicts(session.client(), session.lease()))
+            return std::nullopt;
+        allowed |= verdict::anything;
+    } else if (found.catalog != routing::catalog_effect::none) {
+        return std::nullopt;
+    }
+    // The verdict relies on READ ONLY, which a queued request may have ended.
+    const bool hides_writes = session.record().tracker.is_read_only() &&
+                              (found.runs_code || text->first().has_modifying_with);
+    if (found.leaves(~allowed) || hides_writes) return std::nullopt;
+    return found;
+}
+
+request_effect effect_of_request(const routing::statement_facts& statement,
+                                 const routing::verdict& found, bool is_main)
+{
+    if (!is_main) return request_effect::read;
+    switch (statement.kind) {
+    case routing::statement_kind::begin: return request_effect::begin;
+    case routing::statement_kind::commit: return request_effect::commit;
+    case routing::statement_kind::rollback: return request_effect::rollback;
+    default: break;
+    }
+    if (found.runs_code || (!statement.is_read && !found.only_reads)) return request_effect::write;
+    return found.only_reads ? request_effect::read : request_effect::unproven_read;
+}
+
+bool resolves_commits(inspect_parts session)
+{
+    return session.client().settings->resolve_commits || session.work().commit.is_enabled();
+}
+
+/// Records a request that has been sent, and closes the pipeline if the next must await its reply.
+void note_pipelined(local_parts session, const routing::statement_facts& statement,
+                    request_effect effect, bool replaces_unnamed)
+{
+    using enum request_effect;
+    auto& pipeline = *session.work().pipeline;
+    // A barrier or a resolution needs the connection directly after the commit.
+    if (pipeline.would_commit(effect) &&
+        (session.cluster().view->is_synchronous || resolves_commits(session)))
+        pipeline.close();
+    // Local settings and temporary tables may end here, which changes what later texts mean.
+    if ((effect == commit || effect == rollback) &&
+        (session.record().settings.has_uncommitted() || session.effects().may_have_temporary()))
+        pipeline.close();
+    const bool begins_on_primary =
+        effect == begin && (statement.begin_isolation > routing::isolation::read_committed ||
+                            (!statement.begin_read_only &&
+                             !session.client().settings->load_balance_read_write_transactions));
+    pipeline.note_sent(effect, replaces_unnamed, effect == write || begins_on_primary);
+}
+
+/// Returns true if no check, replay or change of server is due before the session's next request.
+bool is_steady(inspect_parts session, const server_link& link)
+{
+    const auto& client = session.client();
+    const auto& cluster = session.cluster();
+    const auto& lease = session.lease();
+    const auto& effects = session.effects();
+    const auto& view = *cluster.view;
+    if (client.is_over() || client.is_finishing || client.wants_cancel || cluster.paused)
+        return false;
+    if (lease.main_node() != view.primary || link.node() == view.leaving ||
+        !view.is_current(link.node(), link.node_generation) || lease.lets_nobody_in(link.node()))
+        return false;
+    if (link.cancels_under_way > 0 || link.residue.has(residue::late_cancel) ||
+        link.residue.has(residue::lost) || !link.residue.accepts_messages())
+        return false;
+    if (effects.facts_may_be_stale() || effects.commit_may_run_code() ||
+        effects.catalog.has_ddl() || effects.has_unconfirmed_names())
+        return false;
+    // Each retry returns requests to the input, which must not grow without bound.
+    return client.input.capacity() <= 4 * pipeline::bytes_max && !session.work().repair.is_due() &&
+           !session.work().now.commit_wait.is_suspected();
+}
+
+/// Returns true if the custom settings that the server knows suit any statement of the session.
+bool has_only_own_names(inspect_parts session, const server_link& link)
+{
+    const auto& own = session.record().custom_names;
+    if (link.custom_names == own || session.lease().is_exclusive) return true;
+    return (session.client().settings->allow_empty_custom_settings ||
+            link.custom_names.are_within(own)) &&
+           link.custom_names.statement_for(own).empty();
+}
+
+/// Returns true if the extended request runs `work.facts` once, and creates nothing with a name.
+bool runs_one_statement(const unit_at_work& work)
+{
+    if (work.way.is_single_statement) return true;
+    std::string types;
+    for (const auto& item : work.items) {
+        types += item.type;
+        if (item.type == 'S') break;
+        if (!item.statement || item.statement != work.items.front().statement ||
+            item.statement->facts != work.facts || item.name_bytes > 0)
+            return false;
+    }
+    return work.facts && (types == "BES" || types == "BDES" || types == "PBES" || types == "PBDES");
+}
+
+/// Makes the current request the first of a pipeline. Returns false if none may follow it.
+bool begin_pipeline(local_parts session, const server_link& link, const unit& current)
+{
+    auto& work = session.work();
+    const auto& lease = session.lease();
+    const auto* const cache = session.cluster().cache;
+    const bool is_single =
+        current.type == unit::kind::query || (current.has_end && runs_one_statement(work));
+    if (!is_single || !current.is_whole || !is_pipelined_text(session.client(), *work.facts))
+        return false;
+    // The client does not expect a deferred BEGIN or a replayed Parse to fail.
+    const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
+    if (work.now.has_carried_begin || has_replayed || work.repair.runs_again() ||
+        session.transaction().status() == 'E')
+        return false;
+    if (lease.listener() || lease.has_extra_turn() || (cache && cache->shared) ||
+        !has_only_own_names(session, link))
+        return false;
+    const bool is_main = link.node() == lease.main_node();
+    const auto found = pipelined_verdict(session, is_main);
+    if (!found) return false;
+    work.pipeline = std::make_unique<pipeline>(link.node(), lease.main_node(),
+                                               session.transaction().status() != 'I',
+                                               session.home().loop.now());
+    const auto& statement = work.facts->first();
+    const auto effect = effect_of_request(statement, *found, is_main);
+    const bool writes =
+        effect != request_effect::commit && session.record().tracker.unit_may_commit();
+    note_pipelined(session, statement, writes ? request_effect::write : effect,
+                   replaces_unnamed(work.items));
+    return true;
+}
+
+/// Finds a Query, or the messages of one statement up to their Sync, at the head of the input. The
+/// type is `none` if the request is incomplete, and `broken` if it is of any other form.
+unit frame_next_request(client& client)
+{
+    constexpr int message_count_max = 5;
+    std::size_t at = 0;
+    for (int count = 0; count < message_count_max;) {
+        const auto header = protocol::peek_header(client.input.bytes().subspan(at));
+        const auto end = at + (header ? header->total() : protocol::frame_header::size);
+        if (end > pipeline::request_bytes_max || (header && client.check_message(*header))) break;
+        if (end > client.input.size()) {
+            if (!client.read_more(end)) return {};
+            continue;
+        }
+        if (header->type == 'Q' && at == 0 && header->body_size() > 0)
+            return {.type = unit::kind::query, .bytes = end};
+        if (header->type == 'S') return {.type = unit::kind::extended, .bytes = end};
+        if (std::string_view{"PBDE"}.find(header->type) == std::string_view::npos) break;
+        at = end;
+        ++count;
+    }
+    return {.type = unit::kind::broken};
+}
+
+/// Returns true if the analyzed request needs no replay or internal query on `link`.
+bool is_prepared_for(local_parts session, server_link& link, const unit& what)
+{
+    const auto& work = session.work();
+    const auto& client = session.client();
+    if (link.node() == session.lease().main_node()
+            ? !link.plan_age.is_current(client.catalog().name_hidden_at(), false)
+            : must_discard_plans(client, session.lease(), work, link))
+        return false;
+    if (replaces_unnamed(work.items)) return true;
+    const auto& statement = *work.items.front().statement;
+    if (statement.name.empty() && work.pipeline->has_replaced_unnamed()) return false;
+    // The result type is not checked in a failed transaction, which a queued request may end.
+    return session.transaction().status() != 'E' &&
+           !lacks_statement(session.record(), link, statement, statement.link_name()) &&
+           !must_check_result_type(session, what, link);
+}
+
+/// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
+bool examine_next(local_parts session, server_link& link, const unit& what, queued_request& next)
+{
+    auto& work = session.work();
+    const auto& pipeline = *work.pipeline;
+    const bool is_main = link.node() == pipeline.main_node();
+    const scoped_analysis scope{work, next};
+    const auto sql = analyze_ahead(session, what);
+    if (!sql || !is_pipelined_text(session.client(), *work.facts)) return false;
+
+    begin_routing(session);
+    const auto route =
+        resolve(session, judge(session, work.facts, *sql, what.type != unit::kind::query));
+    next.choice = route.choice;
+    if (work.question || route.choice.target == routing::target::local) return false;
+    if (route.node != link.node() || must_wait(session, route)) {
+        if (!pipeline.keeps_reads()) return false;
+        next.choice = {routing::target::primary, routing::reason::multi_statement};
+    }
+    work.way.reason = next.choice.reason;
+
+    auto found = pipelined_verdict(session, is_main);
+    if (!found || !is_prepared_for(session, link, what)) return false;
+    next.verdict = std::move(*found);
+    next.effect = effect_of_request(work.facts->first(), next.verdict, is_main);
+    if (is_main && next.verdict.state != 0 && link.residue.has(residue::foreign_sequences))
+        return false;
+    if (next.effect == request_effect::begin) return !pipeline.is_in_block();
+    return !pipeline.would_commit(next.effect) || !resolves_commits(session);
+}
+
+/// Appends the request to the connection's output.
+void write_request(session_home& home, server_link& link, const queued_request& request)
+{
+    auto rest = request.bytes();
+    link.is_corked = true;
+    if (!request.items.empty()) {
+        const auto& first = request.items.front();
+        if (is_renamed(first))
+            write_renamed(home, link, first, rest.first(first.total));
+        else
+            link.send(rest.first(first.total));
+        rest = rest.subspan(first.total);
+        if (needs_internal_describe(first, rest)) {
+            home.replies.describe_statement({});
+            send_built(home, link);
+        }
+    }
+    link.send(rest);
+    link.is_corked = false;
+}
+
+/// Returns false if the next request is incomplete or must wait.
+bool send_next(local_parts session, server_link& link)
+{
+    auto& client = session.client();
+    auto& pipeline = *session.work().pipeline;
+    const auto what = frame_next_request(client);
+    if (what.type == unit::kind::none) return false;
+    queued_request next;
+    if (what.type == unit::kind::broken || !examine_next(session, link, what, next)) {
+        pipeline.close();
+        return false;
+    }
+    next.messages = protocol::as_text(client.input.bytes().first(what.bytes));
+    client.input.consume(what.bytes);
+    // The server may commit before the request becomes the current one.
+    if (session.cluster().cache && link.node() == pipeline.main_node()) {
+        suspend_results(client, next.verdict, pipeline.cache_guard);
+        if (next.effect == request_effect::commit && session.caching().writes)
+            session.caching().writes->begin();
+    }
+    pipeline.push(std::move(next));
+    const auto& sent = pipeline.queued().back();
+    note_pipelined(session, sent.facts->first(), sent.effect, replaces_unnamed(sent.items));
+    write_request(session.home(), link, sent);
+    return true;
+}
+
+}  // namespace
+
+void send_ahead(local_parts session, server_link& link, const unit& current)
+{
+    auto& work = session.work();
+    if (work.now.is_open_ended() || link.ledger.is_idle()) return;
+    if (work.pipeline && !work.pipeline->wants_more()) return;
+    if (!is_steady(session, link)) return;
+    if (!work.pipeline && !begin_pipeline(session, link, current)) return;
+    auto& pipeline = *work.pipeline;
+    const auto& lease = session.lease();
+    if (pipeline.has_advanced() &&
+        (pipeline.has_expired(session.home().loop.now()) ||
+         (lease.shares_links() && !pipeline.is_in_block() && lease.is_slot_contended())))
+        return pipeline.close();
+    // The limits of the pipeline bound the output. The relay sends it.
+    while (pipeline.has_room() && send_next(session, link)) {
+    }
+}
+
+}  // namespace pgtorii::core

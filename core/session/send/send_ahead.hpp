@@ -1,0 +1,11 @@
+#pragma once
+
+#include "core/session/parts/stage_parts.hpp"
+
+namespace pgtorii::core {
+
+/// Sends the requests in the client's input behind `current`, which runs on `link`, as far as none
+/// depends on an outstanding reply. They are then queued in unit_at_work::pipeline.
+void send_ahead(local_parts session, server_link& link, const unit& current);
+
+}  // namespace pgtorii::core
