@@ -464,10 +464,10 @@ constexpr parameter pgtorii_rows[] = {
         "was committed. Adds a statement and a WAL record to each transaction that writes.")
         .at_reload()
         .ours(),
-    row<&settings::query_wait_queue_max>(
-        "query_wait_queue_max", "0",
-        "Maximum number of clients that wait for a server connection; further clients are refused "
-        "immediately. 0 means no limit.")
+    row<&settings::query_wait_queue_max>("query_wait_queue_max", "0",
+                                         "Maximum number of clients that wait for a server "
+                                         "connection; beyond it, the newest client of "
+                                         "the longest queue is refused. 0 means no limit.")
         .range(0, 1'000'000)
         .at_reload()
         .ours(),

@@ -124,7 +124,8 @@ constexpr parameter pools_rows[] = {
                                          "last use; with 0, only child_life_time applies."),
     row<&settings::max_pool>(
         "max_pool", "4",
-        "Multiplied by num_init_children, the maximum number of open server connections."),
+        "Multiplied by num_init_children, the maximum number of open server connections.")
+        .at_reload(),
     row<&settings::max_spare_children>(
         "max_spare_children", "10",
         "Upper bound of idle workers in dynamic process management; must exceed min_spare_children "
@@ -144,6 +145,7 @@ constexpr parameter pools_rows[] = {
     row<&settings::num_init_children>("num_init_children", "32",
                                       "Multiplied by max_pool, the maximum number of open server "
                                       "connections. Further clients wait in a queue.")
+        .at_reload()
         .range(1, int_max),
     row<&settings::process_management_mode>(
         "process_management_mode", "static",

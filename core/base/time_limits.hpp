@@ -21,6 +21,10 @@ struct time_limits {
     /// How long an idle connection is reserved for a session that may call currval(): enough
     /// for an application on a local network that does so at once.
     milliseconds currval_reservation = from("PGTORII_TEST_CURRVAL_RESERVATION_MS", 10);
+    /// How long a session that holds another slot waits for a standby's.
+    milliseconds standby_slot = from("PGTORII_TEST_STANDBY_SLOT_MS", 100);
+    /// How long a pool keeps an idle slot for which a larger pool waits.
+    milliseconds slot_linger = from("PGTORII_TEST_SLOT_LINGER_MS", 10);
 
 private:
     static milliseconds from(const char* variable, int otherwise) noexcept

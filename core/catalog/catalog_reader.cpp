@@ -351,8 +351,9 @@ bool catalog_reader::expects_more()
     constexpr std::size_t many = 100;
     if (!connection_.link()) return false;
     const auto count = catalog_.lookups.count_burst();
-    return (count > few && home_.links.is_over_limit(node_)) ||
-           (count > many && !home_.links.has_waiters());
+    const auto& pool = *connection_.link()->home();
+    return (count > few && home_.links.is_over_limit(pool, node_)) ||
+           (count > many && !link_pool::has_waiters(pool));
 }
 
 task<> catalog_reader::run()

@@ -86,7 +86,7 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
     auto& links = home_.links;
     pool_ = std::move(of);
     if (!must_be_new) home_.idle.release_until_parked(*pool_, node);
-    slot_ = links.take_look_up_turn(*pool_);
+    slot_ = links.take_look_up_turn(*pool_, home_.loop.index());
     outcome failure = error{error::kind::busy, "A connection limit is reached."};
     if (slot_ == link_pool::look_up_turn::none) co_return failure;
     if (!must_be_new) link_ = links.take(*pool_, node);

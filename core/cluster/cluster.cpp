@@ -61,7 +61,7 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
       status_(status),
       settings_(std::move(settings)),
       login_(std::move(login)),
-      pool_(turn_limits_of(*settings_)),
+      pool_(turn_limits_of(*settings_), std::bind_front(&cluster::recall_slots, this)),
       causal_(
           [this] { boost::asio::post(process_.control, [this] { causal_watch_->on_wake(); }); }),
       tables_(table_limits_of(*settings_), clock::now()),
@@ -164,6 +164,8 @@ awaitable<> cluster::stop_monitoring()
 
 void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
 {
+    const bool is_resized = settings->num_init_children != settings_->num_init_children ||
+                            settings->max_pool != settings_->max_pool;
     settings_ = std::move(settings);
     const auto running = std::exchange(login_, std::move(login));
     apply_password_changes(
@@ -175,6 +177,10 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
     causal_watch_->reconfigure(settings_);
     tables_.set_limits(table_limits_of(*settings_));
     pool_.set_limits(turn_limits_of(*settings_));
+    if (is_resized) {
+        checked_counts_.clear();
+        for (const auto& node : view_->nodes) check_budget(node);
+    }
     users_.reconfigure(settings_, login_->names_roles);
 }
 
@@ -272,8 +278,24 @@ void cluster::recall_idle()
 {
     for (auto* const each : contexts_) {
         if (each->idle.count() == 0) continue;
-        each->loop.post([each] { each->idle.release_for_waiters(each->loop.now()); });
+        each->loop.post([each] { each->idle.release_unkept(); });
     }
+}
+
+std::size_t cluster::recall_slots(slot_recall wanted, const std::function<void()>& done)
+{
+    std::size_t count = 0;
+    for (std::size_t worker = 0; worker < contexts_.size(); ++worker) {
+        auto* const each = contexts_[worker];
+        if (!(wanted.workers & slot_recall::bit_of(worker)) || each->idle.count(wanted.server) == 0)
+            continue;
+        ++count;
+        each->loop.post([each, done] {
+            each->idle.release_for_waiters(done != nullptr);
+            if (done) done();
+        });
+    }
+    return count;
 }
 
 void cluster::leave_database(const std::string& database)
@@ -301,7 +323,6 @@ void cluster::open_missing_links()
 void cluster::sweep(clock::time_point now)
 {
     log_outage(now);
-    if (pool_.has_strangers()) recall_idle();
     pool_.drop_ended();
     pool_.expire(now, idle_life_of(*settings_), static_cast<std::size_t>(settings_->min_pool_size),
                  settings_->server_lifetime);

@@ -122,6 +122,7 @@ private:
     void log_outage(clock::time_point now);
     void open_missing_links();
     void recall_idle();
+    std::size_t recall_slots(slot_recall wanted, const std::function<void()>& done);
     void leave_database(const std::string& database);
 
     runtime::awaitable<std::optional<census>> ask_workers(census_scope scope);

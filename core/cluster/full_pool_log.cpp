@@ -25,6 +25,8 @@ std::string limit_name(const pool_load& full)
     case limit_kind::database:
         return fmt::format("database_connection_limit_list for database \"{}\"", full.database);
     case limit_kind::node:
+        if (full.limit->standby >= 0)
+            return fmt::format("node_connection_limit_list for node {}", full.limit->standby);
         return fmt::format(
             "node_connection_limit_list for the primary, less {} for catalog lookups",
             link_pool::extra_turn_count_max);
@@ -36,6 +38,10 @@ std::string limit_name(const pool_load& full)
 bool counts_against(const session_facts& session, const pool_load& full)
 {
     if (!session.has_pool_slot) return false;
+    const int standby = full.limit->standby;
+    if (standby >= 0 ? std::ranges::count(session.links, standby, &link_facts::node) == 0
+                     : session.has_only_standbys)
+        return false;
     switch (full.limit->what) {
     case limit_kind::pool: return session.pool_id == full.id;
     case limit_kind::user: return session.user == full.user;

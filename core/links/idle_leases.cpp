@@ -4,6 +4,7 @@
 #include "core/base/time_limits.hpp"
 
 #include <algorithm>
+#include <numeric>
 #include <ranges>
 #include <utility>
 
@@ -17,21 +18,24 @@ constexpr std::size_t look_count_max = 8;
 /// How much longer than others a reserved connection stays unused.
 constexpr std::chrono::seconds reserved_idle_max{30};
 
-bool has_settings(const link_list& links, const idle_leases::wish& what)
+bool has_settings(const server_link& link, const idle_leases::wish& what)
 {
-    return std::ranges::all_of(links, [&what](const auto& link) {
-        return link->application_name == what.application_name &&
-               link->custom_names == what.known &&
-               session_settings::are_equal(link->settings, what.settings);
-    });
+    return link.application_name == what.application_name && link.custom_names == what.known &&
+           session_settings::are_equal(link.settings, what.settings);
+}
+
+int budget_of(const server_link& link)
+{
+    return link.slot.account->server();
 }
 
 }  // namespace
 
-idle_leases::idle_leases(link_pool& owner, int worker, runtime::ready_list& ready)
+idle_leases::idle_leases(link_pool& owner, runtime::worker& loop)
     : owner_(owner),
-      worker_(worker),
-      nobody_(ready)
+      loop_(loop),
+      nobody_(loop.ready()),
+      linger_events_(loop.ready())
 {
 }
 
@@ -40,66 +44,85 @@ idle_leases::~idle_leases()
     while (!leases_.empty()) release(leases_.begin());
 }
 
-void idle_leases::put(pool& of, link_list&& links, clock::time_point now, int node,
-                      session_key kept_for)
+/// An empty entry stays until the sweep, so that a busy pool allocates nothing.
+idle_leases::lease_index& idle_leases::index_of(const pool& of, int server)
 {
-    always_assert(!links.empty());
-    const bool is_kept = kept_for != session_key{};
-    if (!is_kept && owner_.has_waiters())
-        return owner_.return_turn(of, worker_, std::move(links), now);
-    for (const auto& each : links) {
-        each->transport.watch_for(nobody_, 0, 0);
-        each->returned_at = now;
-    }
-    if (spare_.empty()) {
-        leases_.emplace_back();
-    } else {
-        leases_.splice(leases_.end(), spare_, spare_.begin());
-    }
-    auto& made = leases_.back();
-    made.of = &of;
-    made.links = std::move(links);
-    made.since = now;
-    made.node = node;
-    made.kept_for = kept_for;
-    by_pool_[&of].push_back(std::prev(leases_.end()));
-    count_.store(leases_.size(), std::memory_order_seq_cst);
-    if (owner_.has_waiters()) release_for_waiters(now);
+    auto& by_budget = by_pool_[&of];
+    const auto index = index_of_budget(server);
+    if (by_budget.size() <= index) by_budget.resize(index + 1);
+    return by_budget[index];
 }
 
-link_list idle_leases::take(const pool& of, const wish& what)
+void idle_leases::put(link_ptr link, session_key kept_for)
 {
+    always_assert(link->slot.account != nullptr);
+    const auto& account = *link->slot.account;
+    link->returned_at = loop_.now();
+    const bool is_wanted = kept_for == session_key{} && account.is_contended();
+    if (is_wanted && !may_linger(*link)) return owner_.put(std::move(link), loop_.now());
+    link->transport.watch_for(nobody_, 0, 0);
+    if (spare_.empty()) spare_.emplace_back();
+    const auto made = spare_.begin();
+    leases_.splice(leases_.end(), spare_, made);
+    index_of(*link->home(), account.server()).push_back(made);
+    *made = {std::move(link), kept_for};
+    ++counts_[index_of_budget(account.server())];
+    if (!is_wanted && account.is_contended() && !is_reserved(*made)) release(made);
+}
+
+/// Returns true if the link must not even go to a waiting client.
+bool idle_leases::is_reserved(const lease& which) const
+{
+    return which.kept_for != session_key{} && which.link->home()->keeps_numbers &&
+           loop_.now() < which.link->returned_at + fixed_limits.currval_reservation;
+}
+
+/// Returns true if a contended slot may wait a moment for its pool's next transaction. Beside a
+/// pool that takes all it can, a small one would otherwise queue and reconnect each time.
+bool idle_leases::may_linger(const server_link& link)
+{
+    if (link.slot.account->has_backlog() ||
+        loop_.now() >= link.returned_at + fixed_limits.slot_linger ||
+        !owner_.is_within_share(*link.slot.account, loop_.now()))
+        return false;
+    if (!linger_end_.is_armed()) loop_.arm(linger_end_, fixed_limits.slot_linger);
+    if (!linger_task_ || linger_task_.is_done()) {
+        linger_task_ = end_lingering();
+        linger_task_.start();
+    }
+    return true;
+}
+
+runtime::task<> idle_leases::end_lingering()
+{
+    while (linger_end_.is_armed()) {
+        co_await linger_events_;
+        release_for_waiters();
+    }
+}
+
+idle_leases::link_ptr idle_leases::take(const pool& of, int server, const wish& what)
+{
+    const auto& present = index_of(of, server);
     for (;;) {
-        const auto found = by_pool_.find(&of);
-        if (found == by_pool_.end()) return {};
         // The newest: its server process is the warmest, and the oldest may be given back.
         auto chosen = leases_.end();
-        constexpr int best = 3;
-        int fitness = -1;
         std::size_t looked = 0;
-        for (const auto each : std::views::reverse(found->second)) {
+        for (const auto each : std::views::reverse(present)) {
             if (each->kept_for != session_key{}) continue;
-            const int by_node = each->node == what.node ? 1 : 0;
-            const bool may_be_better = by_node + 2 > fitness;
-            const int here =
-                may_be_better && has_settings(each->links, what) ? by_node + 2 : by_node;
-            if (here > fitness) {
-                chosen = each;
-                fitness = here;
-            }
-            if (fitness == best || ++looked == look_count_max) break;
+            const bool is_best = has_settings(*each->link, what);
+            if (is_best || looked == 0) chosen = each;
+            if (is_best || ++looked == look_count_max) break;
         }
         if (chosen == leases_.end()) return {};
-        if (auto links = take(chosen); !links.empty()) return links;
+        if (auto link = take(chosen)) return link;
     }
 }
 
-link_list idle_leases::take_last_of(const pool& of, session_key session)
+idle_leases::link_ptr idle_leases::take_last_of(const pool& of, int server, session_key session)
 {
-    const auto found = by_pool_.find(&of);
-    if (found == by_pool_.end()) return {};
-    for (const auto each : std::views::reverse(found->second)) {
-        if (each->kept_for == session_key{} && each->links.front()->last_holder == session)
+    for (const auto each : std::views::reverse(index_of(of, server))) {
+        if (each->kept_for == session_key{} && each->link->last_holder == session)
             return take(each);
     }
     return {};
@@ -108,36 +131,31 @@ link_list idle_leases::take_last_of(const pool& of, session_key session)
 bool idle_leases::has(const pool& of) const
 {
     const auto found = by_pool_.find(&of);
-    return found != by_pool_.end() && !found->second.empty();
+    return found != by_pool_.end() && !std::ranges::all_of(found->second, std::ranges::empty);
 }
 
-/// Those of its links that live; a turn without any goes back.
-link_list idle_leases::take(lease_list::iterator which)
+idle_leases::link_ptr idle_leases::take(lease_list::iterator which)
 {
-    auto links = remove(which);
-    const auto home = links.front()->home();
+    auto& count = counts_[index_of_budget(budget_of(*which->link))];
+    auto link = remove(which);
     // A link that has something to say (a FATAL, the end) is of no use to anybody.
-    std::erase_if(links, [this](const auto& link) {
-        return link->transport.is_readable() || link->transport.has_hung_up() ||
-               owner_.is_outdated(*link);
-    });
-    if (links.empty()) owner_.return_turn(*home, worker_);
-    return links;
+    if (link->transport.is_readable() || link->transport.has_hung_up() || owner_.is_outdated(*link))
+        link.reset();
+    --count;
+    return link;
 }
 
 idle_leases::lease_list::iterator idle_leases::find_kept(const pool& of, session_key session)
 {
-    const auto found = by_pool_.find(&of);
-    if (found == by_pool_.end()) return leases_.end();
-    const auto kept = std::ranges::find(
-        found->second, session, [](const lease_list::iterator each) { return each->kept_for; });
-    return kept == found->second.end() ? leases_.end() : *kept;
+    const auto& present = index_of(of, primary_budget);
+    const auto kept = std::ranges::find(present, session, &lease::kept_for);
+    return kept == present.end() ? leases_.end() : *kept;
 }
 
-link_list idle_leases::take_kept(const pool& of, session_key session)
+idle_leases::link_ptr idle_leases::take_kept(const pool& of, session_key session)
 {
     const auto kept = find_kept(of, session);
-    return kept == leases_.end() ? link_list{} : take(kept);
+    return kept == leases_.end() ? nullptr : take(kept);
 }
 
 void idle_leases::end_keeping(const pool& of, session_key session)
@@ -145,46 +163,57 @@ void idle_leases::end_keeping(const pool& of, session_key session)
     const auto kept = find_kept(of, session);
     if (kept == leases_.end()) return;
     kept->kept_for = {};
-    if (owner_.has_waiters()) release(kept);
+    if (kept->link->slot.account->is_contended()) release(kept);
 }
 
-/// Takes it out of the books.
-link_list idle_leases::remove(lease_list::iterator which)
+void idle_leases::list_kept(const pool& of, session_key session, std::vector<link_facts>& into)
 {
-    auto& present = by_pool_.find(which->of)->second;
+    const auto kept = find_kept(of, session);
+    if (kept != leases_.end()) into.push_back(kept->link->facts());
+}
+
+link_list idle_leases::borrow_list()
+{
+    if (lists_.empty()) return {};
+    auto list = std::move(lists_.back());
+    lists_.pop_back();
+    return list;
+}
+
+/// The caller lowers the count once it has released the slot, so that a recall never misses a slot
+/// that is on its way back.
+idle_leases::link_ptr idle_leases::remove(lease_list::iterator which)
+{
+    auto& present = index_of(*which->link->home(), budget_of(*which->link));
     if (present.back() == which) {
         present.pop_back();
     } else {
         std::erase(present, which);
     }
-    // An empty entry stays until the sweep, so that a busy pool allocates nothing.
     spare_.splice(spare_.begin(), leases_, which);
-    count_.store(leases_.size(), std::memory_order_seq_cst);
-    return std::move(which->links);
+    return std::move(which->link);
 }
 
 void idle_leases::release(lease_list::iterator which)
 {
-    const auto since = which->since;
-    auto links = remove(which);
-    const auto home = links.front()->home();
-    owner_.return_turn(*home, worker_, std::move(links), since);
+    auto& count = counts_[index_of_budget(budget_of(*which->link))];
+    const auto since = which->link->returned_at;
+    owner_.put(remove(which), since);
+    --count;
 }
 
-bool idle_leases::release_oldest(clock::time_point now)
+bool idle_leases::release_oldest(const budget_limit* limit)
 {
-    auto free = std::ranges::find(leases_, session_key{}, &lease::kept_for);
-    if (free == leases_.end()) {
-        // If a pool has room, nobody lacks a slot because of its reservations.
-        free = std::ranges::find_if(leases_, [this, now](const lease& each) {
-            return (!each.of->keeps_numbers ||
-                    each.since + fixed_limits.currval_reservation <= now) &&
-                   !owner_.has_free_turn(*each.of);
+    for (const bool takes_kept : {false, true}) {
+        const auto found = std::ranges::find_if(leases_, [&](const lease& each) {
+            return each.link->slot.account->counts_against(limit) &&
+                   (takes_kept ? !is_reserved(each) : each.kept_for == session_key{});
         });
+        if (found == leases_.end()) continue;
+        release(found);
+        return true;
     }
-    if (free == leases_.end()) return false;
-    release(free);
-    return true;
+    return false;
 }
 
 void idle_leases::release_if(const std::function<bool(const lease&)>& is_due)
@@ -192,7 +221,18 @@ void idle_leases::release_if(const std::function<bool(const lease&)>& is_due)
     for (auto each = leases_.begin(); each != leases_.end();) {
         if (const auto which = each++; is_due(*which)) release(which);
     }
-    forget_unused();
+}
+
+void idle_leases::release_for_waiters(bool is_urgent)
+{
+    release_if([this, is_urgent](const lease& each) {
+        return each.kept_for == session_key{} && each.link->slot.account->is_contended() &&
+               (is_urgent || !may_linger(*each.link));
+    });
+    release_if([this](const lease& each) {
+        return each.kept_for != session_key{} && each.link->slot.account->is_contended() &&
+               !is_reserved(each);
+    });
 }
 
 void idle_leases::release_all()
@@ -200,62 +240,57 @@ void idle_leases::release_all()
     release_if([](const lease&) { return true; });
 }
 
+void idle_leases::release_unkept()
+{
+    release_if([](const lease& each) { return each.kept_for == session_key{}; });
+}
+
 void idle_leases::release_unreserved()
 {
     release_if([](const lease& each) {
-        return each.kept_for == session_key{} || !each.of->keeps_numbers;
+        return each.kept_for == session_key{} || !each.link->home()->keeps_numbers;
     });
 }
 
-void idle_leases::list_kept(const pool& of, session_key session, std::vector<link_facts>& into)
+void idle_leases::release_misplaced(int primary)
 {
-    const auto kept = find_kept(of, session);
-    if (kept == leases_.end()) return;
-    for (const auto& each : kept->links) into.push_back(each->facts());
-}
-
-void idle_leases::release_for_waiters(clock::time_point now)
-{
-    while (release_oldest(now)) {
-    }
-    forget_unused();
+    release_if([primary](const lease& each) {
+        return (budget_of(*each.link) == primary_budget) != (each.link->node() == primary);
+    });
 }
 
 void idle_leases::release_until_parked(const pool& of, int node)
 {
-    const auto found = by_pool_.find(&of);
-    if (found == by_pool_.end()) return;
-    for (const auto each : std::vector{found->second}) {
-        if (owner_.has_parked(of, node)) return;
-        if (each->kept_for == session_key{}) release(each);
-    }
+    release_if([&](const lease& each) {
+        return each.link->home().get() == &of && each.link->node() == node &&
+               each.kept_for == session_key{} && !owner_.has_parked(of, node);
+    });
 }
 
 void idle_leases::release_unused_since(clock::time_point then)
 {
     release_if([then](const lease& each) {
-        return each.since <= (each.kept_for == session_key{} ? then : then - reserved_idle_max);
+        return each.link->returned_at <=
+               (each.kept_for == session_key{} ? then : then - reserved_idle_max);
     });
-}
-
-void idle_leases::forget_unused()
-{
-    std::erase_if(by_pool_, [](const auto& each) { return each.second.empty(); });
+    release_for_waiters();  // a reservation may have run out while its session was busy
+    std::erase_if(by_pool_, [](const auto& each) {
+        return std::ranges::all_of(each.second, std::ranges::empty);
+    });
     spare_.clear();
+    if (lists_.size() > leases_.size()) lists_.resize(leases_.size());
 }
 
 void idle_leases::drop_if(const std::function<bool(const server_link&)>& is_wrong)
 {
     for (auto each = leases_.begin(); each != leases_.end();) {
-        const auto which = each++;
-        if (std::ranges::none_of(which->links, [&](const auto& link) { return is_wrong(*link); }))
-            continue;
-        const auto since = which->since;
-        auto links = remove(which);
-        const auto home = links.front()->home();
-        std::erase_if(links, [&](const auto& link) { return is_wrong(*link); });
-        owner_.return_turn(*home, worker_, std::move(links), since);
+        if (const auto which = each++; is_wrong(*which->link)) take(which);
     }
+}
+
+std::size_t idle_leases::count() const
+{
+    return std::accumulate(counts_.begin(), counts_.end(), std::size_t{0});
 }
 
 }  // namespace pgtorii::core

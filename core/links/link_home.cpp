@@ -12,7 +12,7 @@ link_home::link_home(runtime::worker& worker_loop, link_pool& shared_links,
       settings(std::move(first_settings)),
       tls(std::move(first_tls)),
       view(std::move(first_view)),
-      idle(shared_links, worker_loop.index(), worker_loop.ready()),
+      idle(shared_links, worker_loop),
       calculations_(calculations)
 {
 }

@@ -46,9 +46,10 @@ std::size_t hash_of_reported(const server_link& link)
 
 }  // namespace
 
-link_pool::link_pool(turn_limits limits) : limits_(std::move(limits))
+link_pool::link_pool(turn_limits limits, recall_function recall)
+    : budget_(std::move(limits)),
+      recall_(std::move(recall))
 {
-    bound_turns();
 }
 
 link_pool::~link_pool()
@@ -56,20 +57,6 @@ link_pool::~link_pool()
     drop_parked({});
     always_assert(
         std::ranges::all_of(link_counts_, [](const auto& each) { return each.second == 0; }));
-}
-
-std::shared_ptr<turn_group>&
-link_pool::group_of(std::unordered_map<std::string, std::shared_ptr<turn_group>>& groups,
-                    const std::unordered_map<std::string, std::size_t>& limits,
-                    const std::string& name)
-{
-    auto& found = groups[name];
-    if (!found) {
-        const auto limit = limits.find(name);
-        found = std::make_shared<turn_group>(
-            turn_group{.count_max = limit == limits.end() ? 0 : limit->second});
-    }
-    return found;
 }
 
 std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view user,
@@ -95,20 +82,11 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
         found->application_name = application.value_or(std::string_view{});
         found->shares_names = shares_names;
         found->keeps_numbers = number_keepers_.contains(who_and_where(*found));
-        found->of_user = group_of(users_, limits_.of_users, found->user);
-        found->of_database = group_of(databases_, limits_.of_databases, found->database);
+        found->family->accounts = budget_.add_pool(found->user, found->database);
     }
     auto current = current_sibling(found);
     current->was_entered = true;
     return current;
-}
-
-/// How many links a node may have.
-std::size_t link_pool::link_limit_of(int node) const
-{
-    const auto own = limits_.of_nodes.find(node);
-    return own == limits_.of_nodes.end() ? limits_.count_max
-                                         : std::min(own->second, limits_.count_max);
 }
 
 std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_names* known,
@@ -146,63 +124,6 @@ bool link_pool::has_link(const pool& of, int node) const
     const std::lock_guard guard{mutex_};
     const auto found = of.link_counts.find(node);
     return found != of.link_counts.end() && found->second > 0;
-}
-
-std::unique_ptr<server_link> link_pool::oldest_parked(int node)
-{
-    std::deque<std::unique_ptr<server_link>>* oldest = nullptr;
-    for (auto& [key, each] : pools_) {
-        const auto found = each->parked.find(node);
-        if (found == each->parked.end() || found->second.empty()) continue;
-        if (!oldest || found->second.front()->returned_at < oldest->front()->returned_at) {
-            oldest = &found->second;
-        }
-    }
-    if (!oldest) return nullptr;
-    auto link = std::move(oldest->front());
-    oldest->pop_front();
-    return link;
-}
-
-std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, int node)
-{
-    std::unique_ptr<server_link> closed_for_it;
-    {
-        const std::lock_guard guard{mutex_};
-        auto& count = link_counts_[node];
-        const auto limit = link_limit_of(node);
-        if (count >= limit) closed_for_it = oldest_parked(node);
-        if (count >= limit && !closed_for_it && limits_.of_nodes.contains(node)) return nullptr;
-        // The closed one is still counted until it is destroyed below, so the count may pass its
-        // limit by this one.
-        ++count;
-        ++home->link_count;
-        ++home->link_counts[node];
-    }
-    auto made = std::make_unique<server_link>(*this, home, node);
-    made->generation = generation_.load(std::memory_order_relaxed);
-    return made;
-}
-
-bool link_pool::is_over_limit(int node)
-{
-    const std::lock_guard guard{mutex_};
-    return link_counts_[node] > link_limit_of(node);
-}
-
-void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up)
-{
-    link->park();
-    link->returned_at = now;
-    std::unique_ptr<server_link> surplus;  // declared before the guard, so destroyed after it
-    const std::lock_guard guard{mutex_};
-    if (now < link->home()->left_until || is_outdated(*link) ||
-        link_counts_[link->node()] >
-            link_limit_of(link->node()) + (is_of_look_up ? 0 : extra_turn_count_)) {
-        surplus = std::move(link);
-        return;
-    }
-    link->home()->parked[link->node()].push_back(std::move(link));
 }
 
 /// The caller holds the mutex, and destroys `dropped` without it.
@@ -355,9 +276,8 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
                                (kept_here == 0 || !present.lets_in) && !holds_family;
         each = is_unused ? pools_.erase(each) : std::next(each);
     }
-    const auto is_unused = [](const auto& group) { return group.second.use_count() == 1; };
-    std::erase_if(users_, is_unused);
-    std::erase_if(databases_, is_unused);
+    evict_surplus(expired);
+    budget_.forget_unused_pools();
     std::erase_if(demands_, [now](const auto& each) { return each.second.at + demand_life < now; });
 }
 
@@ -398,25 +318,28 @@ void link_pool::drop_ended()
     }
 }
 
-std::vector<link_pool::missing_link> link_pool::missing_links(std::size_t kept_count) const
+std::vector<link_pool::missing_link> link_pool::missing_links(std::size_t kept_count)
 {
     std::vector<missing_link> missing;
     if (kept_count == 0) return missing;
     const std::lock_guard guard{mutex_};
-    if (!waited_for_.empty()) return missing;
-    auto counts = link_counts_;
     for (const auto& [key, each] : pools_) {
-        const bool is_wanted =
-            each->lets_in && each->is_in_use && !each->is_superseded() && has_turn_for(*each);
+        auto& accounts = *each->family->accounts;
+        const bool is_wanted = each->lets_in && each->is_in_use && !each->is_superseded() &&
+                               !pool_budget::exhausted_limit(accounts.primary());
         if (!is_wanted || each->has_login_trigger || is_template_database(each->database)) continue;
         for (const auto& [node, own_count] : each->link_counts) {
             for (auto count = own_count; count < kept_count; ++count) {
-                if (counts[node] >= link_limit_of(node)) break;
-                ++counts[node];
+                if (pool_budget::would_exceed(*accounts.find(node), 1) ||
+                    !budget_.add_connection(accounts, node))
+                    break;
                 missing.push_back({each, node});
             }
         }
     }
+    // They were counted only so that all of them together fit the limits.
+    for (const auto& [of, node] : missing)
+        pool_budget::remove_connection(*of->family->accounts->find(node));
     return missing;
 }
 
@@ -475,13 +398,13 @@ void link_pool::renew()
 std::size_t link_pool::turn_count() const
 {
     const std::lock_guard guard{mutex_};
-    return turn_count_;
+    return budget_.slot_count();
 }
 
 std::size_t link_pool::waiting_count() const
 {
     const std::lock_guard guard{mutex_};
-    return waiter_count_.load(std::memory_order_relaxed);
+    return budget_.waiting_count(false);
 }
 
 std::size_t link_pool::link_count(int node) const
@@ -529,19 +452,9 @@ link_counts link_pool::count_links() const
 {
     const std::lock_guard guard{mutex_};
     return {.open = {link_counts_.begin(), link_counts_.end()},
-            .open_max = limits_.count_max,
-            .waiting_sessions = waiter_count_.load(std::memory_order_relaxed) + strangers_.size(),
+            .open_max = budget_.limits().count_max,
+            .waiting_sessions = budget_.waiting_count(false) + budget_.waiting_count(true),
             .failed_checkouts = failed_checkout_count_};
-}
-
-void link_pool::forget(server_link& gone)
-{
-    const std::lock_guard guard{mutex_};
-    auto& count = link_counts_[gone.node()];
-    always_assert(count > 0 && gone.home()->link_count > 0);
-    --count;
-    --gone.home()->link_counts[gone.node()];
-    if (--gone.home()->link_count == 0) gone.home()->welcome.reset();
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/links/login_queue.hpp"
+#include "core/links/pool_budget.hpp"
 #include "core/links/server_link.hpp"
 #include "core/login/credential.hpp"
 #include "core/login/login_status.hpp"
@@ -11,7 +12,6 @@
 #include <chrono>
 #include <deque>
 #include <functional>
-#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -41,19 +41,10 @@ struct welcome {
 
 using link_list = std::vector<std::unique_ptr<server_link>>;
 
-struct waiting_session;
-
-/// The turns of one user, or of one database, over all their pools. Guarded as a pool is.
-struct turn_group {
-    std::size_t count = 0;
-    std::size_t count_max = 0;  ///< Zero: no limit of its own.
-    bool is_full() const { return count_max > 0 && count >= count_max; }
-};
-
 /// What the pools share that differ only in their defaults. Guarded as a pool is.
 struct pool_family {
-    std::string name;            ///< Of its first pool, in the link_pool.
-    std::size_t turn_count = 0;  ///< num_init_children limits them together.
+    std::string name;                         ///< Of its first pool, in the link_pool.
+    std::shared_ptr<pool_accounts> accounts;  ///< num_init_children limits them together.
     login_history history;
     login_queue logins;          ///< Has its own mutex.
     login_defaults_ptr current;  ///< What the primary gives to new sessions.
@@ -71,8 +62,6 @@ struct pool_origin {
     /// Other sessions may have another application_name, which many clients make of a process id or
     /// host: a link is told whose it is. False: they have none, or one that servers change.
     bool shares_names = false;
-    std::shared_ptr<turn_group> of_user;
-    std::shared_ptr<turn_group> of_database;
     std::shared_ptr<pool_family> family;  ///< Null for a listening connection.
 };
 
@@ -119,54 +108,24 @@ struct pool : pool_origin {
     bool is_in_use = true;          ///< Sessions have it, or had it lately.
     clock::time_point last_used{};  ///< As the last sweep saw it.
 
-    std::list<waiting_session*> queue;  ///< The sessions that wait for a turn of it, in order.
-
 private:
     friend class link_pool;
     std::atomic<bool> cannot_grow_{false};
     std::atomic<bool> has_new_configuration_{false};
 };
 
-/// A session in the queue for its turn.
-struct waiting_session {
+/// A session in the queue for a slot.
+struct waiting_session : slot_request {
     std::shared_ptr<pool> of;
-    /// He has not shown who he is, and a server shall ask him: he may let it wait.
-    bool is_stranger = false;
-    int worker = 0;             ///< That of the session.
-    clock::time_point since{};  ///< When it began to wait.
-    /// Runs once, under the pool's mutex. `is_here`: on the session's own worker; else it may only
-    /// post.
-    std::function<void(bool is_here)> granted;
-    /// What came with the turn: links of its pool, watched on its worker by nobody.
-    link_list links;
-    std::list<waiting_session*>::iterator place{};
-    /// False once a turn was granted, and then nobody but the session itself has to do with this.
+    /// Runs once, under the pool's mutex, when the request is granted or rejected. `is_here`: on
+    /// the session's own worker; else it may only post.
+    std::function<void(bool is_here)> wake;
+    bool accepts_link = true;
+    /// May come with the slot. It is still watched on the session's worker.
+    std::unique_ptr<server_link> link;
+    bool is_rejected = false;
+    /// Once this is false, only the session uses this object.
     std::atomic<bool> is_queued{false};
-};
-
-/// How many turns there may be.
-struct turn_limits {
-    std::size_t count_max = 1;          ///< num_init_children * max_pool: links of a node.
-    std::size_t count_max_of_pool = 1;  ///< num_init_children
-    std::size_t queue_count_max = 0;    ///< Who may wait; zero: everybody.
-    /// Those of some users and databases, by name.
-    std::unordered_map<std::string, std::size_t> of_users{};
-    std::unordered_map<std::string, std::size_t> of_databases{};
-    /// Links of single nodes, by id.
-    std::unordered_map<int, std::size_t> of_nodes{};
-};
-
-/// What keeps a session waiting: the limit that is reached, and what it allows.
-struct turn_bound {
-    enum class kind : std::uint8_t {
-        all,       ///< num_init_children * max_pool
-        pool,      ///< num_init_children
-        user,      ///< user_connection_limit_list
-        database,  ///< database_connection_limit_list
-        node,      ///< node_connection_limit_list, for the primary
-    };
-    kind what = kind::all;
-    std::size_t count = 0;
 };
 
 /// Describes a pool at a moment.
@@ -181,39 +140,25 @@ struct pool_load {
     std::size_t failed_count = 0;       ///< See link_pool::take_failed_checkouts().
 };
 
-/// All links that no session holds, and the budget of links: num_init_children * max_pool for each
-/// node.
+/// Keeps the pools and their idle connections, and applies the decisions of the pool_budget.
 ///
-/// A session first takes a *turn* (there are as many as a node may have links, and fewer for one
-/// pool, user or database), waiting first-in-first-out when all are taken, and gives it back at its
-/// end. With a turn, one link to each node is its due: links in use at a node are never more than
-/// the turns, so a full node always has a parked link to close in favour of a new one, and two
-/// sessions that each hold one node's link and want the other's can't wait for each other. Look-ups
-/// in the catalog hold one link and wait for nothing; those that use an extra turn may make
-/// `extra_turn_count_max` links more than the budget for the moment.
-///
-/// Unauthenticated clients ("strangers"), which a server is to authenticate, hold a quarter of the
-/// turns at most and have a queue of their own. Together they have one place among the other
-/// waiters: they cannot starve, and however many there are, only one goes ahead of any waiter.
-///
-/// Process-wide behind one mutex, held for a few map operations. Where sessions share links, their
-/// workers keep turns and links between two transactions (idle_leases) and come here only when
-/// somebody waits. Parked links are not watched by anybody: `take` looks whether they are still
-/// silent.
+/// Process-wide behind one mutex. Where sessions share links, their workers keep slots and links
+/// between two transactions (idle_leases), and come here only if a client waits for a limit that
+/// the slot counts against. Parked links are not watched: `take` checks that they are still silent.
 class link_pool {
 public:
-    explicit link_pool(turn_limits limits);
+    /// Posts a recall to those of its workers that have idle slots, and returns their number. Each
+    /// then calls `done`, unless that is empty. May be called under the mutex.
+    using recall_function =
+        std::function<std::size_t(slot_recall, const std::function<void()>& done)>;
+    explicit link_pool(turn_limits limits, recall_function recall = {});
     ~link_pool();
 
-    static constexpr std::size_t extra_turn_count_max = 2;
+    static constexpr std::size_t extra_turn_count_max = pool_budget::extra_count_max;
 
-    /// A waiter on another worker goes first when it has waited so much longer than those here.
-    static constexpr std::chrono::milliseconds local_preference{5};
-
-    std::size_t link_count_max() const { return limits_.count_max; }
-    /// New limits of users, databases and nodes; turns and links above them are not called back.
+    std::size_t link_count_max() const;
+    /// Connections beyond the new limits are closed as they become idle.
     void set_limits(const turn_limits& limits);
-    /// Each turn may need a link to this node: there are no more turns than it has links for.
     /// Negative: there is no primary.
     void set_primary(int node);
 
@@ -223,37 +168,42 @@ public:
                                std::string_view database, const credential_ptr& proven = {},
                                std::string_view alias = {});
 
+    // Slots and the connections that they permit: link_pool_checkout.cpp. A turn is a slot of the
+    // primary.
+    /// Returns the pool's account for a standby, or for primary_budget. Locks only at its first
+    /// use.
+    budget_account& account_of(const pool& of, int server);
     bool has_free_turn(const pool& of) const;
-    /// Takes a turn of `of`, if one is free and nobody waits for it.
-    bool take_turn(const std::shared_ptr<pool>& of);
-    enum class turn : std::uint8_t { taken, queued, refused };
-    /// The same; or `who` is queued and will be told; or as many are queued as may be.
-    turn take_turn_or_queue(waiting_session& who);
-    /// Gives a turn of `of` back, on `worker`; the next in the queue gets it. `links`: what is held
-    /// with it, all fit to be parked; they go along to a session of the same pool and worker, or
-    /// are parked.
-    void return_turn(pool& of, int worker, link_list&& links = {}, clock::time_point now = {});
+    /// Takes the slot if it is free. Otherwise sets `exhausted` to the reason.
+    bool take_slot(pool_slot slot, const budget_limit** exhausted = nullptr);
+    pool_budget::outcome take_slot_or_queue(waiting_session& who);
+    void return_slot(pool_slot slot);
+    /// Recalls the idle slots that `who` waits for. Returns how often `done` will be called.
+    std::size_t recall_for(const waiting_session& who, const std::function<void()>& done);
     /// A turn that a stranger got is no stranger's any more: he is known now, or gives it back.
     void end_strangers_turn();
     /// Whether strangers stand in the queue.
     bool has_strangers() const;
-    /// Leaves the queue. False: the turn has been granted meanwhile and is the caller's to return.
+    /// Leaves the queue. Returns false if the request has been granted or rejected meanwhile.
     bool leave_queue(waiting_session& who);
     bool is_queued(const waiting_session& who) const;
     /// For a look-up in the catalog, which never waits: a turn that is free now, or else one of
     /// `extra_turn_count_max` that sessions don't have, so that look-ups go on while all turns are
     /// taken. With it goes one link, and the look-up returns it by return_look_up_turn.
     enum class look_up_turn : std::uint8_t { none, session, extra };
-    look_up_turn take_look_up_turn(pool& of);
+    look_up_turn take_look_up_turn(pool& of, int worker);
     void return_look_up_turn(pool& of, int worker, look_up_turn which);
-    /// Whether a session waits for a turn, other than a stranger beyond their quarter; read without
-    /// the mutex. A worker that keeps a turn idle checks this after publishing it (idle_leases),
-    /// and a waiter checks the idle turns after queuing: one of them sees the other.
-    bool has_waiters() const { return has_waiters_.load(std::memory_order_seq_cst); }
+    /// Returns true if clients wait for a limit that the pool has on the primary. Takes no lock.
+    static bool has_waiters(const pool& of)
+    {
+        return of.family->accounts->primary().is_contended();
+    }
     /// How many stand before `who` in the queue of its pool.
     std::size_t count_ahead_of(const waiting_session& who) const;
-    /// Which limit `who` waits for; the narrowest, when there are several.
-    turn_bound bound_of(const waiting_session& who) const;
+    /// Returns the limit that the account has reached.
+    turn_bound bound_of(const budget_account& of) const;
+    /// See pool_budget::is_within_share().
+    bool is_within_share(const budget_account& of, clock::time_point now);
 
     /// A parked link of this pool and node that is alive, or null: the caller makes one. `known`:
     /// only one whose server knows no other custom settings.
@@ -261,14 +211,14 @@ public:
                                       bool* has_passed_over = nullptr);
     bool has_parked(const pool& of, int node) const;
     /// Returns true if the extra turns have opened more connections to `node` than may stay.
-    bool is_over_limit(int node);
+    bool is_over_limit(const pool& of, int node);
     /// Returns true if the pool has a connection to `node`, whether idle or in use.
     bool has_link(const pool& of, int node) const;
-    /// A new, unconnected link, counted from now on. Needs a turn. A parked link of another pool
-    /// may be closed for it. Null: the node has a limit of its own, and all its links are in use.
+    /// Returns a new, unconnected link, which counts from now on. Needs a slot. Closes parked links
+    /// to stay within the limits. Returns null if that fails and the extra connections are in use.
     std::unique_ptr<server_link> make(const std::shared_ptr<pool>& home, int node);
-    /// Parks a clean link. The caller has detached its session's state from it. Where the extra
-    /// turns have made more links than there may be, a look-up's is closed instead.
+    /// Parks a clean link and releases its slot, or passes both to a session of the same worker.
+    /// The caller has detached its session's state from it. A link beyond the limits is closed.
     void put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up = false);
 
     /// Takes note of a link that has just logged in; `is_primary`: at the primary. Returns true if
@@ -340,7 +290,7 @@ public:
         std::shared_ptr<pool> of;
         int node;
     };
-    std::vector<missing_link> missing_links(std::size_t kept_count) const;
+    std::vector<missing_link> missing_links(std::size_t kept_count);
     /// A link that was opened in advance was not let in: no more of them, until a session is.
     void note_refused(pool& of);
     /// Closes all parked links to a node that is down.
@@ -388,27 +338,16 @@ private:
     std::shared_ptr<pool> current_sibling(const std::shared_ptr<pool>& of);
     bool has_recent_defaults(const pool_family& family, clock::time_point now) const;
     void renew_pool(pool& of, link_list& dropped);
-    std::unique_ptr<server_link> oldest_parked(int node);
-    static std::shared_ptr<turn_group>&
-    group_of(std::unordered_map<std::string, std::shared_ptr<turn_group>>& groups,
-             const std::unordered_map<std::string, std::size_t>& limits, const std::string& name);
-    bool has_turn_for(const pool& of) const;
-    turn_bound bound_of(const pool& of) const;
-    std::size_t link_limit_of(int node) const;
-    void bound_turns();
-    void count_turn(pool& of, int by);
-    waiting_session* next_waiter(const pool* of, int worker) const;
-    bool has_turn_for_stranger() const;
-    waiting_session* next_stranger() const;
-    waiting_session* next_in_line(const pool* of, int worker) const;
-    void move_strangers_to_end();
-    void publish_waiters();
-    void leave(waiting_session& who);
+    bool evict_for(const budget_account& account, std::ptrdiff_t change, link_list& closed);
+    bool evict_oldest(const budget_limit* limit, int node, link_list& closed);
+    void evict_surplus(link_list& closed);
+    bool must_close(const server_link& link, clock::time_point now, bool is_of_look_up) const;
+    bool pass_locally(std::unique_ptr<server_link>& link);
     void note_failed_checkout(const waiting_session& who);
-    void grant_free_turns(int worker);
-    void grant(waiting_session& who, int worker);
+    void apply_effects(int worker);
 
-    turn_limits limits_;
+    pool_budget budget_;
+    const recall_function recall_;
     mutable std::mutex mutex_;
     std::unordered_map<std::string, std::shared_ptr<pool>> pools_;
     struct told_demand {
@@ -420,24 +359,12 @@ private:
     static constexpr std::size_t demand_count_max = 10'000;
     std::unordered_map<std::string, told_demand> demands_;  ///< By user and database.
     std::set<std::string> number_keepers_;                  // user and database
-    std::unordered_map<std::string, std::shared_ptr<turn_group>> users_;
-    std::unordered_map<std::string, std::shared_ptr<turn_group>> databases_;
-    std::unordered_map<int, std::size_t> link_counts_;  // by node
-    int primary_ = -1;
-    std::size_t turn_count_max_ = 1;  // limits_.count_max, or what the primary has links for
-    std::size_t turn_count_ = 0;
-    std::size_t extra_turn_count_ = 0;
-    std::vector<pool*> waited_for_;          // pools with a queue
-    std::list<waiting_session*> strangers_;  // in order of arrival
-    clock::time_point strangers_place_{};    // sessions that began to wait by then go first
-    std::size_t strangers_turn_count_ = 0;
+    std::unordered_map<int, std::size_t> link_counts_;      // by node
     std::vector<pool_load> failed_checkouts_;
     std::uint64_t failed_checkout_count_ = 0;
     std::atomic<std::uint64_t> generation_{1};
     std::atomic<clock::time_point> defaults_doubted_at_{clock::time_point::min()};
     std::atomic<clock::time_point> roles_altered_at_{clock::time_point::min()};
-    std::atomic<std::size_t> waiter_count_{0};
-    std::atomic<bool> has_waiters_{false};
 };
 
 }  // namespace pgtorii::core

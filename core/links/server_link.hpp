@@ -8,6 +8,7 @@
 #include "core/links/connection_residue.hpp"
 #include "core/links/message_run.hpp"
 #include "core/links/pending_output.hpp"
+#include "core/links/pool_slot.hpp"
 #include "core/prepared/plan_age.hpp"
 #include "core/prepared/prepared_statements.hpp"
 #include "core/runtime/transport.hpp"
@@ -49,6 +50,9 @@ public:
     int node() const { return node_; }
     const std::shared_ptr<core::pool>& home() const { return home_; }
 
+    /// Is released when the link is parked or destroyed. A session keeps the primary's slot itself,
+    /// since that outlasts the connection.
+    pool_slot slot;
     runtime::transport transport;
     protocol::reply_ledger ledger;
     pending_output output;
@@ -229,6 +233,7 @@ private:
     std::vector<std::string> brought_names_;  // in this unit
     bool sequences_are_new_ = false;          // in this unit
     clock::time_point newest_sharer_{};       // when that session began
+    budget_account* counted_in_ = nullptr;
     link_pool& owner_;
     std::shared_ptr<core::pool> home_;
     int node_;

@@ -10,6 +10,7 @@
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/shared_channels.hpp"
 #include "core/session/checkout/signal_slot.hpp"
+#include "core/session/checkout/slot_search.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
@@ -104,10 +105,10 @@ task<bool> serve_request(session_state& session, unit what)
         work.way.reason = route.choice.reason;
         link = check_out_at_once(session, what, route);
         // On a full pool every request queues. Waiting here saves it the frame of check_out().
-        bool has_slot = link || session.lease.has_turn() ||
+        bool has_slot = link || session.lease.has_slot_for(route.node) ||
                         (work.process_ids && take_slot_for_signal(session, what));
         if (!has_slot) {
-            has_slot = has_taken_slot(client, co_await session.lease.take_turn(true));
+            has_slot = has_taken_slot(client, co_await take_slot(session, route));
             if (has_slot) link = check_out_after_queue(session, what, route);
         }
         if (has_slot && !link) link = co_await check_out(session, what, route);
@@ -300,8 +301,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
         return {};
     }
     // A client that never pauses must also release its connections if others wait.
-    if (session.lease.shares_links() &&
-        (session.cluster().links.has_waiters() || session.cluster().paused) &&
+    if (session.lease.shares_links() && (session.lease.is_awaited() || session.cluster().paused) &&
         !try_release(session))
         return check_state(session);
     const auto what = read_request(session);

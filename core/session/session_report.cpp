@@ -56,7 +56,8 @@ void report_pool_use(report_parts session, session_facts& facts)
     if (facts.wait != session_wait::none && facts.activity == session_activity::serving &&
         !session.transaction().is_in_unit())
         facts.statement = unsent_text(client, session.record()).substr(0, kept_statement_bytes);
-    facts.has_pool_slot = session.lease().has_turn();
+    facts.has_pool_slot = session.lease().has_slot();
+    facts.has_only_standbys = !session.lease().has_turn();
     facts.pool_id = reinterpret_cast<std::uintptr_t>(client.pool.get());
     if (const auto* const why = session.pinning().listed_for()) facts.pin_reason = why;
     const auto& idle = session.idle_time();

@@ -81,6 +81,7 @@ struct session_facts {
     std::string last_statement{};  ///< Of an idle transaction, or of a client that is gone.
     session_wait wait = session_wait::none;
     bool has_pool_slot = false;
+    bool has_only_standbys = false;      ///< None of its slots is the primary's.
     std::uintptr_t pool_id = 0;          ///< See pool_load.
     std::string pin_reason{};            ///< As in SHOW POOL_PINS; empty if it is not listed there.
     clock::duration state_time{};        ///< Since `activity` or the current request began.

@@ -84,7 +84,8 @@ request_outcome check_pinned_node(client& client, const lease& lease, const pinn
 server_link* check_out_at_once(connection_parts session, const unit& what, const unit_route& route)
 {
     auto& lease = session.lease();
-    if (!lease.has_turn() && lease.shares_links()) (void)lease.take_idle(route.node);
+    if (lease.shares_links() && !lease.has_slot_for(route.node))
+        (void)lease.take_idle(lease.budget_of(route.node));
     auto* link = route.node >= 0 ? lease.link_to(route.node) : nullptr;
     if (!link) return nullptr;
     const bool is_plain =

@@ -7,6 +7,7 @@
 #include "core/session/checkout/release.hpp"
 #include "core/session/checkout/rerouting.hpp"
 #include "core/session/checkout/shared_channels.hpp"
+#include "core/session/checkout/slot_search.hpp"
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/checkout/statement_preparation.hpp"
@@ -162,7 +163,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     auto& lease = session.lease();
     auto& client = session.client();
     session.work().way.plain_read = nullptr;  // a view may change while it waits
-    if (!lease.has_extra_turn() && !has_taken_slot(client, co_await lease.take_turn(true)))
+    if (!lease.has_slot_for(route.node) &&
+        !has_taken_slot(client, co_await take_slot(session, route)))
         co_return nullptr;
     // What came with the turn has most often all that is needed.
     const bool has_node = route.node >= 0 && !client.is_over();
@@ -173,6 +175,10 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
                        .is_read = is_read_of_any(route.choice.reason)};
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
+        if (!lease.has_slot_for(route.node)) {
+            if (!has_taken_slot(client, co_await take_slot(session, route))) co_return nullptr;
+            continue;
+        }
         auto* link = lease.link_to(route.node);
         const bool has_transaction =
             session.transaction().status() != 'I' && route.node == lease.main_node();

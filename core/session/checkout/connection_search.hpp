@@ -7,7 +7,7 @@ namespace pgtorii::core {
 
 // Finds a server connection for a request, waiting and rerouting as necessary.
 
-/// Checks the result of lease::take_turn(). Returns false if the session has no pool slot; the
+/// Checks the result of take_slot(). Returns false if the session has no pool slot; the
 /// client has then received an error or is gone.
 bool has_taken_slot(client& client, lease::turn_outcome outcome);
 /// Prepares a connection for `route`, and falls back from an unavailable standby to the primary.

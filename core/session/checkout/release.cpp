@@ -40,7 +40,7 @@ bool may_share(inspect_parts session)
 {
     auto& lease = session.lease();
     auto& record = session.record();
-    return lease.shares_links() && lease.has_turn() && !lease.links.empty() &&
+    return lease.shares_links() && !lease.has_extra_turn() && !lease.links.empty() &&
            session.transaction().status() == 'I' && !session.transaction().is_in_unit() &&
            !session.pinning().has_state() && !session.pinning().is_pinned() &&
            !record.tracker.is_pinned() && !session.stream().drops_until_sync() &&
@@ -164,13 +164,14 @@ bool has_link_to_leave(inspect_parts session)
 void release_links(connection_parts session)
 {
     auto& lease = session.lease();
-    if (lease.links.empty() && lease.has_turn() && lease.shares_links() &&
+    if (lease.links.empty() && lease.has_slot() && lease.shares_links() &&
         session.transaction().status() == 'I' && !session.transaction().is_in_unit()) {
         // It got no link, or has lost it, and what it was pinned for with it.
         session.pinning().unpin();
         lease.return_turn();
         return;
     }
+    lease.return_unused_slots();
     // What a link has been prepared with by many sessions, before it starts anew.
     constexpr std::size_t statement_count_max = 500;
     if (!may_share(session)) return;
@@ -198,7 +199,7 @@ void release_links(connection_parts session)
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;
     }
-    lease.hand_on(session.work().now.node());
+    lease.hand_on();
 }
 
 task<> reset_and_release_links(connection_parts session)

@@ -85,6 +85,10 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
     const bool is_reader = route.node != lease.main_node();
     const bool has_transaction = session.transaction().status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
+    if (!has_room && !has_transaction && (client.wants_cancel || !lease.can_use_primary())) {
+        client.send_refusal(outcome.error);
+        return false;
+    }
     if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
     if (is_reader) {
         route = resolve(session, {routing::target::primary, routing::reason::no_standby});

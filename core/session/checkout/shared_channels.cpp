@@ -232,7 +232,7 @@ void review_listener_pin(pin_parts session)
     if (listener.is_shared || session.transaction().is_open()) return;
     if (!pins.is_pinned()) return stop_listening(session.client(), session.lease());
     const bool is_wanted =
-        cluster.links.has_waiters() || cluster.paused || cluster.view->primary < 0;
+        session.lease().is_awaited() || cluster.paused || cluster.view->primary < 0;
     if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
     if (listener.delay.is_armed()) return;
     if (std::exchange(listener.is_check_owed, false)) pins.note_doubt();

@@ -39,8 +39,8 @@ bool is_signal_request(const client& client, const unit_at_work& work, const uni
 bool take_slot_for_signal(connection_parts session, const unit& what)
 {
     auto& lease = session.lease();
-    if (session.transaction().is_open() || lease.listener() || session.pinning().is_pinned() ||
-        !is_signal_request(session.client(), session.work(), what))
+    if (lease.has_slot() || session.transaction().is_open() || lease.listener() ||
+        session.pinning().is_pinned() || !is_signal_request(session.client(), session.work(), what))
         return false;
     if (!lease.take_turn_now()) lease.take_extra_turn();
     return lease.has_turn() || lease.has_extra_turn();

@@ -27,13 +27,18 @@ const ha::node_view* node_of(const ha::cluster_view& view, int id)
 
 lease::~lease()
 {
-    leave_queue();
+    if (waiting_) leave_queue();
     close();
     return_turn();
 }
 
 void lease::drop(server_link& link)
 {
+    // A checkout that replaces the connection must not queue again.
+    if (link.slot && unused_slot_ < 0 && shares_links()) {
+        link.slot = {};
+        note_slot(link.node());
+    }
     std::erase_if(links, [&link](const auto& each) { return each.get() == &link; });
 }
 
@@ -88,6 +93,25 @@ void lease::log_foreign_names() const
              "If the application accepts an empty string, enable allow_empty_custom_settings."});
 }
 
+task<std::unique_ptr<server_link>> lease::make_link(int node)
+{
+    const auto limit = client_.settings->query_wait_timeout;
+    const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
+    runtime::deadline pause{client_.events, event_pause};
+    for (;;) {
+        auto made = cluster_->links.make(client_.pool, node);
+        const bool has_way_out =
+            has_extra_turn_ ||
+            (client_.is_logged_in && budget_of(node) != primary_budget && can_use_primary());
+        if (made || has_way_out || client_.is_over() || client_.wants_cancel ||
+            client_.is_timed_out() || cluster_->loop.now() >= until)
+            co_return made;
+        cluster_->recall_idle();
+        cluster_->loop.arm(pause, std::chrono::milliseconds{10});
+        while (!pause.has_passed()) client_.note(co_await client_.wait());
+    }
+}
+
 task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
 {
     always_assert(!link_to(node));
@@ -104,8 +128,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
     if (parked && !shares_links() && !parked->is_fresh()) parked.reset();
     if (parked && !cluster_->view->is_current(node, parked->node_generation)) parked.reset();
     if (parked) {
-        auto& link = *parked;
-        links.push_back(std::move(parked));
+        auto& link = add_link(std::move(parked));
         if (!link.transport.resume(cluster_->loop.source(), client_.events, event_link_in,
                                    event_link_out)) {
             outcome.what = opening::outcome::ready;
@@ -120,14 +143,13 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
         co_return outcome;
     }
     const bool is_main = node == cluster_->view->primary;  // that may change meanwhile
-    auto made = cluster_->links.make(client_.pool, node);
+    auto made = co_await make_link(node);
     if (!made) {
         outcome.what = opening::outcome::no_room;
         outcome.error = no_room_error(node);
         co_return outcome;
     }
-    links.push_back(std::move(made));
-    auto& link = *links.back();
+    auto& link = add_link(std::move(made));
     outcome = co_await open(link, {});
     link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
@@ -156,9 +178,9 @@ task<> lease::open_ahead(bool needs_proof)
     const int node = cluster_->view->primary;
     if (has_turn_ || !cluster_->view->is_valid(node) || lets_nobody_in(node) || is_held_back() ||
         cluster_->idle.has(*client_.pool) || pool.has_parked(*client_.pool, node) ||
-        pool.has_waiters())
+        is_slot_contended())
         co_return;
-    has_turn_ = pool.take_turn(client_.pool);
+    has_turn_ = pool.take_slot(slot_in(primary_budget));
     auto made = has_turn_ ? pool.make(client_.pool, node) : nullptr;
     if (made) {
         links.push_back(std::move(made));

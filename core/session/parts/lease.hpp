@@ -27,10 +27,11 @@
 
 namespace pgtorii::core {
 
-/// Holds a session's pool slot (`turn`) and server connections (`links`), and obtains more.
+/// Holds a session's pool slots and server connections (`links`), and obtains more. The slot of
+/// the primary (`turn`) is the session's; that of a standby belongs to its connection.
 ///
 /// Invariants:
-/// - A session with connections has a pool slot or a login slot, and at most one for each node.
+/// - A session has at most one connection to each node, and takes a slot before it gets one.
 /// - A session is queued at most once, and a granted slot is never lost.
 /// - Nothing is sent on a connection while a cancel request for it is in progress.
 class lease {
@@ -53,26 +54,62 @@ public:
         cluster_ = &selected;
     }
 
-    // Pool slots: lease_pool_slot.cpp
+    // Pool slots: lease_pool_slot.cpp and lease_queue.cpp
     bool has_turn() const { return has_turn_; }
+    bool has_slot() const
+    {
+        return has_turn_ || unused_slot_ >= 0 || (!links.empty() && !has_extra_turn_);
+    }
+    /// Returns the budget that a connection to `node` counts in. -1 stands for the next primary.
+    int budget_of(int node) const
+    {
+        return node == cluster_->view->primary || node == main_node() ? primary_budget : node;
+    }
+    /// Returns true if the session needs no further slot to use `node`. An open transaction takes
+    /// none for the primary, since another connection than its own could come with it.
+    bool has_slot_for(int node) const
+    {
+        if (has_extra_turn_ || link_to(node)) return true;
+        if (budget_of(node) != primary_budget) return unused_slot_ == node;
+        return has_turn_ || transaction_.status() != 'I';
+    }
+    /// Returns true if clients wait for a slot that the session holds. Takes no lock.
+    bool is_awaited() const
+    {
+        return (has_turn_ && is_slot_contended()) ||
+               std::ranges::any_of(links, [](const auto& link) {
+                   return link->slot && link->slot.account->is_contended();
+               });
+    }
     /// `missed`: canceled, timed out, or the session is over. `refused`: the queue is full.
-    enum class turn_outcome : std::uint8_t { taken, missed, refused };
-    /// Waits for a pool slot in FIFO order. Unauthenticated clients come last.
-    runtime::task<turn_outcome> take_turn(bool may_tell, bool is_stranger = false);
-    /// Takes a pool slot if that needs no wait.
-    bool take_turn_now();
+    /// `withdrawn`, only for a standby: it is down, or the primary has changed.
+    enum class turn_outcome : std::uint8_t { taken, missed, refused, withdrawn };
+    /// Waits for a slot in the budget `server`, in order of arrival.
+    runtime::task<turn_outcome> wait_for_slot(int server, bool may_tell, bool is_stranger = false);
+    runtime::task<turn_outcome> take_turn(bool may_tell, bool is_stranger = false)
+    {
+        return wait_for_slot(primary_budget, may_tell, is_stranger);
+    }
+    /// Takes a standby's slot if one is free, is idle on any worker, or is released within
+    /// `patience`.
+    runtime::task<bool> try_standby_slot(int node, clock::duration patience);
+    /// Takes the primary's slot if that needs no wait.
+    bool take_turn_now() { return take_slot_now(primary_budget); }
     /// Takes an extra slot for a login or a signal, which needs a connection only briefly. An
     /// administrator can then log in to inspect the sessions that hold all slots.
     void take_extra_turn();
     bool has_extra_turn() const { return has_extra_turn_; }
-    /// Takes the connections and slot that a session of this worker and pool has released. Prefers
-    /// those last used for `node`.
-    bool take_idle(int node = -1);
+    /// Takes a connection and its slot that a session of this worker and pool has released. The
+    /// session must have no slot in the budget `server`.
+    bool take_idle(int server);
+    /// Returns all slots that no connection owns.
     void return_turn();
+    /// Returns the slots that the session holds without need.
+    void return_unused_slots();
     /// Records that a server has authenticated the client.
     void end_being_stranger();
-    /// Releases all connections to other sessions. `node` was used last.
-    void hand_on(int node);
+    /// Releases all connections to other sessions.
+    void hand_on();
     /// Releases the login's connection to the first session that needs one. The session keeps it to
     /// the end if the client authenticated on it, or if a login event trigger ran on it.
     void keep_login_link();
@@ -107,6 +144,10 @@ public:
     void drop(server_link& link);
     /// Closes the remaining connections and cancel requests.
     void close();
+    /// Works like link_pool::make(), but waits while connections without a slot in the node's
+    /// budget fill it, as after a failover. Returns null if the wait fails, or the session has a
+    /// way out.
+    runtime::task<std::unique_ptr<server_link>> make_link(int node);
     /// Gets an idle or new connection to a node that the session has none to. `is_blind` means that
     /// the current request cannot reveal which custom settings the server knows.
     runtime::task<opening> obtain(int node, bool must_be_unused, bool is_blind);
@@ -166,6 +207,13 @@ public:
         const auto id = static_cast<std::size_t>(node);
         return id < cluster_->view->nodes.size() && cluster_->view->nodes[id].is_closed;
     }
+    /// Returns true if a request for the primary would not have to wait for one.
+    bool can_use_primary() const
+    {
+        const int node = main_node();
+        return transaction_.status() != 'I' ||
+               (node >= 0 && !avoids(node) && !lets_nobody_in(node));
+    }
     /// Waits for a primary that the session does not avoid, or for `or_else`. An avoided primary is
     /// tried again after a second, since one refused connection proves little. Returns false if
     /// there is none by `until`, or by outage_wait_end() unless `until` is the maximum.
@@ -191,8 +239,8 @@ public:
     bool keeps_numbers() const { return reservation_.is_active(); }
     void note_sequence_advanced();
     void note_sequence_read() { reservation_.note_call(); }
-    /// Returns true if clients wait, and the session's pool slot might serve one.
-    bool is_slot_contended() const;
+    /// Returns true if clients wait, and the session's slot of the primary might serve one.
+    bool is_slot_contended() const { return link_pool::has_waiters(*client_.pool); }
     bool has_left_numbers() const { return has_left_numbers_; }
     void note_numbers_missed();
     /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
@@ -234,9 +282,16 @@ private:
     }
 
     void tell_of_wait();
-    void leave_queue();
+    pool_slot slot_in(int server) const;
+    bool take_slot_now(int server);
+    void note_slot(int server);
+    void return_standby_slot();
+    server_link& add_link(std::unique_ptr<server_link> link);
+    bool join_queue(int server, bool is_stranger, bool is_brief);
+    turn_outcome leave_queue();
+    void count_wait();
     bool is_paused() const;
-    void take_over(link_list&& more);
+    void take_over(std::unique_ptr<server_link> link);
     void note_taken_over(server_link& link);
     runtime::task<opening> reach_server(server_link& link, const challenge_relay& relay,
                                         std::chrono::milliseconds limit,
@@ -255,6 +310,7 @@ private:
     std::unique_ptr<seldom_needed> seldom_;
     bool prefers_last_links_ = false;
     bool has_turn_ = false;
+    std::int16_t unused_slot_ = -1;  // the standby for which it has a slot but no connection
     bool has_strangers_turn_ = false;
     bool has_extra_turn_ = false;    // for a login or a signal
     bool has_left_numbers_ = false;  // sequence values are on a released connection

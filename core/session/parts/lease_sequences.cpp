@@ -33,11 +33,6 @@ void lease::note_sequence_advanced()
     reservation_.begin(false);
 }
 
-bool lease::is_slot_contended() const
-{
-    return cluster_->links.has_waiters() && !cluster_->links.has_free_turn(*client_.pool);
-}
-
 bool lease::count_discard_for_call()
 {
     constexpr std::uint8_t many = 8;

@@ -182,7 +182,7 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
             break;
         }
         if (node >= 0) {
-            auto made = client_.cluster().links.make(client_.pool, node);
+            auto made = co_await lease_.make_link(node);
             if (!made) {
                 last.what = opening::outcome::no_room;
                 last.error = no_room_error(node);
@@ -269,9 +269,6 @@ task<std::optional<opening>> client_login::open_unless_cached(login_question que
     opening outcome;
     const auto turn = co_await lease_.take_turn(false, is_stranger);
     if (turn == lease::turn_outcome::taken) {
-        // Connections that came with the slot prove nothing about this login.
-        for (auto& link : std::exchange(lease_.links, {}))
-            pool.put(std::move(link), home_.loop.now());
         if (!is_cached(question)) co_return co_await open_with_turn(relays, waited);
         lease_.return_turn();
         co_return std::nullopt;

@@ -99,7 +99,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
         }
         if (!patience.has_passed()) continue;
         // He keeps a turn and a server connection from others, and not all of them mean to log in.
-        if (client_.cluster().links.has_waiters() || client_.cluster().links.has_strangers()) {
+        if (lease_.is_awaited() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());
             co_return 0;
         }

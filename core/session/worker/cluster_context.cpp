@@ -84,6 +84,7 @@ void cluster_context::publish(ha::cluster_view_ptr new_view)
         const auto node = static_cast<std::size_t>(link.node());
         return !view->is_current(link.node(), link.node_generation) || view->nodes[node].is_closed;
     });
+    if (view->primary >= 0) idle.release_misplaced(view->primary);
     catalog_->on_view_changed();
     home_.for_each_session_in(*this, [](hosted_session& each) { each.on_view_changed(); });
     on_causal_sample();  // a session that waits for a lost standby chooses another one

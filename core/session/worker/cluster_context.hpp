@@ -54,7 +54,7 @@ struct cluster_services {
     std::function<void(int node)> report_disk_full = [](int) {};
     /// Reports the first connection to a node whose status is `waiting`.
     std::function<void(int node)> report_connected;
-    /// Makes all workers release their idle pool slots, because a session waits for one.
+    /// Makes all workers return their idle connections to the shared pool.
     std::function<void()> recall_idle;
     /// Closes the idle connections to a database, for a statement that needs exclusive access.
     std::function<void(const std::string& database)> leave_database;

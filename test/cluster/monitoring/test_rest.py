@@ -40,10 +40,10 @@ def test_everything_that_it_tells_is_as_its_document_says():
 
 
 def test_a_parameter_with_its_place_and_what_a_reload_would_make_of_it():
-    with served(client_idle_limit=77, num_init_children=20) as (_, gate):
-        gate.write_conf(client_idle_limit=78, num_init_children=21)
+    with served(client_idle_limit=77, listen_backlog_multiplier=20) as (_, gate):
+        gate.write_conf(client_idle_limit=78, listen_backlog_multiplier=21)
         told = {each["name"]: each for each in Web(gate).get("/api/parameters").json["parameters"]}
-        idle, places = told["client_idle_limit"], told["num_init_children"]
+        idle, places = told["client_idle_limit"], told["listen_backlog_multiplier"]
         assert (idle["value"], idle["after_reload"], idle["needs_restart"]) == ("77s", "78s", False)
         assert (places["value"], places["after_reload"], places["needs_restart"]) == ("20", "20", True)
         lines = gate.conf.read_text().splitlines()

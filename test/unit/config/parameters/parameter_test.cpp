@@ -146,7 +146,10 @@ TEST_CASE("Every parameter of Pgpool-II has its row, and every row is as Pgpool-
         // The members of a running watchdog, and their key, can't change here.
         const bool is_of_members = row->slots == slots::watchdog_nodes ||
                                    row->slots == slots::heartbeats || row->name == "wd_authkey";
-        CHECK(text_of(row->context) == (is_of_members ? "restart" : fact.at("change_context")));
+        // No process has to be started for a larger pool.
+        const bool is_pool_size = row->name == "num_init_children" || row->name == "max_pool";
+        const std::string context = is_pool_size ? "reload" : fact.at("change_context");
+        CHECK(text_of(row->context) == (is_of_members ? "restart" : context));
         CHECK(text_of(*row) == fact.at("unit"));
         // These two Pgpool-II shows to everybody who can log in.
         const bool is_shown_there =

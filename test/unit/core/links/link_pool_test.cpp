@@ -43,6 +43,11 @@ turn_limits limits_of(std::size_t count)
     return {.count_max = count, .count_max_of_pool = count};
 }
 
+pool_slot slot_of(const pgtorii::core::pool& of, int worker = 0)
+{
+    return {&of.family->accounts->primary(), worker};
+}
+
 /// Of a session on `worker` that has begun to wait at `second`.
 std::unique_ptr<waiting_session> waiter_of(const std::shared_ptr<pgtorii::core::pool>& of,
                                            int worker, int millisecond,
@@ -50,9 +55,9 @@ std::unique_ptr<waiting_session> waiter_of(const std::shared_ptr<pgtorii::core::
 {
     auto made = std::make_unique<waiting_session>();
     made->of = of;
-    made->worker = worker;
+    made->slot = slot_of(*of, worker);
     made->since = clock::time_point{std::chrono::milliseconds{millisecond}};
-    made->granted = std::move(granted);
+    made->wake = std::move(granted);
     return made;
 }
 
@@ -192,20 +197,20 @@ TEST_CASE("Turns are granted first in, first out, and no more than there are")
     std::vector<std::unique_ptr<waiting_session>> waiting;
     for (int i = 0; i < 5; ++i)
         waiting.push_back(waiter_of(of, 0, i, [&granted, i](bool) { granted.push_back(i); }));
-    CHECK(pool.take_turn_or_queue(*waiting[0]) == link_pool::turn::taken);
-    CHECK(pool.take_turn(of));
-    CHECK_FALSE(pool.has_waiters());
-    CHECK(pool.take_turn_or_queue(*waiting[2]) == link_pool::turn::queued);
-    CHECK(pool.take_turn_or_queue(*waiting[3]) == link_pool::turn::queued);
-    CHECK(pool.take_turn_or_queue(*waiting[4]) == link_pool::turn::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[0]) == pool_budget::outcome::taken);
+    CHECK(pool.take_slot(slot_of(*of)));
+    CHECK_FALSE(link_pool::has_waiters(*of));
+    CHECK(pool.take_slot_or_queue(*waiting[2]) == pool_budget::outcome::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[3]) == pool_budget::outcome::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[4]) == pool_budget::outcome::queued);
     CHECK(pool.count_ahead_of(*waiting[4]) == 2);
     CHECK(granted.empty());
-    CHECK(pool.has_waiters());
+    CHECK(link_pool::has_waiters(*of));
 
     SECTION("in order")
     {
-        pool.return_turn(*of, 0);
-        pool.return_turn(*of, 1);
+        pool.return_slot(slot_of(*of));
+        pool.return_slot(slot_of(*of));
         CHECK(granted == std::vector{2, 3});
         CHECK_FALSE(pool.is_queued(*waiting[2]));
         CHECK(pool.is_queued(*waiting[4]));
@@ -216,7 +221,7 @@ TEST_CASE("Turns are granted first in, first out, and no more than there are")
     {
         CHECK(pool.leave_queue(*waiting[2]));
         CHECK_FALSE(pool.leave_queue(*waiting[2]));
-        pool.return_turn(*of, 0);
+        pool.return_slot(slot_of(*of));
         CHECK(granted == std::vector{3});
         CHECK(pool.leave_queue(*waiting[4]));
     }
@@ -224,13 +229,13 @@ TEST_CASE("Turns are granted first in, first out, and no more than there are")
     {
         CHECK(pool.leave_queue(*waiting[3]));
         CHECK(pool.leave_queue(*waiting[4]));
-        pool.return_turn(*of, 0);
+        pool.return_slot(slot_of(*of));
         CHECK(granted == std::vector{2});
-        CHECK(pool.take_turn_or_queue(*waiting[3]) == link_pool::turn::queued);
-        CHECK_FALSE(pool.take_turn(of));
+        CHECK(pool.take_slot_or_queue(*waiting[3]) == pool_budget::outcome::queued);
+        CHECK_FALSE(pool.take_slot(slot_of(*of)));
         CHECK(pool.leave_queue(*waiting[3]));
     }
-    CHECK_FALSE(pool.has_waiters());
+    CHECK_FALSE(link_pool::has_waiters(*of));
 }
 
 TEST_CASE("A turn stays on its worker and with its pool, unless another has waited much longer")
@@ -240,7 +245,7 @@ TEST_CASE("A turn stays on its worker and with its pool, unless another has wait
     const auto mine = pool.find("a", "u", "d");
     const auto other = pool.find("b", "u", "d");
     std::string granted;
-    REQUIRE(pool.take_turn(mine));
+    REQUIRE(pool.take_slot(slot_of(*mine)));
     auto made = on.make(pool, mine, 0);
     const auto* const link = made.link.get();
     const auto waiting = [&](const auto& of, int worker, int millisecond, char sign) {
@@ -248,30 +253,28 @@ TEST_CASE("A turn stays on its worker and with its pool, unless another has wait
             granted += sign;
             granted += is_here ? "+" : "-";
         });
-        REQUIRE(pool.take_turn_or_queue(*who) == link_pool::turn::queued);
+        REQUIRE(pool.take_slot_or_queue(*who) == pool_budget::outcome::queued);
         return who;
     };
-    link_list links;
-    links.push_back(std::move(made.link));
+    made.link->slot = slot_of(*mine);
     SECTION("a little younger, but here: the link goes with the turn")
     {
         const auto older = waiting(mine, 1, 10, 'o');
         const auto younger = waiting(mine, 0, 14, 'y');
-        pool.return_turn(*mine, 0, std::exchange(links, {}));
+        pool.put(std::move(made.link), {});
         CHECK(granted == "y+");
-        REQUIRE(younger->links.size() == 1);
-        CHECK(younger->links.front().get() == link);
+        REQUIRE(younger->link.get() == link);
         CHECK(pool.parked_count() == 0);
-        pool.return_turn(*mine, 0, std::move(younger->links));
+        pool.put(std::move(younger->link), {});
         CHECK(granted == "y+o-");
-        CHECK(older->links.empty());
+        CHECK(older->link == nullptr);
         CHECK(pool.parked_count() == 1);
     }
     SECTION("much younger")
     {
         const auto older = waiting(mine, 1, 10, 'o');
         const auto younger = waiting(mine, 0, 16, 'y');
-        pool.return_turn(*mine, 0, std::exchange(links, {}));
+        pool.put(std::move(made.link), {});
         CHECK(granted == "o-");
         CHECK(pool.parked_count() == 1);
         CHECK(pool.leave_queue(*younger));
@@ -279,13 +282,13 @@ TEST_CASE("A turn stays on its worker and with its pool, unless another has wait
     SECTION("of another pool: the link is parked before the turn is granted")
     {
         auto here = waiting(other, 0, 10, 'h');
-        here->granted = [&](bool is_here) { granted += is_here ? "h+" : "h-"; };
-        pool.return_turn(*mine, 0, std::exchange(links, {}));
+        here->wake = [&](bool is_here) { granted += is_here ? "h+" : "h-"; };
+        pool.put(std::move(made.link), {});
         CHECK(granted == "h+");
-        CHECK(here->links.empty());
+        CHECK(here->link == nullptr);
         CHECK(pool.parked_count() == 1);
     }
-    pool.return_turn(granted == "h+" ? *other : *mine, 0);
+    pool.return_slot(granted == "h+" ? slot_of(*other) : slot_of(*mine, 1));
     CHECK(pool.turn_count() == 0);
 }
 
@@ -302,42 +305,42 @@ TEST_CASE("A pool, a user and a database may have fewer turns than there are")
     std::string granted;
     const auto waiting = [&](const auto& of, int millisecond, char sign) {
         auto who = waiter_of(of, 0, millisecond, [&granted, sign](bool) { granted += sign; });
-        REQUIRE(pool.take_turn_or_queue(*who) == link_pool::turn::queued);
+        REQUIRE(pool.take_slot_or_queue(*who) == pool_budget::outcome::queued);
         return who;
     };
-    for (int i = 0; i < 3; ++i) REQUIRE(pool.take_turn(a));
+    for (int i = 0; i < 3; ++i) REQUIRE(pool.take_slot(slot_of(*a)));
     const auto is_bound = [&pool](const auto& who, turn_bound::kind what, std::size_t count) {
-        const auto bound = pool.bound_of(*who);
+        const auto bound = pool.bound_of(*who->slot.account);
         return bound.what == what && bound.count == count;
     };
     const auto of_pool = waiting(a, 1, 'a');
     CHECK(is_bound(of_pool, turn_bound::kind::pool, 3));
-    REQUIRE(pool.take_turn(b));
+    REQUIRE(pool.take_slot(slot_of(*b)));
     const auto of_user = waiting(b, 2, 'b');
     CHECK(is_bound(of_user, turn_bound::kind::user, 4));
     // Those who are held back by limits of their own hold back nobody else.
-    REQUIRE(pool.take_turn(c));
-    REQUIRE(pool.take_turn(d));
+    REQUIRE(pool.take_slot(slot_of(*c)));
+    REQUIRE(pool.take_slot(slot_of(*d)));
     const auto of_database = waiting(c, 0, 'c');
     CHECK(is_bound(of_database, turn_bound::kind::database, 2));
     CHECK(pool.turn_count() == 6);
-    pool.return_turn(*d, 0);
+    pool.return_slot(slot_of(*d));
     CHECK(granted == "c");
-    pool.return_turn(*b, 0);  // the pool of the older one is still full
+    pool.return_slot(slot_of(*b));  // the pool of the older one is still full
     CHECK(granted == "cb");
-    pool.return_turn(*a, 0);
+    pool.return_slot(slot_of(*a));
     CHECK(granted == "cba");
     const auto more = waiting(b, 5, 'm');
-    pool.set_limits({.of_users = {{"u", 5}}});
-    CHECK_FALSE(pool.take_turn(d));  // databases have no limit now, but six are taken
-    pool.return_turn(*c, 0);
+    pool.set_limits({.count_max = 6, .count_max_of_pool = 3, .of_users = {{"u", 5}}});
+    CHECK_FALSE(pool.take_slot(slot_of(*d)));  // databases have no limit now, but six are taken
+    pool.return_slot(slot_of(*c));
     CHECK(granted == "cbam");
     const auto last = waiting(b, 6, 'l');
-    pool.return_turn(*c, 0);
+    pool.return_slot(slot_of(*c));
     CHECK(granted == "cbam");  // of the user are five
-    pool.set_limits({});
+    pool.set_limits({.count_max = 6, .count_max_of_pool = 3});
     CHECK(granted == "cbaml");
-    for (const auto& each : {a, a, a, b, b, b}) pool.return_turn(*each, 0);
+    for (const auto& each : {a, a, a, b, b, b}) pool.return_slot(slot_of(*each));
     CHECK(pool.turn_count() == 0);
 }
 
@@ -351,11 +354,11 @@ TEST_CASE("A node may have fewer links than there are turns, and the primary as 
     const auto other = pool.find("b", "v", "d");
     const auto turns = [&] {
         std::size_t count = 0;
-        while (pool.take_turn(one)) ++count;
+        while (pool.take_slot(slot_of(*one))) ++count;
         return count;
     };
     const auto give_back = [&](std::size_t count) {
-        while (count-- > 0) pool.return_turn(*one, 0);
+        while (count-- > 0) pool.return_slot(slot_of(*one));
     };
     // Two of the primary's are for look-ups.
     pool.set_primary(0);
@@ -370,12 +373,12 @@ TEST_CASE("A node may have fewer links than there are turns, and the primary as 
     pool.set_primary(0);
     bool is_granted = false;
     const auto waiting = waiter_of(other, 0, 1, [&](bool) { is_granted = true; });
-    CHECK(pool.take_turn_or_queue(*waiting) == link_pool::turn::queued);
-    CHECK(pool.bound_of(*waiting).what == turn_bound::kind::node);
-    CHECK(pool.bound_of(*waiting).count == 3);
+    CHECK(pool.take_slot_or_queue(*waiting) == pool_budget::outcome::queued);
+    CHECK(pool.bound_of(*waiting->slot.account).what == turn_bound::kind::node);
+    CHECK(pool.bound_of(*waiting->slot.account).count == 3);
     pool.set_primary(2);
-    CHECK(pool.bound_of(*waiting).what == turn_bound::kind::all);
-    CHECK(pool.bound_of(*waiting).count == 10);
+    CHECK(pool.bound_of(*waiting->slot.account).what == turn_bound::kind::all);
+    CHECK(pool.bound_of(*waiting->slot.account).count == 10);
     pool.set_primary(0);
     give_back(7);
     CHECK_FALSE(is_granted);
@@ -401,7 +404,7 @@ TEST_CASE("A node may have fewer links than there are turns, and the primary as 
     CHECK(pool.parked_count() == 0);
     CHECK(pool.link_count(1) == 1);
     give_back(3);
-    pool.return_turn(*other, 0);
+    pool.return_slot(slot_of(*other));
 }
 
 TEST_CASE("A parked link serves the same user, database and parameters only")
@@ -528,81 +531,41 @@ TEST_CASE("The connections of a changed secret stay only as long as their sessio
     CHECK(pool.parked_count() == 0);
 }
 
-TEST_CASE("Random schedules of turns and links keep every limit")
+TEST_CASE("Idle connections count against each limit, and only two more can be made")
 {
-    for (unsigned seed = 1; seed <= 200; ++seed) {
-        INFO("seed " << seed);
-        std::mt19937 random{seed};
-        bench on;
-        constexpr std::size_t limit = 3;
-        link_pool pool{limits_of(limit)};
-        struct actor {
-            waiting_session place;
-            bool has_turn = false;
-            std::vector<connected> links;
-        };
-        std::vector<std::unique_ptr<actor>> actors;
-        std::vector<descriptor> peers;
-        for (int i = 0; i < 8; ++i) {
-            auto made = std::make_unique<actor>();
-            made->place.of = pool.find(std::to_string(random() % 3), "u", "d");
-            made->place.worker = i % 2;
-            made->place.granted = [it = made.get()](bool) { it->has_turn = true; };
-            actors.push_back(std::move(made));
-        }
-        const auto leave = [&](actor& who) {
-            link_list kept = std::move(who.place.links);
-            who.place.links.clear();
-            for (auto& each : who.links) {
-                if (random() % 2) kept.push_back(std::move(each.link));
-                peers.push_back(std::move(each.peer));
-            }
-            who.links.clear();
-            if (who.place.is_queued && pool.leave_queue(who.place)) return;
-            if (std::exchange(who.has_turn, false))
-                pool.return_turn(*who.place.of, who.place.worker, std::move(kept), clock::now());
-        };
-        for (int step = 0; step < 200; ++step) {
-            auto& who = *actors[random() % actors.size()];
-            switch (random() % 4) {
-            case 0:
-                if (who.has_turn || who.place.is_queued) break;
-                who.place.since = clock::time_point{std::chrono::milliseconds{step}};
-                who.has_turn = pool.take_turn_or_queue(who.place) == link_pool::turn::taken;
-                break;
-            case 1:
-            case 2: {
-                const int node = static_cast<int>(random() % 2);
-                const bool has = std::ranges::any_of(
-                    who.links, [node](const auto& each) { return each.link->node() == node; });
-                for (auto& each : std::exchange(who.place.links, {}))
-                    who.links.push_back({std::move(each), descriptor{}});
-                if (!who.has_turn || has || !who.links.empty()) break;
-                const auto home = who.place.of;
-                if (auto parked = pool.take(*home, node)) {
-                    REQUIRE_FALSE(parked->transport.resume(on.source, on.events, 1, 2));
-                    who.links.push_back({std::move(parked), descriptor{}});
-                } else {
-                    who.links.push_back(on.make(pool, home, node));
-                }
-                break;
-            }
-            default: leave(who);
-            }
-            REQUIRE(pool.link_count(0) <= limit);
-            REQUIRE(pool.link_count(1) <= limit);
-            REQUIRE(pool.turn_count() <= limit);
-            const auto holders =
-                std::ranges::count_if(actors, [](const auto& each) { return each->has_turn; });
-            REQUIRE(pool.turn_count() == static_cast<std::size_t>(holders));
-            REQUIRE((pool.waiting_count() == 0 || pool.turn_count() == limit));
-        }
-        for (auto& each : actors) leave(*each);
-        pool.drop_parked({});
-        REQUIRE(pool.turn_count() == 0);
-        REQUIRE(pool.link_count(0) == 0);
-        REQUIRE(pool.link_count(1) == 0);
+    auto limits = limits_of(20);
+    const char* second_key = "b";
+    SECTION("of a pool")
+    {
+        limits.count_max_of_pool = 3;
+        second_key = "a";
     }
+    SECTION("of a user")
+    {
+        limits.of_users = {{"u", 3}};
+    }
+    SECTION("of a database")
+    {
+        limits.of_databases = {{"d", 3}};
+    }
+    SECTION("of a server")
+    {
+        limits.count_max = 3;
+    }
+    link_pool pool{limits};
+    for (int i = 0; i < 9; ++i) pool.put(pool.make(pool.find("a", "u", "d"), 0), {});
+    CHECK(pool.parked_count() == 3);
+    link_list used;
+    for (int i = 0; i < 9; ++i) {
+        if (auto made = pool.make(pool.find(second_key, "u", "d"), 0))
+            used.push_back(std::move(made));
+    }
+    CHECK(used.size() == 5);
+    CHECK(pool.parked_count() == 0);
+    for (auto& each : used) pool.put(std::move(each), {});
+    CHECK(pool.link_count(0) == 3);
+    pool.set_limits(limits_of(1));
+    CHECK(pool.link_count(0) == 1);
 }
 
 TEST_CASE("Look-ups take a free turn, or an extra one, and never wait")
@@ -612,24 +575,24 @@ TEST_CASE("Look-ups take a free turn, or an extra one, and never wait")
     const auto of = pool.find("key", "u", "d");
     int granted = 0;
     const auto session = waiter_of(of, 0, 1, [&granted](bool) { ++granted; });
-    CHECK(pool.take_look_up_turn(*of) == turn::session);
-    CHECK(pool.take_turn(of));
-    CHECK(pool.take_turn_or_queue(*session) == link_pool::turn::queued);
+    CHECK(pool.take_look_up_turn(*of, 0) == turn::session);
+    CHECK(pool.take_slot(slot_of(*of)));
+    CHECK(pool.take_slot_or_queue(*session) == pool_budget::outcome::queued);
     // Whoever waits goes before a look-up, which has its own.
-    CHECK(pool.take_look_up_turn(*of) == turn::extra);
-    CHECK(pool.take_look_up_turn(*of) == turn::extra);
-    CHECK(pool.take_look_up_turn(*of) == turn::none);
+    CHECK(pool.take_look_up_turn(*of, 0) == turn::extra);
+    CHECK(pool.take_look_up_turn(*of, 0) == turn::extra);
+    CHECK(pool.take_look_up_turn(*of, 0) == turn::none);
     pool.return_look_up_turn(*of, 0, turn::extra);
     CHECK(granted == 0);
-    CHECK(pool.take_look_up_turn(*of) == turn::extra);
+    CHECK(pool.take_look_up_turn(*of, 0) == turn::extra);
     pool.return_look_up_turn(*of, 0, turn::session);
     CHECK(granted == 1);
     pool.return_look_up_turn(*of, 0, turn::none);
     pool.return_look_up_turn(*of, 0, turn::extra);
     pool.return_look_up_turn(*of, 0, turn::extra);
     CHECK(pool.turn_count() == 2);
-    pool.return_turn(*of, 0);
-    pool.return_turn(*of, 0);
+    pool.return_slot(slot_of(*of));
+    pool.return_slot(slot_of(*of));
     CHECK(pool.turn_count() == 0);
 }
 
@@ -678,17 +641,17 @@ TEST_CASE("No more sessions wait than may")
     const auto of = pool.find("key", "u", "d");
     std::vector<std::unique_ptr<waiting_session>> waiting;
     for (int i = 0; i < 5; ++i) waiting.push_back(waiter_of(of, 0, i, [](bool) {}));
-    CHECK(pool.take_turn(of));
-    CHECK(pool.take_turn_or_queue(*waiting[0]) == link_pool::turn::queued);
-    CHECK(pool.take_turn_or_queue(*waiting[1]) == link_pool::turn::queued);
-    CHECK(pool.take_turn_or_queue(*waiting[2]) == link_pool::turn::refused);
+    CHECK(pool.take_slot(slot_of(*of)));
+    CHECK(pool.take_slot_or_queue(*waiting[0]) == pool_budget::outcome::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[1]) == pool_budget::outcome::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[2]) == pool_budget::outcome::refused);
     CHECK_FALSE(waiting[2]->is_queued);
     CHECK(pool.leave_queue(*waiting[0]));
-    CHECK(pool.take_turn_or_queue(*waiting[3]) == link_pool::turn::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[3]) == pool_budget::outcome::queued);
     pool.set_limits({.queue_count_max = 3});
-    CHECK(pool.take_turn_or_queue(*waiting[4]) == link_pool::turn::queued);
+    CHECK(pool.take_slot_or_queue(*waiting[4]) == pool_budget::outcome::queued);
     for (const int i : {1, 3, 4}) CHECK(pool.leave_queue(*waiting[static_cast<std::size_t>(i)]));
-    pool.return_turn(*of, 0);
+    pool.return_slot(slot_of(*of));
 }
 
 TEST_CASE("Links expire one after the other, and a pool keeps its minimum")
@@ -731,31 +694,31 @@ TEST_CASE("Unauthenticated clients yield on a tie, and hold a quarter of the poo
     std::size_t granted = 0;
     const auto come = [&](bool is_stranger) {
         auto made = waiter_of(of, 0, 0, [&granted](bool) { ++granted; });
-        made->is_stranger = is_stranger;
-        const auto outcome = pool.take_turn_or_queue(*made);
+        made->is_unauthenticated = is_stranger;
+        const auto outcome = pool.take_slot_or_queue(*made);
         strangers.push_back(std::move(made));
         return outcome;
     };
-    using turn = link_pool::turn;
+    using turn = pool_budget::outcome;
     CHECK(come(true) == turn::taken);
     CHECK(come(true) == turn::taken);
     CHECK(come(true) == turn::queued);
     CHECK(come(true) == turn::queued);
     CHECK(pool.has_strangers());
-    CHECK_FALSE(pool.has_waiters());
-    for (int i = 0; i < 6; ++i) CHECK(pool.take_turn(of));
-    CHECK_FALSE(pool.take_turn(of));
+    CHECK_FALSE(link_pool::has_waiters(*of));
+    for (int i = 0; i < 6; ++i) CHECK(pool.take_slot(slot_of(*of)));
+    CHECK_FALSE(pool.take_slot(slot_of(*of)));
     CHECK(come(false) == turn::queued);
     // A server has let one in: he keeps his turn, and none is free for the next.
     pool.end_strangers_turn();
     CHECK(granted == 0);
-    pool.return_turn(*of, 0);
+    pool.return_slot(slot_of(*of));
     CHECK(granted == 1);
     CHECK_FALSE(pool.is_queued(*strangers.back()));
-    pool.return_turn(*of, 0);
+    pool.return_slot(slot_of(*of));
     CHECK(granted == 2);
     CHECK_FALSE(pool.is_queued(*strangers[2]));
-    pool.return_turn(*of, 0);
+    pool.return_slot(slot_of(*of));
     CHECK(granted == 2);
     CHECK(pool.is_queued(*strangers[3]));
     CHECK(pool.leave_queue(*strangers[3]));
@@ -771,12 +734,12 @@ TEST_CASE("Unauthenticated clients share one place in a queue that never empties
     const auto queue = [&](char name) {
         sessions.push_back(waiter_of(of, 0, static_cast<int>(sessions.size()) + 1,
                                      [&order, name](bool) { order += name; }));
-        sessions.back()->is_stranger = name == '?';
-        REQUIRE(pool.take_turn_or_queue(*sessions.back()) == link_pool::turn::queued);
+        sessions.back()->is_unauthenticated = name == '?';
+        REQUIRE(pool.take_slot_or_queue(*sessions.back()) == pool_budget::outcome::queued);
     };
-    REQUIRE(pool.take_turn(of));
+    REQUIRE(pool.take_slot(slot_of(*of)));
     for (const char name : std::string_view{"a???bc"}) queue(name);
-    pool.return_turn(*of, 0);
+    pool.return_slot(slot_of(*of));
     // Each authenticated client queues again as soon as it has been served.
     while (order.size() < 15) {
         const char served = order.back();
@@ -785,11 +748,11 @@ TEST_CASE("Unauthenticated clients share one place in a queue that never empties
         } else {
             queue(served);
         }
-        pool.return_turn(*of, 0);
+        pool.return_slot(slot_of(*of));
     }
     CHECK(order == "a?bca?bca?bcabc");
     for (const auto& each : sessions) pool.leave_queue(*each);
-    CHECK_FALSE(pool.has_waiters());
+    CHECK_FALSE(link_pool::has_waiters(*of));
 }
 
 TEST_CASE("An unauthenticated client that waits makes workers release their pool slots")
@@ -797,24 +760,23 @@ TEST_CASE("An unauthenticated client that waits makes workers release their pool
     bench links;
     link_pool pool{limits_of(2)};
     const auto of = pool.find("a", "a", "d");
-    REQUIRE(pool.take_turn(of));
-    REQUIRE(pool.take_turn(of));
+    REQUIRE(pool.take_slot(slot_of(*of)));
+    REQUIRE(pool.take_slot(slot_of(*of)));
     const auto login = waiter_of(of, 0, 1, [](bool) {});
-    login->is_stranger = true;
-    REQUIRE(pool.take_turn_or_queue(*login) == link_pool::turn::queued);
-    CHECK(pool.has_waiters());
+    login->is_unauthenticated = true;
+    REQUIRE(pool.take_slot_or_queue(*login) == pool_budget::outcome::queued);
+    CHECK(link_pool::has_waiters(*of));
     CHECK(pool.waiting_count() == 0);
     const auto later = waiter_of(of, 0, 2, [](bool) {});
-    REQUIRE(pool.take_turn_or_queue(*later) == link_pool::turn::queued);
+    REQUIRE(pool.take_slot_or_queue(*later) == pool_budget::outcome::queued);
 
     auto used = links.make(pool, of, 0);
-    link_list returned;
-    returned.push_back(std::move(used.link));
-    pool.return_turn(*of, 0, std::move(returned));
+    used.link->slot = slot_of(*of);
+    pool.put(std::move(used.link), {});
     CHECK_FALSE(pool.is_queued(*login));
     // It gets the slot, but never another client's connection.
-    CHECK(login->links.empty());
+    CHECK(login->link == nullptr);
     CHECK(pool.parked_count() == 1);
     CHECK(pool.leave_queue(*later));
-    CHECK_FALSE(pool.has_waiters());
+    CHECK_FALSE(link_pool::has_waiters(*of));
 }

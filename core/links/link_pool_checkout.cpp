@@ -1,0 +1,355 @@
+// Carries out the decisions of the pool_budget: wakes sessions, and makes and closes connections.
+
+#include "core/links/link_pool.hpp"
+
+#include "core/base/always_assert.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+/// `worker` is the calling one, or negative. The caller holds the mutex.
+void link_pool::apply_effects(int worker)
+{
+    const auto wake = [worker](waiting_session& who) {
+        who.wake(who.slot.worker == worker);
+        // From here on its session may destroy it, without the mutex.
+        who.is_queued.store(false, std::memory_order_release);
+    };
+    auto& due = budget_.pending();
+    for (auto* const each : due.granted) wake(static_cast<waiting_session&>(*each));
+    for (auto* const each : due.rejected) {
+        auto& who = static_cast<waiting_session&>(*each);
+        who.is_rejected = true;
+        note_failed_checkout(who);
+        wake(who);
+    }
+    for (const auto each : due.recalls) {
+        if (recall_) recall_(each, {});
+    }
+    due.granted.clear();
+    due.rejected.clear();
+    due.recalls.clear();
+}
+
+void link_pool::set_limits(const turn_limits& limits)
+{
+    link_list closed;  // destroyed after the guard
+    const std::lock_guard guard{mutex_};
+    budget_.set_limits(limits);
+    evict_surplus(closed);
+    apply_effects(-1);
+}
+
+void link_pool::set_primary(int node)
+{
+    const std::lock_guard guard{mutex_};
+    budget_.set_primary(node);
+    apply_effects(-1);
+}
+
+std::size_t link_pool::link_count_max() const
+{
+    const std::lock_guard guard{mutex_};
+    return budget_.limits().count_max;
+}
+
+budget_account& link_pool::account_of(const pool& of, int server)
+{
+    if (auto* const known = of.family->accounts->find(server)) return *known;
+    const std::lock_guard guard{mutex_};
+    return budget_.account(*of.family->accounts, server);
+}
+
+bool link_pool::has_free_turn(const pool& of) const
+{
+    const std::lock_guard guard{mutex_};
+    return !pool_budget::exhausted_limit(of.family->accounts->primary());
+}
+
+bool link_pool::take_slot(pool_slot slot, const budget_limit** exhausted)
+{
+    const std::lock_guard guard{mutex_};
+    if (budget_.take(slot)) return true;
+    if (exhausted) *exhausted = pool_budget::exhausted_limit(*slot.account);
+    return false;
+}
+
+pool_budget::outcome link_pool::take_slot_or_queue(waiting_session& who)
+{
+    const std::lock_guard guard{mutex_};
+    const auto outcome = budget_.take_or_queue(who);
+    who.is_queued.store(outcome == pool_budget::outcome::queued, std::memory_order_relaxed);
+    who.is_rejected = outcome == pool_budget::outcome::refused;
+    if (who.is_rejected) note_failed_checkout(who);
+    apply_effects(who.slot.worker);
+    return outcome;
+}
+
+void link_pool::return_slot(pool_slot slot)
+{
+    const std::lock_guard guard{mutex_};
+    budget_.release(slot);
+    apply_effects(slot.worker);
+}
+
+std::size_t link_pool::recall_for(const waiting_session& who, const std::function<void()>& done)
+{
+    const std::lock_guard guard{mutex_};
+    return who.is_queued && recall_ ? recall_(pool_budget::recall_for(who), done) : 0;
+}
+
+bool link_pool::is_within_share(const budget_account& of, clock::time_point now)
+{
+    const std::lock_guard guard{mutex_};
+    return budget_.is_within_share(of, now);
+}
+
+bool link_pool::has_strangers() const
+{
+    const std::lock_guard guard{mutex_};
+    return budget_.waiting_count(true) > 0;
+}
+
+void link_pool::end_strangers_turn()
+{
+    const std::lock_guard guard{mutex_};
+    budget_.end_authentication();
+    apply_effects(-1);
+}
+
+bool link_pool::leave_queue(waiting_session& who)
+{
+    if (!who.is_queued.load(std::memory_order_acquire)) return false;
+    const std::lock_guard guard{mutex_};
+    if (!who.is_queued.exchange(false, std::memory_order_relaxed)) return false;
+    note_failed_checkout(who);
+    budget_.leave(who);
+    apply_effects(who.slot.worker);
+    return true;
+}
+
+bool link_pool::is_queued(const waiting_session& who) const
+{
+    if (!who.is_queued.load(std::memory_order_acquire)) return false;
+    // It may be in the middle of being granted.
+    const std::lock_guard guard{mutex_};
+    return who.is_queued.load(std::memory_order_relaxed);
+}
+
+link_pool::look_up_turn link_pool::take_look_up_turn(pool& of, int worker)
+{
+    const std::lock_guard guard{mutex_};
+    if (budget_.take({&of.family->accounts->primary(), worker})) return look_up_turn::session;
+    return budget_.take_extra() ? look_up_turn::extra : look_up_turn::none;
+}
+
+void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
+{
+    if (which == look_up_turn::session) return_slot({&of.family->accounts->primary(), worker});
+    if (which != look_up_turn::extra) return;
+    const std::lock_guard guard{mutex_};
+    budget_.release_extra();
+}
+
+/// If `change` more connections would exceed a limit of the account, moves the oldest parked link
+/// that counts against it to `closed`. Returns false if it has moved none. The caller holds the
+/// mutex.
+bool link_pool::evict_for(const budget_account& account, std::ptrdiff_t change, link_list& closed)
+{
+    return std::ranges::any_of(
+        pool_budget::exceeded_limits(account, change),
+        [&](const auto* limit) { return limit && evict_oldest(limit, account.server(), closed); });
+}
+
+bool link_pool::evict_oldest(const budget_limit* limit, int node, link_list& closed)
+{
+    std::deque<std::unique_ptr<server_link>>* oldest = nullptr;
+    for (auto& [key, each] : pools_) {
+        const auto found = each->parked.find(node);
+        if (found == each->parked.end() || found->second.empty()) continue;
+        const auto& first = *found->second.front();
+        if (first.counted_in_->counts_against(limit) &&
+            (!oldest || first.returned_at < oldest->front()->returned_at))
+            oldest = &found->second;
+    }
+    if (!oldest) return false;
+    pool_budget::remove_connection(*std::exchange(oldest->front()->counted_in_, nullptr));
+    closed.push_back(std::move(oldest->front()));
+    oldest->pop_front();
+    return true;
+}
+
+void link_pool::evict_surplus(link_list& closed)
+{
+    const auto extra = static_cast<std::ptrdiff_t>(budget_.extra_count());
+    for (auto& [key, each] : pools_) {
+        for (auto& [node, links] : each->parked) {
+            while (!links.empty() && evict_for(*links.front()->counted_in_, -extra, closed)) {
+            }
+        }
+    }
+}
+
+std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, int node)
+{
+    link_list closed;  // destroyed after the guard, and before the new link connects
+    const std::lock_guard guard{mutex_};
+    budget_account* account = nullptr;
+    if (home->family) {
+        account = &budget_.account(*home->family->accounts, node);
+        while (evict_for(*account, 1, closed)) {
+        }
+        if (!budget_.add_connection(*home->family->accounts, node)) return nullptr;
+    }
+    auto made = std::make_unique<server_link>(*this, home, node);
+    made->counted_in_ = account;
+    made->generation = generation_.load(std::memory_order_relaxed);
+    ++link_counts_[node];
+    ++home->link_count;
+    ++home->link_counts[node];
+    return made;
+}
+
+bool link_pool::is_over_limit(const pool& of, int node)
+{
+    const std::lock_guard guard{mutex_};
+    return pool_budget::would_exceed(budget_.account(*of.family->accounts, node), 0);
+}
+
+/// While an extra slot is taken, its connection is the one to close. The caller holds the mutex.
+bool link_pool::must_close(const server_link& link, clock::time_point now, bool is_of_look_up) const
+{
+    const auto extra = is_of_look_up ? 0 : static_cast<std::ptrdiff_t>(budget_.extra_count());
+    return now < link.home()->left_until || is_outdated(link) ||
+           pool_budget::would_exceed(*link.counted_in_, -extra);
+}
+
+/// Returns true if a session of the same worker has got the link, which then needs no system call.
+bool link_pool::pass_locally(std::unique_ptr<server_link>& link)
+{
+    const auto slot = link->slot;
+    if (!slot || !slot.account->is_contended() || is_outdated(*link) ||
+        link->transport.is_readable())
+        return false;
+    const std::lock_guard guard{mutex_};
+    auto* const next = static_cast<waiting_session*>(budget_.successor(slot, link->returned_at));
+    if (!next || !next->accepts_link || next->slot.worker != slot.worker ||
+        next->of != link->home())
+        return false;
+    next->link = std::move(link);
+    budget_.pass(slot, *next);
+    apply_effects(slot.worker);
+    return true;
+}
+
+void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up)
+{
+    link->returned_at = now;
+    if (pass_locally(link)) return;
+    link->park();
+    std::unique_ptr<server_link> closed;  // destroyed after the guard, which releases its slot
+    const std::lock_guard guard{mutex_};
+    if (must_close(*link, now, is_of_look_up)) {
+        closed = std::move(link);
+        return;
+    }
+    const auto slot = std::exchange(link->slot, {});
+    link->home()->parked[link->node()].push_back(std::move(link));
+    if (!slot) return;
+    if (auto* const next = budget_.successor(slot, now))
+        budget_.pass(slot, *next);
+    else
+        budget_.release(slot);
+    apply_effects(slot.worker);
+}
+
+void link_pool::forget(server_link& gone)
+{
+    const std::lock_guard guard{mutex_};
+    auto& count = link_counts_[gone.node()];
+    always_assert(count > 0 && gone.home()->link_count > 0);
+    --count;
+    --gone.home()->link_counts[gone.node()];
+    if (--gone.home()->link_count == 0) gone.home()->welcome.reset();
+    if (gone.counted_in_) pool_budget::remove_connection(*gone.counted_in_);
+    if (!gone.slot) return;
+    budget_.release(gone.slot);
+    apply_effects(gone.slot.worker);
+}
+
+std::size_t link_pool::count_ahead_of(const waiting_session& who) const
+{
+    const std::lock_guard guard{mutex_};
+    return who.is_queued ? pool_budget::count_ahead_of(who) : 0;
+}
+
+turn_bound link_pool::bound_of(const budget_account& of) const
+{
+    const std::lock_guard guard{mutex_};
+    return budget_.bound_of(of);
+}
+
+[[gnu::noinline]] void link_pool::note_failed_checkout(const waiting_session& who)
+{
+    // A client that leaves the queue sooner has another reason than the wait.
+    constexpr std::chrono::milliseconds wait_min{100};
+    constexpr std::size_t listed_pool_count_max = 100;
+    const auto& of = *who.of;
+    if (who.is_brief || !pool_budget::exhausted_limit(*who.slot.account) ||
+        (!who.is_rejected && clock::now() - who.since < wait_min))
+        return;
+    ++failed_checkout_count_;
+    const auto id = reinterpret_cast<std::uintptr_t>(&of);
+    const auto known = std::ranges::find(failed_checkouts_, id, &pool_load::id);
+    if (known != failed_checkouts_.end()) {
+        ++known->failed_count;
+    } else if (failed_checkouts_.size() < listed_pool_count_max) {
+        failed_checkouts_.push_back({.id = id,
+                                     .user = of.user,
+                                     .database = of.database,
+                                     .limit = budget_.bound_of(*who.slot.account),
+                                     .failed_count = 1});
+    }
+}
+
+std::vector<pool_load> link_pool::take_failed_checkouts()
+{
+    const std::lock_guard guard{mutex_};
+    return std::exchange(failed_checkouts_, {});
+}
+
+std::vector<pool_load> link_pool::loads(clock::time_point now, bool includes_links) const
+{
+    std::vector<pool_load> found;
+    std::unordered_map<const pool*, std::size_t> places;
+    const auto load_of = [&](const pool& of) -> pool_load& {
+        const auto [place, is_new] = places.try_emplace(&of, found.size());
+        if (is_new) {
+            found.push_back({.id = reinterpret_cast<std::uintptr_t>(&of),
+                             .user = of.user,
+                             .database = of.database,
+                             .link_count = of.link_count});
+        }
+        return found[place->second];
+    };
+    const std::lock_guard guard{mutex_};
+    for (const auto* const queue : budget_.queues()) {
+        const auto& first = static_cast<const waiting_session&>(queue->requests.front());
+        auto& load = load_of(*first.of);
+        load.waiting_count += queue->requests.size();
+        const auto wait = now - first.since;
+        if (pool_budget::exhausted_limit(*first.slot.account) &&
+            (!load.limit || wait > load.longest_wait))
+            load.limit = budget_.bound_of(*first.slot.account);
+        load.longest_wait = std::max(load.longest_wait, wait);
+    }
+    if (!includes_links) return found;
+    for (const auto& [key, each] : pools_) {
+        if (each->link_count > 0) load_of(*each);
+    }
+    return found;
+}
+
+}  // namespace pgtorii::core

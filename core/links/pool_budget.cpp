@@ -1,0 +1,457 @@
+#include "core/links/pool_budget.hpp"
+
+#include "config/parameters/settings.hpp"
+#include "core/base/always_assert.hpp"
+
+#include <limits>
+#include <utility>
+
+namespace pgtorii::core {
+
+namespace {
+
+static_assert(index_of_budget(config::backend_index_max) < budget_count_max);
+
+enum limit_index : std::uint8_t { pool_limit, user_limit, database_limit, server_limit };
+
+template <class Key>
+std::size_t limit_in(const std::unordered_map<Key, std::size_t>& list, const Key& key)
+{
+    constexpr auto unlimited = std::numeric_limits<std::size_t>::max() / 2;
+    const auto found = list.find(key);
+    return found == list.end() || found->second == 0 ? unlimited : found->second;
+}
+
+template <class Entry>
+Entry& entry_of_worker(std::vector<Entry>& entries, int worker)
+{
+    const auto index = static_cast<std::size_t>(worker);
+    if (entries.size() <= index) entries.resize(index + 1);
+    return entries[index];
+}
+
+slot_recall recall_of(const budget_limit& limit, int server)
+{
+    slot_recall recall{.server = server};
+    for (std::size_t worker = 0; worker < limit.slots_by_worker.size(); ++worker) {
+        if (limit.slots_by_worker[worker] > 0) recall.workers |= slot_recall::bit_of(worker);
+    }
+    return recall;
+}
+
+}  // namespace
+
+/// A node's own limit includes the extra connections, which mostly go to the primary.
+std::size_t pool_budget::limit_of_server(int server) const
+{
+    auto listed = limit_in(limits_.of_nodes, server == primary_budget ? primary_ : server);
+    if (server == primary_budget) listed = listed > extra_count_max ? listed - extra_count_max : 1;
+    return std::min(listed, limits_.count_max);
+}
+
+void pool_budget::apply_limits(const pool_accounts& pool, budget_account& to) const
+{
+    to.limits_[pool_limit]->count_max = limits_.count_max_of_pool;
+    to.limits_[user_limit]->count_max = limit_in(limits_.of_users, pool.user_);
+    to.limits_[database_limit]->count_max = limit_in(limits_.of_databases, pool.database_);
+    to.limits_[server_limit]->count_max = limit_of_server(to.server_);
+}
+
+void pool_budget::set_limits(turn_limits limits)
+{
+    limits_ = std::move(limits);
+    unauthenticated_->count_max = std::max<std::size_t>(1, limit_of_server(primary_budget) / 4);
+    std::vector<budget_limit*> awaited;
+    for (auto& queues : queues_) {
+        for (auto& queue : queues) {
+            drop_claim(queue);
+            awaited.push_back(queue.blocked_by);
+        }
+    }
+    for (const auto& pool : pools_) {
+        for (const auto& each : pool->all_) {
+            apply_limits(*pool, *each);
+            publish(*each);
+        }
+    }
+    serve(awaited);
+}
+
+void pool_budget::set_primary(int node)
+{
+    if (std::exchange(primary_, node) != node) set_limits(limits_);
+}
+
+std::shared_ptr<pool_accounts> pool_budget::add_pool(std::string user, std::string database)
+{
+    auto pool = pools_.emplace_back(std::make_shared<pool_accounts>());
+    pool->user_ = std::move(user);
+    pool->database_ = std::move(database);
+    account(*pool, primary_budget);
+    return pool;
+}
+
+budget_account& pool_budget::account(pool_accounts& of, int server)
+{
+    if (auto* const known = of.find(server)) return *known;
+    const auto shared = [&](limit_index index, const std::string& name) {
+        auto& limit = shared_[{server, index, name}];
+        if (!limit) limit = std::make_shared<budget_limit>();
+        return limit;
+    };
+    auto& made = *of.all_.emplace_back(std::make_unique<budget_account>());
+    made.server_ = server;
+    made.limits_ = {std::make_shared<budget_limit>(), shared(user_limit, of.user_),
+                    shared(database_limit, of.database_), shared(server_limit, {})};
+    apply_limits(of, made);
+    of.by_server_[index_of_budget(server)] = &made;
+    return made;
+}
+
+void pool_budget::forget_unused_pools()
+{
+    std::erase_if(pools_, [](const auto& each) { return each.use_count() == 1; });
+    std::erase_if(shared_, [](const auto& each) { return each.second.use_count() == 1; });
+}
+
+slot_queue& pool_budget::queue_of(const slot_request& request)
+{
+    return request.slot.account->queues_[request.is_unauthenticated];
+}
+
+void pool_budget::count_slot(pool_slot slot, int change)
+{
+    const auto more = static_cast<std::size_t>(change);
+    for (const auto& limit : slot.account->limits_) {
+        auto& of_worker = entry_of_worker(limit->slots_by_worker, slot.worker);
+        always_assert(change > 0 || of_worker > 0);
+        of_worker += more;
+        limit->slot_count += more;
+    }
+    slot_count_ += more;
+}
+
+void pool_budget::count_request(const slot_request& request)
+{
+    count_slot(request.slot, 1);
+    if (request.is_unauthenticated) ++unauthenticated_->slot_count;
+}
+
+const budget_limit* pool_budget::exhausted_limit(const budget_account& of)
+{
+    const auto found = std::ranges::find_if(of.limits_, &budget_limit::is_exhausted);
+    return found == of.limits_.end() ? nullptr : found->get();
+}
+
+/// Returns the exhausted limit that the fewest other pools share, or null.
+budget_limit* pool_budget::obstacle_of(const slot_request& request)
+{
+    if (request.is_unauthenticated && unauthenticated_->is_exhausted())
+        return unauthenticated_.get();
+    const auto& limits = request.slot.account->limits_;
+    for (const auto& limit : limits) {
+        const bool is_claimed = limit == limits[user_limit] && queue_of(request).has_user_claim;
+        if (limit->is_exhausted() && !is_claimed) return limit.get();
+    }
+    return nullptr;
+}
+
+clock::time_point pool_budget::place_of(const slot_request& request) const
+{
+    if (!request.is_unauthenticated) return request.since;
+    return std::max(request.since, unauthenticated_place_) + clock::duration{1};  // yields on a tie
+}
+
+/// A queue's requests determine its position in two sets, so it must leave them for each change.
+void pool_budget::unlist(slot_queue& queue)
+{
+    if (queue.requests.empty()) return;
+    const bool kind = queue.requests.front().is_unauthenticated;
+    auto& blocked = queue.blocked_by->blocked[kind];
+    blocked.erase(blocked.iterator_to(queue));
+    queues_[kind].erase(queues_[kind].iterator_to(queue));
+}
+
+/// A queue without an obstacle stays at its last limit, where serve() finds it.
+void pool_budget::list(slot_queue& queue)
+{
+    if (queue.requests.empty()) {
+        queue.blocked_by = nullptr;
+        return;
+    }
+    const auto& first = queue.requests.front();
+    if (auto* const obstacle = obstacle_of(first)) queue.blocked_by = obstacle;
+    queue.blocked_by->blocked[first.is_unauthenticated].insert(queue);
+    queues_[first.is_unauthenticated].insert(queue);
+}
+
+void pool_budget::drop_claim(slot_queue& queue)
+{
+    queue.miss_count = 0;
+    if (std::exchange(queue.has_user_claim, false))
+        --queue.requests.front().slot.account->limits_[user_limit]->slot_count;
+}
+
+void pool_budget::dequeue(slot_request& request)
+{
+    auto& queue = queue_of(request);
+    unlist(queue);
+    if (&request == &queue.requests.front()) {
+        drop_claim(queue);
+        queue.passed_over_at.reset();
+    }
+    queue.requests.erase(queue.requests.iterator_to(request));
+    auto& local = entry_of_worker(queue.by_worker, request.slot.worker);
+    local.erase(local.iterator_to(request));
+    --waiting_[request.is_unauthenticated];
+    if (!request.is_brief) --request.slot.account->backlog_;
+    list(queue);
+}
+
+void pool_budget::publish(const budget_account& of)
+{
+    for (const auto& limit : of.limits_) {
+        const bool is_contended = !limit->blocked[0].empty() || !limit->blocked[1].empty() ||
+                                  limit->slot_count > limit->count_max;
+        if (is_contended == limit->is_contended.load(std::memory_order_relaxed)) continue;
+        limit->is_contended = is_contended;
+        if (is_contended) pending_.recalls.push_back(recall_of(*limit, of.server_));
+    }
+}
+
+slot_queue* pool_budget::oldest_with_room(std::span<budget_limit* const> limits) const
+{
+    slot_queue* oldest = nullptr;
+    for (auto* const limit : limits) {
+        if (limit->is_exhausted()) continue;
+        for (auto& blocked : limit->blocked) {
+            if (blocked.empty()) continue;
+            auto& queue = *blocked.begin();
+            if (!oldest || place_of(queue.requests.front()) < place_of(oldest->requests.front()))
+                oldest = &queue;
+        }
+    }
+    return oldest;
+}
+
+/// Grants slots until each of these limits is exhausted or blocks no queue.
+void pool_budget::serve(std::span<budget_limit* const> limits)
+{
+    while (auto* const queue = oldest_with_room(limits)) {
+        auto& first = queue->requests.front();
+        const auto& own = first.slot.account->limits_;
+        if (const auto* const obstacle = obstacle_of(first)) {
+            // Neither of the limits of a user and a database contains the other, so other pools
+            // could keep one of them exhausted at all times.
+            if (queue->blocked_by == own[user_limit].get() &&
+                obstacle == own[database_limit].get() && ++queue->miss_count > 1) {
+                queue->has_user_claim = true;
+                ++own[user_limit]->slot_count;
+            }
+            unlist(*queue);
+            list(*queue);
+        } else {
+            if (first.is_unauthenticated) unauthenticated_place_ = newest_arrival_;
+            count_request(first);
+            dequeue(first);
+            pending_.granted.push_back(&first);
+        }
+        publish(*first.slot.account);
+    }
+}
+
+void pool_budget::serve(const budget_account& of)
+{
+    const auto& own = of.limits_;
+    serve(std::array{own[0].get(), own[1].get(), own[2].get(), own[3].get()});
+    publish(of);
+}
+
+bool pool_budget::take(pool_slot slot)
+{
+    if (exhausted_limit(*slot.account)) return false;
+    count_slot(slot, 1);
+    return true;
+}
+
+bool pool_budget::make_room_in_queue(const slot_request& request)
+{
+    const bool kind = request.is_unauthenticated;
+    if (request.is_brief || limits_.queue_count_max == 0 ||
+        waiting_[kind] < limits_.queue_count_max)
+        return true;
+    auto& longest = queues_[kind].begin()->requests;
+    if (longest.size() <= queue_of(request).requests.size() + 1) return false;
+    pending_.rejected.push_back(&longest.back());
+    leave(longest.back());
+    return true;
+}
+
+pool_budget::outcome pool_budget::take_or_queue(slot_request& request)
+{
+    if (!obstacle_of(request)) {
+        count_request(request);
+        return outcome::taken;
+    }
+    if (!make_room_in_queue(request)) return outcome::refused;
+    auto& queue = queue_of(request);
+    unlist(queue);
+    request.ticket_ = queue.requests.empty() ? 0 : queue.requests.back().ticket_ + 1;
+    queue.requests.push_back(request);
+    entry_of_worker(queue.by_worker, request.slot.worker).push_back(request);
+    ++waiting_[request.is_unauthenticated];
+    if (!request.is_brief) ++request.slot.account->backlog_;
+    if (!request.is_unauthenticated) newest_arrival_ = std::max(newest_arrival_, request.since);
+    list(queue);
+    publish(*request.slot.account);
+    return outcome::queued;
+}
+
+void pool_budget::leave(slot_request& request)
+{
+    dequeue(request);
+    serve(*request.slot.account);  // it may have had a claim
+}
+
+void pool_budget::release(pool_slot slot)
+{
+    count_slot(slot, -1);
+    serve(*slot.account);
+}
+
+/// Returns the time by which a client of the account must have arrived to get a connection that
+/// the account releases, ahead of all others.
+clock::time_point pool_budget::latest_rightful_arrival(const budget_account& of,
+                                                       clock::time_point now)
+{
+    const auto yields = [&](slot_queue& queue) {
+        const auto& rival = *queue.requests.front().slot.account;
+        if (&rival == &of ||
+            rival.limits_[pool_limit]->slot_count < of.limits_[pool_limit]->slot_count)
+            return false;
+        if (!queue.passed_over_at) queue.passed_over_at = now;
+        return now - *queue.passed_over_at < stall_max;
+    };
+    auto latest = clock::time_point::max();
+    if (const auto& own = of.queues_[0].requests; !own.empty())
+        latest = own.front().since + local_preference;
+    for (const auto& limit : of.limits_) {
+        if (limit->slot_count > limit->count_max) return clock::time_point::min();
+        auto& [sessions, logins] = limit->blocked;
+        if (!logins.empty()) latest = std::min(latest, place_of(logins.begin()->requests.front()));
+        if (!sessions.empty() && !yields(*sessions.begin()))
+            latest = std::min(latest, sessions.begin()->requests.front().since + local_preference);
+    }
+    return latest;
+}
+
+bool pool_budget::is_within_share(const budget_account& of, clock::time_point now)
+{
+    return latest_rightful_arrival(of, now) == clock::time_point::max();
+}
+
+slot_request* pool_budget::successor(pool_slot slot, clock::time_point now)
+{
+    auto& queue = slot.account->queues_[0];
+    if (queue.requests.empty()) return nullptr;
+    const auto latest = latest_rightful_arrival(*slot.account, now);
+    auto& local = entry_of_worker(queue.by_worker, slot.worker);
+    if (!local.empty() && local.front().since <= latest) return &local.front();
+    return queue.requests.front().since <= latest ? &queue.requests.front() : nullptr;
+}
+
+void pool_budget::pass(pool_slot slot, slot_request& successor)
+{
+    if (slot.worker != successor.slot.worker) {
+        count_slot(slot, -1);
+        count_slot(successor.slot, 1);
+    }
+    pending_.granted.push_back(&successor);
+    leave(successor);
+}
+
+void pool_budget::end_authentication()
+{
+    always_assert(unauthenticated_->slot_count > 0);
+    --unauthenticated_->slot_count;
+    serve(std::array{unauthenticated_.get()});
+}
+
+bool pool_budget::take_extra()
+{
+    if (extra_count_ == extra_count_max) return false;
+    ++extra_count_;
+    return true;
+}
+
+void pool_budget::release_extra()
+{
+    always_assert(extra_count_ > 0);
+    --extra_count_;
+}
+
+std::array<const budget_limit*, 4> pool_budget::exceeded_limits(const budget_account& of,
+                                                                std::ptrdiff_t change)
+{
+    std::array<const budget_limit*, 4> found{};
+    std::size_t count = 0;
+    for (const auto& limit : of.limits_) {
+        const auto wanted = static_cast<std::ptrdiff_t>(limit->connection_count) + change;
+        if (std::cmp_greater(wanted, limit->count_max)) found[count++] = limit.get();
+    }
+    return found;
+}
+
+bool pool_budget::add_connection(pool_accounts& of, int node)
+{
+    const auto& limits = account(of, node).limits_;
+    if (limits[server_limit]->connection_count >= limit_in(limits_.of_nodes, node)) return false;
+    const auto& slots = node == primary_ ? of.primary().limits_ : limits;
+    for (std::size_t i = 0; i < limits.size(); ++i) {
+        // A slot from before a limit was lowered is still good for a connection.
+        const auto allowed = std::max(limits[i]->count_max, slots[i]->slot_count);
+        if (limits[i]->connection_count >= allowed + extra_count_max) return false;
+    }
+    for (const auto& limit : limits) ++limit->connection_count;
+    return true;
+}
+
+void pool_budget::remove_connection(budget_account& of)
+{
+    always_assert(of.limits_[pool_limit]->connection_count > 0);
+    for (const auto& limit : of.limits_) --limit->connection_count;
+}
+
+std::size_t pool_budget::count_ahead_of(const slot_request& request)
+{
+    const auto& requests = queue_of(request).requests;
+    return std::min<std::size_t>(request.ticket_ - requests.front().ticket_, requests.size() - 1);
+}
+
+slot_recall pool_budget::recall_for(const slot_request& request)
+{
+    return recall_of(*queue_of(request).blocked_by, request.slot.account->server_);
+}
+
+turn_bound pool_budget::bound_of(const budget_account& of) const
+{
+    using enum turn_bound::kind;
+    for (const auto& [index, what] :
+         {std::pair{user_limit, user}, {database_limit, database}, {pool_limit, pool}}) {
+        if (of.limits_[index]->is_exhausted())
+            return {what, of.limits_[index]->count_max, of.server_};
+    }
+    const auto count = of.limits_[server_limit]->count_max;
+    return {count < limits_.count_max ? node : all, count, of.server_};
+}
+
+std::vector<const slot_queue*> pool_budget::queues() const
+{
+    std::vector<const slot_queue*> found;
+    for (const auto& queues : queues_) {
+        for (const auto& each : queues) found.push_back(&each);
+    }
+    return found;
+}
+
+}  // namespace pgtorii::core

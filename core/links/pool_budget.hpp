@@ -1,0 +1,140 @@
+#pragma once
+
+#include "core/links/budget_account.hpp"
+#include "core/links/pool_limits.hpp"
+
+#include <chrono>
+#include <map>
+#include <span>
+#include <tuple>
+
+namespace pgtorii::core {
+
+/// Asks workers to release the idle slots of one server that are contended.
+struct slot_recall {
+    int server = primary_budget;
+    std::uint64_t workers = 0;
+    /// Beyond 64 workers, several share a bit.
+    static std::uint64_t bit_of(std::size_t worker) { return std::uint64_t{1} << worker % 64; }
+};
+
+/// Keeps all limits on slots and server connections, and the queues. It has no I/O, clock or lock.
+///
+/// A slot counts against four limits on its server: those of its pool, its user, its database and
+/// the server itself. Each queue is listed at one exhausted limit, so a release looks only at the
+/// oldest queue of its own four limits. The cost of an operation does not depend on the number of
+/// waiting clients, and grows with the logarithm of the number of queues.
+///
+/// Unauthenticated clients hold at most a quarter of the primary's slots. Together they have one
+/// place among the others: they cannot starve, and only one goes ahead of any other client.
+class pool_budget {
+public:
+    static constexpr std::size_t extra_count_max = 2;
+    /// A client that can use a released connection as it is may pass those that are this much
+    /// older.
+    static constexpr std::chrono::milliseconds local_preference{5};
+    /// A pool keeps its connections from a larger pool, unless that one's queue has not advanced
+    /// for this long.
+    static constexpr std::chrono::milliseconds stall_max{100};
+
+    /// The caller must carry these out and clear them after each change.
+    struct effects {
+        std::vector<slot_request*> granted;
+        std::vector<slot_request*> rejected;  ///< Because of query_wait_queue_max.
+        std::vector<slot_recall> recalls;
+    };
+    effects& pending() { return pending_; }
+
+    explicit pool_budget(turn_limits limits) { set_limits(std::move(limits)); }
+    const turn_limits& limits() const { return limits_; }
+    /// Slots beyond a lowered limit stay valid until they are released.
+    void set_limits(turn_limits limits);
+    /// Applies this node's own limit to the primary's budget. Negative: there is no primary.
+    void set_primary(int node);
+
+    /// The caller must keep the result while the pool has slots, requests or connections.
+    std::shared_ptr<pool_accounts> add_pool(std::string user, std::string database);
+    budget_account& account(pool_accounts& of, int server);
+    void forget_unused_pools();
+
+    // Slots and queues
+    /// Returns the narrowest limit that has no slot left for the account, or null.
+    static const budget_limit* exhausted_limit(const budget_account& of);
+    /// Takes the slot if it is free. No waiting client could have used it then.
+    bool take(pool_slot slot);
+    enum class outcome : std::uint8_t { taken, queued, refused };
+    /// If too many clients wait, the newest of the longest queue is rejected, which may be this
+    /// one.
+    outcome take_or_queue(slot_request& request);
+    void leave(slot_request& request);
+    void release(pool_slot slot);
+    /// Returns the request of the same account that should get this slot with its connection,
+    /// preferably on the same worker. Returns null if the slot must be released instead.
+    slot_request* successor(pool_slot slot, clock::time_point now);
+    void pass(pool_slot slot, slot_request& successor);
+    /// Returns true if only pools with at least as many slots are next in line for the account's.
+    bool is_within_share(const budget_account& of, clock::time_point now);
+    /// An unauthenticated client with a slot has been authenticated, or is about to release it.
+    void end_authentication();
+    /// The extra slots serve brief work that must not wait.
+    bool take_extra();
+    void release_extra();
+    std::size_t extra_count() const { return extra_count_; }
+
+    // Connections, including idle ones, are counted in the account of their node.
+    /// Returns the limits that `change` more connections would exceed, narrowest first, then nulls.
+    static std::array<const budget_limit*, 4> exceeded_limits(const budget_account& of,
+                                                              std::ptrdiff_t change);
+    static bool would_exceed(const budget_account& of, std::ptrdiff_t change)
+    {
+        return exceeded_limits(of, change).front() != nullptr;
+    }
+    /// Counts a new connection, unless it would exceed a limit by more than the extra ones.
+    bool add_connection(pool_accounts& of, int node);
+    static void remove_connection(budget_account& of);
+
+    // Reports
+    /// Clients that have left from the middle of the queue may still be counted.
+    static std::size_t count_ahead_of(const slot_request& request);
+    /// Names the workers that hold the slots for which a queued request waits.
+    static slot_recall recall_for(const slot_request& request);
+    turn_bound bound_of(const budget_account& of) const;
+    std::size_t slot_count() const { return slot_count_; }
+    std::size_t waiting_count(bool unauthenticated) const { return waiting_[unauthenticated]; }
+    std::vector<const slot_queue*> queues() const;
+
+private:
+    static slot_queue& queue_of(const slot_request& request);
+    std::size_t limit_of_server(int server) const;
+    void apply_limits(const pool_accounts& pool, budget_account& to) const;
+    void count_slot(pool_slot slot, int change);
+    void count_request(const slot_request& request);
+    budget_limit* obstacle_of(const slot_request& request);
+    clock::time_point place_of(const slot_request& request) const;
+    clock::time_point latest_rightful_arrival(const budget_account& of, clock::time_point now);
+    bool make_room_in_queue(const slot_request& request);
+    void unlist(slot_queue& queue);
+    void list(slot_queue& queue);
+    void dequeue(slot_request& request);
+    static void drop_claim(slot_queue& queue);
+    void publish(const budget_account& of);
+    slot_queue* oldest_with_room(std::span<budget_limit* const> limits) const;
+    void serve(std::span<budget_limit* const> limits);
+    void serve(const budget_account& of);
+
+    turn_limits limits_;
+    int primary_ = -1;
+    std::vector<std::shared_ptr<pool_accounts>> pools_;
+    // By server, index in an account, and name.
+    std::map<std::tuple<int, std::size_t, std::string>, std::shared_ptr<budget_limit>> shared_;
+    std::unique_ptr<budget_limit> unauthenticated_ = std::make_unique<budget_limit>();
+    clock::time_point unauthenticated_place_{};  // clients that began to wait by then go first
+    clock::time_point newest_arrival_{};
+    std::array<slot_queue::set<&slot_queue::in_budget, slot_queue::longer>, 2> queues_;
+    std::array<std::size_t, 2> waiting_{};
+    std::size_t slot_count_ = 0;
+    std::size_t extra_count_ = 0;
+    effects pending_;
+};
+
+}  // namespace pgtorii::core

@@ -1,0 +1,25 @@
+#pragma once
+
+#include <cstddef>
+
+namespace pgtorii::core {
+
+class budget_account;
+
+/// A budget is named by a standby's node ID, or by this. The primary's budget follows the role, so
+/// that its slots and its queue outlast a failover.
+inline constexpr int primary_budget = -1;
+inline constexpr std::size_t budget_count_max = 129;
+constexpr std::size_t index_of_budget(int server)
+{
+    return static_cast<std::size_t>(server - primary_budget);
+}
+
+/// The right to use one connection of a pool to one server.
+struct pool_slot {
+    budget_account* account = nullptr;  ///< Null: no slot.
+    int worker = 0;                     ///< Holds the slot until it is released.
+    explicit operator bool() const { return account != nullptr; }
+};
+
+}  // namespace pgtorii::core

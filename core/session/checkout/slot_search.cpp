@@ -1,0 +1,116 @@
+#include "core/session/checkout/slot_search.hpp"
+
+#include "core/base/time_limits.hpp"
+#include "core/session/route/balancer.hpp"
+#include "core/session/route/router.hpp"
+
+#include <algorithm>
+#include <vector>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Returns the other standbys that may serve the read, beginning at a random one.
+std::vector<int> overflow_nodes(route_parts session, const unit_route& route)
+{
+    std::vector<int> nodes;
+    // Only the chosen standby is known to accept the role of a SET LOCAL.
+    const auto& facts = session.work().facts;
+    const bool is_setting = facts && (facts->first().change == routing::setting_change::set_local ||
+                                      !facts->first().assignments.empty());
+    if (route.choice.target != routing::target::balanced || is_setting) return nodes;
+    for (const auto& node : session.cluster().view->nodes) {
+        if (node.id != route.node && may_overflow_to(session, node.id)) nodes.push_back(node.id);
+    }
+    std::ranges::shuffle(nodes, session.home().random);
+    return nodes;
+}
+
+/// Returns true if node_connection_limit_list is why the standby has no slot. That limit sends
+/// reads elsewhere instead of making them wait.
+bool is_at_node_limit(const client& client, int node)
+{
+    auto& links = client.cluster().links;
+    return !client.settings->node_connection_limit_list.items.empty() &&
+           links.bound_of(links.account_of(*client.pool, node)).what == turn_bound::kind::node;
+}
+
+/// Takes an unused slot of the route's standby, or else of another. Otherwise returns false, and
+/// leaves the route at the standby to wait for.
+task<bool> take_unused_slot(route_parts session, unit_route& route, std::vector<int> nodes)
+{
+    auto& client = session.client();
+    const int chosen = route.node;
+    nodes.insert(nodes.begin(), chosen);
+    // The view may change during each attempt.
+    const auto move_to = [&](int node) {
+        if (node == chosen) return true;
+        if (!may_overflow_to(session, node)) return false;
+        route.node = session.work().way.reader_node = node;
+        return true;
+    };
+    for (const int node : nodes) {
+        bool has_slot = session.lease().has_slot_for(node);
+        if (!has_slot && !session.cluster().links.account_of(*client.pool, node).has_backlog())
+            has_slot = co_await session.lease().try_standby_slot(node, {});
+        if (has_slot && move_to(node)) co_return true;
+    }
+    for (const int node : nodes) {
+        if (!is_at_node_limit(client, node) && move_to(node)) break;
+    }
+    co_return false;
+}
+
+task<lease::turn_outcome> take_slot_for_standby(route_parts session, unit_route& route)
+{
+    using enum lease::turn_outcome;
+    auto& lease = session.lease();
+    auto& client = session.client();
+    // In session pooling the primary's slot admits the session, which then never queues again.
+    if (!lease.shares_links()) {
+        if (const auto outcome = co_await lease.take_turn(true); outcome != taken)
+            co_return outcome;
+    }
+    // Anything else may be a write whose primary was replaced while it waited.
+    const bool is_read = route.choice.target == routing::target::balanced;
+    while (lease.budget_of(route.node) != primary_budget) {
+        if (lease.has_slot_for(route.node)) co_return taken;
+        if (auto others = overflow_nodes(session, route); !others.empty()) {
+            if (co_await take_unused_slot(session, route, std::move(others))) co_return taken;
+        }
+        if (is_read) lease.return_unused_slots();
+        const bool may_wait = lease.shares_links() && !is_at_node_limit(client, route.node);
+        if ((may_wait && !lease.has_slot()) || (is_read && !lease.can_use_primary())) {
+            const auto outcome = co_await lease.wait_for_slot(route.node, true);
+            if (outcome != withdrawn) co_return outcome;
+            if (is_fit(session.cluster(), lease, route.node)) continue;
+        } else {
+            const clock::duration patience =
+                may_wait ? fixed_limits.standby_slot : clock::duration{};
+            if (co_await lease.try_standby_slot(route.node, patience)) co_return taken;
+        }
+        if (client.is_over() || client.wants_cancel) co_return missed;
+        // Its later reads must neither wait again nor see older data.
+        if (session.transaction().status() != 'I') session.record().tracker.keep_transaction();
+        route = resolve(session, {routing::target::primary, routing::reason::no_standby});
+    }
+    if (lease.has_slot_for(route.node)) co_return taken;
+    co_return co_await lease.take_turn(true);
+}
+
+}  // namespace
+
+task<lease::turn_outcome> take_slot(route_parts session, unit_route& route)
+{
+    // Writes that wait for a primary may hold all of its slots.
+    if (route.node < 0 && is_read_of_any(route.choice.reason))
+        (void)serve_elsewhere(session, route);
+    if (session.lease().budget_of(route.node) == primary_budget)
+        return session.lease().take_turn(true);
+    return take_slot_for_standby(session, route);
+}
+
+}  // namespace pgtorii::core

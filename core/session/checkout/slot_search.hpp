@@ -1,0 +1,16 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+// Gets the slot for a request, on another server if a standby has none.
+//
+// A session with a standby's slot may wait for the primary's. A session with any slot waits for a
+// standby's only briefly, and then reads elsewhere. So no two sessions wait for each other.
+
+namespace pgtorii::core {
+
+/// Waits until lease::has_slot_for() is true of the route's node. May change `route`.
+runtime::task<lease::turn_outcome> take_slot(route_parts session, unit_route& route);
+
+}  // namespace pgtorii::core

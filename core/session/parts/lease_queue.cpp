@@ -1,0 +1,190 @@
+// Waits in the queue for a pool slot.
+
+#include "core/session/parts/lease.hpp"
+
+#include "core/base/counted.hpp"
+#include "core/session/worker/cluster_context.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+namespace {
+
+/// Where sessions share links: a client that has waited so long is told.
+constexpr std::chrono::seconds long_wait{2};
+/// ... and told again after that time: when all clients wait long for each statement, the notices
+/// would add to what they wait for.
+constexpr std::chrono::seconds long_wait_reminder{60};
+
+/// Whose connections are all in use, and what the number of them comes from.
+struct bound_words {
+    turn_bound::kind what;
+    std::string_view whose;
+    std::string_view hint;
+};
+constexpr bound_words all_bound_words[] = {
+    {turn_bound::kind::all, "",
+     "The connections to a server are limited to num_init_children * max_pool."},
+    {turn_bound::kind::pool, " for this user, database and set of startup parameters",
+     "The limit is set by num_init_children."},
+    {turn_bound::kind::user, " for this user", "The limit is set by user_connection_limit_list."},
+    {turn_bound::kind::database, " for this database",
+     "The limit is set by database_connection_limit_list."},
+    {turn_bound::kind::node, " that clients may have",
+     "The limit is set by node_connection_limit_list."},
+};
+
+/// Warns if pinned sessions are the reason for a long wait.
+void log_pinned_pool(const client& client, turn_bound bound)
+{
+    using kind = turn_bound::kind;
+    const bool is_pool = bound.what == kind::pool;
+    const auto detail = client.cluster().pins.report_shortage(
+        is_pool || bound.what == kind::user ? client.user() : "",
+        is_pool || bound.what == kind::database ? client.database() : "", bound.count,
+        std::chrono::system_clock::now());
+    if (detail.empty()) return;
+    client.write_log(
+        config::message_level::warning,
+        {.message = "clients are waiting for server connections held by pinned sessions",
+         .detail = detail,
+         .hint = "SHOW POOL_PINS lists the sessions."});
+}
+
+}  // namespace
+
+void lease::tell_of_wait()
+{
+    seldom().told_of_wait_at = cluster_->loop.now();
+    const auto& pool = cluster_->links;
+    const auto bound = pool.bound_of(*waiting_->slot.account);
+    if (shares_links()) log_pinned_pool(client_, bound);
+    const auto& words = *std::ranges::find(all_bound_words, bound.what, &bound_words::what);
+    std::string where;
+    if (bound.what == turn_bound::kind::node)
+        where = bound.standby < 0 ? " to the primary" : fmt::format(" to server {}", bound.standby);
+    client_.notify(
+        config::message_level::notice,
+        {.sqlstate = "53300",
+         .message = "waiting for a server connection",
+         .detail = fmt::format("The limit of {}{}{} is reached, with {} ahead in the queue.",
+                               counted(bound.count, "server connection"), words.whose, where,
+                               counted(pool.count_ahead_of(*waiting_), "client")),
+         .hint = std::string{words.hint}});
+}
+
+/// Returns false if the request was decided at once. Either way leave_queue() must follow.
+bool lease::join_queue(int server, bool is_stranger, bool is_brief)
+{
+    waiting_ = std::make_unique<waiting_session>();
+    waiting_->of = client_.pool;
+    waiting_->slot = slot_in(server);
+    waiting_->since = cluster_->loop.now();
+    waiting_->is_unauthenticated = is_stranger;
+    waiting_->is_brief = is_brief;
+    waiting_->accepts_link = client_.is_logged_in && shares_links();
+    // It captures no more than a std::function holds without an allocation. The session is there:
+    // it can't end without leaving the queue.
+    waiting_->wake = [this](bool is_here) {
+        if (is_here) return client_.events.raise(event_turn);
+        cluster_->loop.post(
+            [&owner = client_.home, session = client_.id] { owner.wake(session, event_turn); });
+    };
+    return cluster_->links.take_slot_or_queue(*waiting_) == pool_budget::outcome::queued;
+}
+
+/// A slot that has been granted meanwhile is kept, for the next statement or until the session has
+/// nothing to do.
+lease::turn_outcome lease::leave_queue()
+{
+    const auto request = std::move(waiting_);
+    if (cluster_->links.leave_queue(*request)) return turn_outcome::missed;
+    if (request->is_rejected) return turn_outcome::refused;
+    has_strangers_turn_ = request->is_unauthenticated;
+    if (request->link)
+        take_over(std::move(request->link));
+    else
+        note_slot(request->slot.account->server());
+    return turn_outcome::taken;
+}
+
+void lease::count_wait()
+{
+    const auto waited = cluster_->loop.now() - waiting_->since;
+    client_.home.figures.turn_waits.add(waited);
+    if (!client_.figures) return;
+    client_.figures->wait_time.add(static_cast<std::uint64_t>(
+        std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
+}
+
+task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_tell, bool is_stranger)
+{
+    if (is_stranger ? has_turn_ : take_slot_now(server)) co_return turn_outcome::taken;
+    if (!join_queue(server, is_stranger, false)) co_return leave_queue();
+    runtime::deadline pause{client_.events, event_pause};
+    scoped_timeout timeout{client_};
+    if (may_tell) {
+        // Where links are shared, a short wait is nothing to speak of.
+        if (!shares_links()) {
+            tell_of_wait();
+        } else if (!seldom_ || seldom_->told_of_wait_at == clock::time_point{} ||
+                   cluster_->loop.now() - seldom_->told_of_wait_at >= long_wait_reminder) {
+            cluster_->loop.arm(pause, long_wait);
+        }
+        timeout.start(client_.settings->query_wait_timeout);
+    }
+    const auto is_withdrawn = [this, server, primary = cluster_->view->primary] {
+        const auto& view = *cluster_->view;
+        return server != primary_budget &&
+               (view.primary != primary || !view.is_valid(server) || view.leaving == server);
+    };
+    waits_for_view = server != primary_budget;
+    bool is_decided = false;
+    while (!is_decided && !client_.is_over() && !client_.wants_cancel && !client_.is_timed_out() &&
+           !is_withdrawn()) {
+        const auto events = co_await client_.wait();
+        // What is told may be an earlier wait's, which has not been waited for to its end.
+        if (events & event_turn) is_decided = !cluster_->links.is_queued(*waiting_);
+        client_.note(events);
+        if (pause.has_passed() && !is_decided) {
+            pause.disarm();
+            tell_of_wait();
+        }
+        client_.flush();
+    }
+    waits_for_view = false;
+    count_wait();
+    const auto outcome = leave_queue();
+    // A client that left in the same moment: the session ends, and the slot goes on to the next.
+    if (client_.is_over()) co_return turn_outcome::missed;
+    if (is_decided) co_return outcome;
+    co_return is_withdrawn() ? turn_outcome::withdrawn : turn_outcome::missed;
+}
+
+task<bool> lease::try_standby_slot(int node, clock::duration patience)
+{
+    if (take_slot_now(node)) co_return true;
+    if (join_queue(node, false, true)) {
+        runtime::deadline pause{client_.events, event_pause};
+        if (patience > clock::duration{}) cluster_->loop.arm(pause, patience);
+        const auto answered = std::make_shared<std::atomic<std::size_t>>(0);
+        const auto asked = cluster_->links.recall_for(
+            *waiting_, [answered, &owner = client_.home, session = client_.id] {
+                ++*answered;
+                owner.loop.post([&owner, session] { owner.wake(session, event_turn); });
+            });
+        while ((*answered < asked || pause.is_armed()) && cluster_->links.is_queued(*waiting_) &&
+               !client_.is_over() && !client_.wants_cancel) {
+            client_.note(co_await client_.wait());
+            client_.flush();
+        }
+        if (patience > clock::duration{}) count_wait();
+    }
+    co_return leave_queue() == turn_outcome::taken;
+}
+
+}  // namespace pgtorii::core

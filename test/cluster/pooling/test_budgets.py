@@ -1,0 +1,194 @@
+"""Each server has its own budget of connections and its own queue, and a reload changes their sizes."""
+
+import contextlib
+import select
+import signal
+
+import harness
+import wire
+from gate import NEVER, Gate
+from web import ACCESS, Web
+
+SHARED = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 2,
+          "read_only_function_list": "held", **ACCESS}
+READ = "SELECT held()"
+WRITE = "INSERT INTO note VALUES (1)"
+
+
+def prepare(cluster):
+    cluster.run("""CREATE TABLE note (n int); CREATE ROLE a LOGIN SUPERUSER; CREATE ROLE b LOGIN SUPERUSER;
+        CREATE FUNCTION held() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN
+            WHILE pg_read_file('stalled', 0, 1, true) IS NOT NULL LOOP PERFORM pg_sleep(0.05); END LOOP;
+            RETURN inet_server_port();
+        END $$""")
+
+
+@contextlib.contextmanager
+def stalled(server):
+    """READ waits on this server meanwhile."""
+    sign = server.directory / "stalled"
+    sign.write_text("yes")
+    try:
+        yield
+    finally:
+        sign.unlink()
+
+
+def stalled_count(server) -> int:
+    return server.count_backends("wait_event = 'PgSleep'")
+
+
+def is_answered(client) -> bool:
+    return bool(select.select([client.socket], [], [], 0)[0])
+
+
+def fill(gate, server) -> list[wire.Wire]:
+    """Returns two clients whose reads wait on a stalled server."""
+    stuck = []
+    for _ in range(100):
+        client = gate.wire().send(wire.query(READ))
+        harness.wait_until(lambda it=client: is_answered(it) or stalled_count(server) > len(stuck), "the read runs")
+        if is_answered(client):
+            client.close()
+        else:
+            stuck.append(client)
+        if len(stuck) == 2:
+            return stuck
+    raise AssertionError(gate.session().rows(f"EXPLAIN (ROUTE) {READ}"))
+
+
+def waiting_count(gate) -> int:
+    return sum(each["waiting_clients"] for each in Web(gate).get("/api/pools").json["pools"])
+
+
+def queued(gate, sql: str, **start_up) -> wire.Wire:
+    before = waiting_count(gate)
+    client = gate.wire(**start_up).send(wire.query(sql))
+    harness.wait_until(lambda: waiting_count(gate) > before, "the client waits")
+    return client
+
+
+def writing(gate, **start_up) -> wire.Wire:
+    client = gate.wire(**start_up)
+    assert client.query(f"BEGIN; {WRITE}").status == "T"
+    return client
+
+
+def test_a_write_does_not_wait_for_a_stalled_standby(cluster):
+    slow = cluster.standbys[0]
+    with Gate(cluster, weights=(0, 1, 0), **SHARED) as gate, gate.wire() as writer:
+        with stalled(slow):
+            readers = [*fill(gate, slow), queued(gate, READ)]
+            assert writer.query(WRITE).tags == ["INSERT 0 1"]
+            # A transaction holds the primary's slot, so it must not stay in the standby's queue.
+            writer.query("BEGIN")
+            assert writer.query(READ).one == str(cluster.primary.port)
+        assert [each.answer().one for each in readers] == [str(slow.port)] * 3
+        assert writer.query(READ).one == str(cluster.primary.port)
+
+
+def test_reads_overflow_to_another_standby(cluster):
+    slow, healthy = cluster.standbys
+    for limits in ({"num_init_children": 8, "node_connection_limit_list": "1:2"}, {}):
+        with Gate(cluster, statement_level_load_balance="on", **SHARED | limits) as gate:
+            with stalled(slow):
+                stuck = fill(gate, slow)
+                clients = [gate.wire() for _ in range(4)]
+                for each in clients * 10:
+                    assert each.query(READ).one == str(healthy.port)
+            assert all(each.answer().one for each in stuck)
+
+
+def test_transactions_find_the_standby_slot_that_is_idle_on_another_worker(cluster):
+    with Gate(cluster, weights=(0, 1, 0), limits={"standby_slot": 1}, **SHARED | {"num_init_children": 1}) as gate:
+        for each in [gate.wire() for _ in range(4)] * 10:
+            each.query("BEGIN")
+            assert each.query(READ).one == str(cluster.standbys[0].port)
+            each.query("COMMIT")
+
+
+def test_a_standbys_queue_is_served_elsewhere_when_it_stops():
+    with harness.Cluster(1) as cluster:
+        prepare(cluster)
+        standby = cluster.standbys[0]
+        with Gate(cluster, **SHARED) as gate, stalled(standby):
+            _stuck, waiting = fill(gate, standby), [queued(gate, READ) for _ in range(3)]
+            standby.stop(signal.SIGQUIT)
+            assert [each.answer().one for each in waiting] == [str(cluster.primary.port)] * 3
+
+
+def test_both_queues_outlast_a_failover():
+    with harness.Cluster(1) as cluster:
+        prepare(cluster)
+        old, new = cluster.servers
+        with Gate(cluster, **SHARED) as gate, gate.session() as asker:
+            with stalled(new):
+                holders = [writing(gate), writing(gate)]
+                readers = [*fill(gate, new), queued(gate, READ)]
+                writers = [queued(gate, WRITE) for _ in range(5)]
+                old.stop(signal.SIGQUIT)
+                new.promote()
+                gate.wait_for_primary(1, asker)
+                for each in holders:
+                    each.close()
+                assert [each.answer().tags for each in writers] == [["INSERT 0 1"]] * 5
+            assert [each.answer().one for each in readers] == [str(new.port)] * 3
+            holders = [writing(gate), writing(gate), queued(gate, WRITE)]
+
+
+def test_a_reload_changes_the_pool_size(cluster):
+    for mode in ("transaction", "session"):
+        def count(name=mode) -> int:
+            return cluster.primary.count_backends(f"application_name = '{name}'")
+
+        with Gate(cluster, **SHARED | {"pool_mode": mode}) as gate:
+            clients = [writing(gate, application_name=mode) for _ in range(2)]
+            waiting = [queued(gate, f"BEGIN; {WRITE}", application_name=mode) for _ in range(4)]
+            gate.reload(num_init_children=6)
+            assert waiting_count(gate) == 0
+            assert [each.answer().status for each in waiting] == ["T"] * 4
+            gate.reload(num_init_children=1)
+            for each in clients + waiting:
+                assert each.query("COMMIT").tags == ["COMMIT"]
+                each.close()
+            harness.wait_until(lambda: count() == 1, "the surplus connections are closed")
+            with writing(gate, user="a"), queued(gate, WRITE, user="b") as other:
+                gate.reload(max_pool=2)
+                assert other.answer().tags == ["INSERT 0 1"]
+
+
+def test_idle_connections_count_against_the_limits_of_users_and_databases(cluster):
+    for limit in ({"user_connection_limit_list": "a:2"}, {"database_connection_limit_list": "postgres:2"}):
+        with Gate(cluster, **limit) as gate:
+            for size in range(1, 9):
+                writing(gate, user="a", options=f"-c work_mem={size}MB").close()
+            harness.wait_until(lambda: cluster.primary.count_backends("usename = 'a'") <= 2, "two are left")
+
+
+def test_a_full_queue_does_not_lock_another_user_out(cluster):
+    with Gate(cluster, **SHARED, user_connection_limit_list="a:1,b:1", query_wait_queue_max=3) as gate, \
+            writing(gate, user="a"), writing(gate, user="b") as holder, gate.wire(user="b") as other:
+        leaked = [queued(gate, WRITE, user="a") for _ in range(3)]
+        other.send(wire.query(WRITE))
+        assert "query_wait_queue_max" in leaked[-1].answer().error["D"]
+        holder.query("COMMIT")
+        assert other.answer().tags == ["INSERT 0 1"]
+
+
+def test_a_small_pool_keeps_its_connection_beside_one_that_takes_all(cluster):
+    begin = f"BEGIN; {WRITE}"
+    with Gate(cluster, limits={"slot_linger": NEVER}, **SHARED | {"worker_threads": 1}) as gate:
+        small, holder = writing(gate, user="b"), writing(gate, user="a")
+        for waiting in [queued(gate, begin, user="a") for _ in range(3)]:
+            assert small.query("COMMIT").status == "I"
+            assert small.query(begin).status == "T"
+            holder.query("COMMIT")
+            assert waiting.answer().status == "T"
+            holder = waiting
+
+
+def test_an_idle_pool_gives_its_connection_up(cluster):
+    with Gate(cluster, **SHARED) as gate, writing(gate, user="a"), writing(gate, user="b") as small, \
+            queued(gate, WRITE, user="a") as waiting:
+        small.query("COMMIT")
+        assert waiting.answer().tags == ["INSERT 0 1"]

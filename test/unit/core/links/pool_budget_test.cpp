@@ -1,0 +1,308 @@
+#include "core/links/pool_budget.hpp"
+
+#include <catch2/catch.hpp>
+
+#include <deque>
+#include <random>
+#include <utility>
+
+namespace {
+
+using namespace pgtorii::core;
+using namespace std::chrono_literals;
+using pgtorii::clock;
+
+/// A budget whose clients record what it decides.
+struct budget_world {
+    struct client : slot_request {
+        enum : std::uint8_t { idle, waiting, holding, rejected } state = idle;
+    };
+
+    explicit budget_world(turn_limits limits) : budget(std::move(limits)) {}
+
+    budget_account& add_pool(const char* user, const char* database)
+    {
+        return pools.emplace_back(budget.add_pool(user, database))->primary();
+    }
+    void settle()
+    {
+        last = std::exchange(budget.pending(), {});
+        for (auto* const each : last.granted) static_cast<client*>(each)->state = client::holding;
+        for (auto* const each : last.rejected) static_cast<client*>(each)->state = client::rejected;
+    }
+    void ask(client& who)
+    {
+        who.since = now += 1ms;
+        switch (budget.take_or_queue(who)) {
+        case pool_budget::outcome::taken: who.state = client::holding; break;
+        case pool_budget::outcome::queued: who.state = client::waiting; break;
+        case pool_budget::outcome::refused: who.state = client::rejected; break;
+        }
+        settle();
+    }
+    client& ask(budget_account& of, int worker = 0)
+    {
+        auto& who = clients.emplace_back();
+        who.slot = {&of, worker};
+        ask(who);
+        return who;
+    }
+    void finish(client& who, bool has_connection = false)
+    {
+        const auto before = std::exchange(who.state, client::idle);
+        if (before == client::waiting) budget.leave(who);
+        if (before == client::holding) {
+            if (who.is_unauthenticated) budget.end_authentication();
+            if (auto* const next = has_connection ? budget.successor(who.slot, now) : nullptr)
+                budget.pass(who.slot, *next);
+            else
+                budget.release(who.slot);
+        }
+        settle();
+    }
+    ~budget_world()
+    {
+        for (auto& each : clients) finish(each);
+    }
+
+    std::deque<client> clients;
+    pool_budget budget;
+    std::vector<std::shared_ptr<pool_accounts>> pools;
+    pool_budget::effects last;
+    clock::time_point now{};
+};
+using budget_client = budget_world::client;
+
+/// Plays random clients of two users, two databases and two servers, and counts their slots anew
+/// after each step.
+class budget_simulation : budget_world {
+public:
+    explicit budget_simulation(unsigned seed) : budget_world({}), random_(seed)
+    {
+        for (std::size_t i = 0; i < pool_count; ++i) add_pool(user_of(i), database_of(i));
+        clients.resize(4 * pool_count);
+        reload();
+    }
+
+    void play_at_random()
+    {
+        for (int step = 0; step < 400; ++step) {
+            const auto i = draw(clients.size());
+            const auto state = clients[i].state;
+            if (draw(60) == 0)
+                reload();
+            else if (state == client::holding || (state == client::waiting && draw(4) == 0))
+                finish(clients[i], draw(2) == 0);
+            else if (state != client::waiting)
+                arrive(i, draw(8) == 0);
+            check();
+        }
+    }
+
+    /// Holders finish at random and come back at once. Every present waiter must be served.
+    void play_until_all_are_served()
+    {
+        const auto began = now;
+        const auto is_left = [began](const client& each) {
+            return each.state == client::waiting && each.since <= began;
+        };
+        for (int step = 0; std::ranges::any_of(clients, is_left); ++step) {
+            require(step < 20'000, "a client starves");
+            const auto i = draw(clients.size());
+            if (clients[i].state != client::holding) continue;
+            finish(clients[i], true);
+            check();
+            arrive(i, false);
+        }
+        for (auto& each : clients) finish(each);
+        REQUIRE(budget.slot_count() + budget.queues().size() == 0);
+        for (const auto& each : pools) {
+            require(!each->primary().is_contended() && !each->primary().has_backlog() &&
+                        !pool_budget::exhausted_limit(each->primary()),
+                    "a count is left over");
+        }
+    }
+
+private:
+    static constexpr std::size_t pool_count = 5;
+    static const char* user_of(std::size_t i) { return i % pool_count % 2 ? "u" : "v"; }
+    static const char* database_of(std::size_t i) { return i % pool_count < 2 ? "d" : "e"; }
+    static void require(bool holds, const char* otherwise)
+    {
+        if (!holds) FAIL(otherwise);
+    }
+    std::size_t draw(std::size_t count) { return random_() % count; }
+
+    void reload()
+    {
+        const auto size = 1 + draw(3);
+        turn_limits limits{.count_max = size * (1 + draw(3)),
+                           .count_max_of_pool = size,
+                           .queue_count_max = draw(2) * 6};
+        if (draw(2) == 0) limits.of_users["u"] = 1 + draw(2);
+        if (draw(2) == 0) limits.of_databases["d"] = 1 + draw(2);
+        if (draw(2) == 0) limits.of_nodes[1] = 1 + draw(2);
+        budget.set_limits(limits);
+        settle();
+    }
+
+    void arrive(std::size_t i, bool is_unauthenticated)
+    {
+        const int server = is_unauthenticated || draw(3) > 0 ? primary_budget : 1;
+        auto& who = clients[i];
+        who.slot = {&budget.account(*pools[i % pool_count], server), static_cast<int>(draw(3))};
+        who.is_unauthenticated = is_unauthenticated;
+        ask(who);
+        if (who.state == client::holding) last.granted.push_back(&who);
+    }
+
+    /// Returns the room in the client's tightest limit. `counts_claims`: as if the first waiter of
+    /// each other queue of the limited user and database had claimed its user's share.
+    long room_of(std::size_t i, bool counts_claims) const
+    {
+        const auto& limits = budget.limits();
+        const int server = clients[i].slot.account->server();
+        const auto listed = [](const auto& list, const auto& key) {
+            return list.contains(key) ? static_cast<long>(list.at(key)) : 1000;
+        };
+        auto pool = static_cast<long>(limits.count_max_of_pool);
+        auto all = std::min(static_cast<long>(limits.count_max), listed(limits.of_nodes, server));
+        auto logins = clients[i].is_unauthenticated ? std::max(1L, all / 4) : 1000;
+        auto user = listed(limits.of_users, user_of(i));
+        auto database = listed(limits.of_databases, database_of(i));
+        for (std::size_t k = 0; k < clients.size(); ++k) {
+            if (clients[k].state != client::holding || clients[k].slot.account->server() != server)
+                continue;
+            --all;
+            pool -= k % pool_count == i % pool_count;
+            user -= *user_of(k) == *user_of(i);
+            database -= *database_of(k) == *database_of(i);
+            logins -= clients[k].is_unauthenticated;
+        }
+        for (const auto* const queue : budget.queues()) {
+            const auto& first = queue->requests.front();
+            user -= counts_claims && queue->has_user_claim && &first != &clients[i] &&
+                    first.slot.account->server() == server;
+        }
+        return std::min({pool, all, logins, user, database});
+    }
+
+    void check()
+    {
+        for (std::size_t i = 0; i < clients.size(); ++i) {
+            const auto& who = clients[i];
+            if (std::ranges::count(last.granted, &who) > 0)
+                require(room_of(i, false) >= 0, "a limit is exceeded");
+            if (who.state != client::waiting) continue;
+            require(room_of(i, true) <= 0, "a client waits for a free slot");
+            if (who.is_unauthenticated) continue;
+            require(who.slot.account->is_contended(), "workers would keep the slot idle");
+            for (const auto* const served : last.granted) {
+                if (served->slot.account != who.slot.account || served->is_unauthenticated)
+                    continue;
+                const auto grace =
+                    served->slot.worker == who.slot.worker ? 0ms : pool_budget::local_preference;
+                require(served->since <= who.since + grace, "a client was overtaken");
+            }
+        }
+        last = {};
+    }
+
+    std::mt19937 random_;
+};
+
+}  // namespace
+
+TEST_CASE("Budget: random schedules keep the limits and the order, and serve every client")
+{
+    for (unsigned seed = 1; seed <= 300; ++seed) {
+        INFO("seed " << seed);
+        budget_simulation simulation{seed};
+        simulation.play_at_random();
+        simulation.play_until_all_are_served();
+    }
+}
+
+TEST_CASE("Budget: only the holders of an exhausted limit notice its queue")
+{
+    budget_world world{{.count_max = 3, .count_max_of_pool = 2}};
+    auto& calm = world.add_pool("a", "d");
+    auto& busy = world.add_pool("b", "d");
+    world.ask(calm, 0);
+    world.ask(busy, 1);
+    world.ask(busy, 2);
+    REQUIRE(world.ask(busy, 3).state == budget_client::waiting);
+    REQUIRE(world.last.recalls.size() == 1);
+    CHECK(world.last.recalls.front().workers == 0b110);
+    CHECK_FALSE(calm.is_contended());
+    CHECK(pool_budget::count_ahead_of(world.ask(busy)) == 1);
+    CHECK(world.last.recalls.empty());
+    CHECK(world.ask(world.budget.account(*world.pools[1], 1)).state == budget_client::holding);
+    auto& third = world.ask(world.add_pool("c", "d"));
+    CHECK(calm.is_contended());
+    world.finish(third);
+    CHECK_FALSE(calm.is_contended());
+}
+
+TEST_CASE("Budget: a client does not starve between the limits of its user and its database")
+{
+    budget_world world{{.count_max = 9,
+                        .count_max_of_pool = 9,
+                        .of_users = {{"u", 1}},
+                        .of_databases = {{"d", 1}}}};
+    auto& of_user = world.ask(world.add_pool("u", "x"));
+    auto& of_database = world.ask(world.add_pool("x", "d"));
+    const auto& both = world.ask(world.add_pool("u", "d"));
+    for (auto* const each : {&of_user, &of_database, &of_user, &of_database}) {
+        REQUIRE(each->state == budget_client::holding);
+        world.finish(*each);
+        world.ask(*each);
+    }
+    CHECK(both.state == budget_client::holding);
+}
+
+TEST_CASE("Budget: a full queue rejects the newest client of the longest queue")
+{
+    budget_world world{{.count_max = 1, .count_max_of_pool = 1, .queue_count_max = 3}};
+    auto& leaking = world.add_pool("a", "d");
+    auto& other = world.add_pool("b", "d");
+    for (int i = 0; i < 3; ++i) world.ask(leaking);
+    const auto& newest = world.ask(leaking);
+    CHECK(world.ask(leaking).state == budget_client::rejected);
+    CHECK(newest.state == budget_client::waiting);
+    CHECK(world.ask(other).state == budget_client::waiting);
+    CHECK(newest.state == budget_client::rejected);
+    CHECK(world.ask(other).state == budget_client::rejected);
+    CHECK(world.budget.waiting_count(false) == 3);
+}
+
+TEST_CASE("Budget: a small pool keeps its connection while a larger pool's queue advances")
+{
+    budget_world world{{.count_max = 3, .count_max_of_pool = 3}};
+    auto& large = world.add_pool("a", "d");
+    auto& small = world.add_pool("b", "d");
+    world.ask(small);
+    auto& first = world.ask(large);
+    world.ask(large);
+    auto& second_of_small = world.ask(small);
+    CHECK_FALSE(world.budget.is_within_share(large, world.now));
+    world.finish(second_of_small);
+    world.ask(large);
+    world.ask(large);
+    CHECK(world.budget.is_within_share(small, world.now));
+    world.now += pool_budget::stall_max;
+    CHECK_FALSE(world.budget.is_within_share(small, world.now));
+    world.finish(first);
+    CHECK(world.budget.is_within_share(small, world.now));
+}
+
+TEST_CASE("Budget: a slot from before a limit was lowered still gets a connection")
+{
+    budget_world world{{.count_max = 9, .count_max_of_pool = 9}};
+    world.budget.set_primary(0);
+    auto& account = world.add_pool("a", "d");
+    for (int i = 0; i < 9; ++i) world.ask(account);
+    world.budget.set_limits({.count_max = 1, .count_max_of_pool = 1});
+    CHECK(account.is_contended());
+    for (int i = 0; i < 9; ++i) CHECK(world.budget.add_connection(*world.pools[0], 0));
+}
