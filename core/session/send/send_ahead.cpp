@@ -340,7 +340,7 @@ void send_ahead(local_parts session, server_link& link, const unit& current)
     const auto& lease = session.lease();
     if (pipeline.has_advanced() &&
         (pipeline.has_expired(session.home().loop.now()) ||
-         (lease.shares_links() && !pipeline.is_in_block() && lease.is_slot_contended())))
+         (lease.shares_links() && !pipeline.is_in_block() && lease.is_awaited())))
         return pipeline.close();
     // The limits of the pipeline bound the output. The relay sends it.
     while (pipeline.has_room() && send_next(session, link)) {
