@@ -64,6 +64,7 @@ class Suite:
         direct = self._direct_results()
         with self._cluster(1) as cluster, Gate(
                 cluster, num_init_children=40, max_pool=2, pool_mode=pool_mode, causal_reads="global",
+                causal_reads_by_table="on",
                 auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1") as gate:
             through = Results(self._run(pool_mode, cluster, gate))
             reads = int(gate.nodes()[1]["select_cnt"])

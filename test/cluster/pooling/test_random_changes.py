@@ -22,6 +22,7 @@ FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
 TEST_LIMIT = 180 + COUNT + 120 * FAILURES_MAX  # seconds
 
 SETTINGS = {"num_init_children": len(CLIENTS), "max_pool": 4, "query_wait_timeout": 20, "causal_reads": "global",
+            "causal_reads_by_table": "on",
             "auth_delay": 0, "auth_query": "SELECT rolname, CASE WHEN rolvaliduntil < now() THEN NULL ELSE rolpassword "
                                            "END FROM pg_authid WHERE rolname = $1 AND rolcanlogin"}
 METHODS = ("trust", "scram-sha-256")  # they run at the same time, each with its own servers

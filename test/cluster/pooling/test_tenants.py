@@ -40,7 +40,8 @@ class Configuration:
                 "query_wait_timeout": 20, "memory_cache_enabled": "on" if self.has_cache else "off",
                 **({"write_function_list": WRITE_FUNCTION_LIST, "load_balance_after_set_config": "on"}
                    if self.has_function_list else {}),
-                **({"causal_reads": "global", "causal_reads_poll": 1} if self.standby == "causal_reads" else {})}
+                **({"causal_reads": "global", "causal_reads_poll": 1, "causal_reads_by_table": "on"}
+                   if self.standby == "causal_reads" else {})}
 
     def __str__(self):
         return f"standby: {self.standby}; " + ", ".join(f"{name} = {value}" for name, value in self.settings().items())
