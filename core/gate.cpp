@@ -37,6 +37,9 @@ constexpr std::size_t look_up_thread_count = 8;
 
 constexpr std::size_t look_up_count_max = 1'000;
 
+/// Each waiting analysis holds a copy of its statement. Further ones run on their worker.
+constexpr std::size_t analysis_count_max = 64;
+
 /// Ten thousand clients need as many descriptors: the soft limit is a default for programs that use
 /// select().
 std::size_t raise_descriptor_limit()
@@ -89,6 +92,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
                 .calculations = calculations_,
                 .look_ups = look_ups_,
                 .names = names_,
+                .analyses = analyses_,
                 .worker_count = runtime::worker_count_of(*settings_),
                 .descriptor_count_max = raise_descriptor_limit(),
                 .ask_console =
@@ -103,7 +107,8 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
       watchdogs_(watchdogs),
       calculations_(calculation_thread_count, calculation_count_max),
       look_ups_(look_up_thread_count, look_up_count_max),
-      names_(look_up_thread_count, look_up_count_max)
+      names_(look_up_thread_count, look_up_count_max),
+      analyses_(static_cast<std::size_t>(services_.worker_count), analysis_count_max)
 {
     open_listeners();  // may throw, so it comes before anything that starts a task
     // Each worker has two epoll sets, an eventfd and a timerfd.

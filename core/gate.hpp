@@ -132,6 +132,7 @@ private:
     runtime::side_threads calculations_;
     runtime::side_threads look_ups_;
     runtime::side_threads names_;
+    runtime::side_threads analyses_;
     std::optional<stop_mode> stopping_;
 };
 

@@ -13,7 +13,7 @@ void pending_output::clear()
 {
     begin_ = 0;
     if (bytes_.capacity() > keep_bytes_max) {
-        bytes_ = {};
+        bytes_ = std::vector<std::byte>{};  // assigning {} would keep the capacity
     } else {
         bytes_.clear();
     }

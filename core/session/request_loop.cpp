@@ -1,6 +1,7 @@
 #include "core/session/request_loop.hpp"
 
 #include "core/session/analyze/analyze.hpp"
+#include "core/session/analyze/long_statement.hpp"
 #include "core/session/analyze/pin_rules.hpp"
 #include "core/session/checkout/checkout.hpp"
 #include "core/session/checkout/connection_search.hpp"
@@ -59,7 +60,12 @@ task<bool> serve_request(session_state& session, unit what)
     request_result result;
     auto& route = result.route;
     begin_request(session);
-    if (must_hold(session.transaction, session.lease))
+    std::shared_ptr<const routing::analyzed_text> long_statement;
+    if (what.bytes > inline_analysis_bytes_max) [[unlikely]] {
+        long_statement = co_await analyze_long_statement(client, what.bytes);
+        result.take(refuse_if_canceled(session, what));
+    }
+    if (result.is_pending() && must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));
 
     // Analyze and route.

@@ -72,10 +72,25 @@ bool fact_cache::matches_pattern(std::string_view sql)
     return matches;
 }
 
+void fact_cache::borrow(const std::shared_ptr<const analyzed_text>& text)
+{
+    std::erase_if(borrowed_, [](const auto& each) { return each.expired(); });
+    borrowed_.emplace_back(text);
+}
+
+query_facts fact_cache::borrowed_or_analyzed(std::string_view sql)
+{
+    // The newest is most likely the one.
+    for (auto each = borrowed_.rbegin(); each != borrowed_.rend(); ++each) {
+        if (const auto text = each->lock(); text && text->sql == sql) return *text->facts;
+    }
+    return analyzer_.analyze(sql);
+}
+
 query_facts_ptr fact_cache::analyze(std::string_view sql, bool matches)
 {
     ++counts_.misses;
-    auto facts = analyzer_.analyze(sql);
+    auto facts = borrowed_or_analyzed(sql);
     if (patterns_) {
         facts.matches_query_pattern = matches;
         auto& first = facts.statements.front();
@@ -171,7 +186,7 @@ query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rul
         return std::make_shared<const query_facts>(unreadable(sql));
     }
     if (sql.size() > long_bytes_) [[unlikely]]
-        return as_long(analyzer_.analyze(sql));
+        return as_long(borrowed_or_analyzed(sql));
     const bool matches = patterns_ && matches_pattern(sql);
     if (sql.size() > limits_.text_bytes_max) return analyze(sql, matches);
     auto& recent = shapes_[shape_place(sql) % shapes_.size()];

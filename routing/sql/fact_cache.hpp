@@ -28,6 +28,12 @@ struct text_rules {
         true;  ///< No byte of a multibyte character is ASCII: all but SJIS, BIG5, GBK, ...
 };
 
+/// A text with the result of analyze() under fact_cache::bounds().
+struct analyzed_text {
+    std::string sql;
+    query_facts_ptr facts;
+};
+
 /// Remembers the facts of texts, each under the most general key that determines them. One for each
 /// worker, used by its thread only. The answers are those of analyzer::analyze, whatever was asked
 /// before; only how often a long text lists one name may differ (repetition.hpp).
@@ -53,6 +59,10 @@ public:
 
     /// analyze_bytes_max after a start or reload.
     void set_long_bytes(std::size_t bytes) { long_bytes_ = bytes; }
+
+    const analyze_limits& bounds() const { return bounds_; }
+    /// Uses an analysis that another thread has made, as long as the caller keeps it.
+    void borrow(const std::shared_ptr<const analyzed_text>& text);
 
     struct counters {
         std::uint64_t exact_hits = 0;
@@ -89,6 +99,7 @@ private:
     table_key key_of(key_kind kind, std::string_view text, bool matches) const;
     query_facts_ptr find_in_table(std::string_view sql, bool matches, known_shape& recent);
     query_facts_ptr analyze(std::string_view sql, bool matches);
+    query_facts borrowed_or_analyzed(std::string_view sql);
     bool matches_pattern(std::string_view sql);
     bool holds_for_literal_key(std::string_view sql, const query_facts& facts) const;
 
@@ -98,6 +109,7 @@ private:
     std::size_t long_bytes_ = SIZE_MAX;
     analyzer analyzer_;
     fact_table known_;
+    std::vector<std::weak_ptr<const analyzed_text>> borrowed_;
     std::shared_ptr<const config::pattern_list> patterns_;
     std::array<known_shape, 256> shapes_;  // by shape_place
     std::vector<known_match> matches_;     // by hash; empty without patterns

@@ -185,6 +185,7 @@ bool forward_client(send_parts session, server_link& link)
     auto& work = session.work();
     auto& client = session.client();
     auto& stream = session.stream();
+    bool has_read = false;
     bool has_moved = false;
     while (work.now.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
            link.ledger.size() < ledger_size_max && !client.is_gone) {
@@ -223,7 +224,9 @@ bool forward_client(send_parts session, server_link& link)
         }
         const auto needed = header ? needed_bytes(client, *header) : protocol::frame_header::size;
         if (present.size() < needed) {
-            if (!client.read_more(needed)) break;
+            // One read for each call, so that pump_link() bounds the work between two yields.
+            if (has_read || !client.read_more(needed)) break;
+            has_read = has_moved = true;
             continue;
         }
         // Small messages gather in the link's output, and go out with one call.

@@ -93,6 +93,8 @@ struct gate_services {
     runtime::side_threads& look_ups;
     /// For names of addresses, whose servers belong to strangers.
     runtime::side_threads& names;
+    /// For the analysis of long statements.
+    runtime::side_threads& analyses;
     /// run_on takes numbers below this.
     int worker_count = 0;
     std::size_t descriptor_count_max = 0;  ///< Of the process, less those of the workers.

@@ -203,6 +203,7 @@ protected:
         .calculations = aside_,
         .look_ups = aside_,
         .names = aside_,
+        .analyses = aside_,
         .worker_count = 1,
         .descriptor_count_max = 1'000,
         .ask_console = [](const console_question&, const std::function<void(std::string)>&) {}};

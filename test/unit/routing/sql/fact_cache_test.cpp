@@ -411,3 +411,17 @@ TEST_CASE("A hash depends on every byte, on the length and on the seed")
         }
     }
 }
+
+TEST_CASE("A borrowed analysis serves only its own text, and only while its owner keeps it")
+{
+    fact_cache cache{{}, {}, 1};
+    cache.set_long_bytes(1);
+    // The wrong facts show where an answer has come from.
+    auto text =
+        std::make_shared<analyzed_text>(analyzed_text{"SELECT 1", analyze("DELETE FROM t", {})});
+    cache.borrow(text);
+    CHECK(cache.find_or_analyze("SELECT 1", plain)->first().kind == statement_kind::delete_);
+    CHECK(cache.find_or_analyze("SELECT 2", plain)->first().kind == statement_kind::select);
+    text.reset();
+    CHECK(cache.find_or_analyze("SELECT 1", plain)->first().kind == statement_kind::select);
+}

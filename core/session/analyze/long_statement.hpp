@@ -1,0 +1,20 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/client.hpp"
+#include "routing/sql/fact_cache.hpp"
+
+#include <cstddef>
+#include <memory>
+
+namespace pgtorii::core {
+
+/// The analysis of a longer statement would keep the worker from its other clients too long.
+inline constexpr std::size_t inline_analysis_bytes_max = 256UL * 1024;
+
+/// Analyzes the long Query or Parse of a request on a side thread. The worker's fact cache knows
+/// the text as long as the result lives. If that is null, the worker analyzes the text itself.
+runtime::task<std::shared_ptr<const routing::analyzed_text>>
+analyze_long_statement(client& client, std::size_t request_bytes);
+
+}  // namespace pgtorii::core
