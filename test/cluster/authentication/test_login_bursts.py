@@ -22,7 +22,9 @@ def prepare(cluster):
         cluster.run(f"CREATE ROLE {user} LOGIN PASSWORD 'right'")
     cluster.primary.write_hba("host all trusted,limited all trust",
                               "host all stored,queried,passed,typed all scram-sha-256")
-    cluster.primary.set("log_connections", "on")
+    cluster.primary.run("ALTER SYSTEM SET log_connections = on")  # only new sessions see it
+    cluster.primary.run("SELECT pg_reload_conf()")
+    harness.wait_until(lambda: cluster.primary.one("SHOW log_connections") == "on", "connections are logged")
 
 
 def started(cluster, **settings) -> Gate:
