@@ -162,8 +162,11 @@ task<> catalog_service::check_soon(internal_connection& timer, database_catalog&
 {
     for (const int length : {2, 4, 8, 16, 32}) {
         (void)co_await timer.pause(std::chrono::milliseconds{length});
-        if (home_.idle.has(*request.pool) ||
-            home_.links.has_parked(*request.pool, home_.view->primary))
+        const auto& pool = *request.pool;
+        const int primary = home_.view->primary;
+        home_.idle.release_until_parked(pool, primary);
+        if (home_.links.has_parked(pool, primary) ||
+            (home_.idle.has(pool) && !home_.links.has_link(pool, primary)))
             break;
     }
     (void)submit(catalog, std::move(request));
