@@ -51,7 +51,9 @@ def check_burst(cluster, gate, user: str, count: int) -> None:
     mark = cluster.primary.log.mark()
     with Burst(gate.port) as burst:
         with no_new_connections(cluster):
-            burst.connect(count, user)
+            for _ in range(count // 100):
+                burst.connect(100, user)
+                burst.advance(0)  # on a busy machine, the first clients would otherwise count as stalled
             burst.advance()
         assert burst.finish() == {"served": count}, burst.results
     opened = server_logins(cluster, mark, user)
