@@ -25,6 +25,9 @@ struct time_limits {
     milliseconds standby_slot = from("PGTORII_TEST_STANDBY_SLOT_MS", 100);
     /// How long a pool keeps an idle slot for which a larger pool waits.
     milliseconds slot_linger = from("PGTORII_TEST_SLOT_LINGER_MS", 10);
+    /// A synchronous commit that takes this long is checked for a canceled wait. Its request hardly
+    /// notices another round trip.
+    milliseconds slow_commit = from("PGTORII_TEST_SLOW_COMMIT_MS", 100);
 
 private:
     static milliseconds from(const char* variable, int otherwise) noexcept

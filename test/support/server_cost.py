@@ -47,7 +47,7 @@ class Meter(Relay):
         stage.enter_context(self)
         stage.settings = stages.NO_CATALOG_CHECKS | {
             "worker_threads": 1, "backend_port0": self.port, "health_check_database": MONITORED,
-            "sr_check_database": MONITORED} | stage.settings
+            "sr_check_database": MONITORED, "limits": {"slow_commit": 60_000}} | stage.settings
 
     def run(self, client: wire.Wire, *requests: str | tuple) -> None:
         """Runs statements, which do not count as internal."""

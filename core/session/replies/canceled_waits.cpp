@@ -1,5 +1,6 @@
 #include "core/session/replies/canceled_waits.hpp"
 
+#include "core/base/time_limits.hpp"
 #include "core/session/replies/held_replies.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
@@ -9,9 +10,6 @@
 namespace pgtorii::core {
 
 namespace {
-
-/// A request of this duration hardly notices another round trip.
-constexpr std::chrono::milliseconds slow_commit_time{100};
 
 constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 
@@ -39,7 +37,7 @@ void cancel_statement(pin_parts session, server_link& link)
 
 void note_slow_commit(pin_parts session, const server_link& link)
 {
-    if (session.home().loop.now() - link.last_request_at >= slow_commit_time &&
+    if (session.home().loop.now() - link.last_request_at >= fixed_limits.slow_commit &&
         may_wait_for_standbys(session, link))
         session.work().now.commit_wait.note(commit_wait::sign::slow);
 }
