@@ -376,7 +376,7 @@ class LogFile:
 class Session:
     """A psycopg2 connection in autocommit mode, with few and short words. Closes at the end of a `with`."""
 
-    def __init__(self, **parameters):
+    def __init__(self, **parameters) -> None:
         self.connection = psycopg2.connect(**parameters)
         self.connection.autocommit = True
 

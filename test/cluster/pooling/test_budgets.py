@@ -112,9 +112,11 @@ def test_a_standbys_queue_is_served_elsewhere_when_it_stops():
         prepare(cluster)
         standby = cluster.standbys[0]
         with Gate(cluster, **SHARED) as gate, stalled(standby):
-            _stuck, waiting = fill(gate, standby), [queued(gate, READ) for _ in range(3)]
+            stuck, waiting = fill(gate, standby), [queued(gate, READ) for _ in range(3)]
             standby.stop(signal.SIGQUIT)
             assert [each.answer().one for each in waiting] == [str(cluster.primary.port)] * 3
+            for each in stuck:
+                each.close()
 
 
 def test_both_queues_outlast_a_failover():

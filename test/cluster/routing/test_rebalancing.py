@@ -28,7 +28,8 @@ class Readers(contextlib.ExitStack):
         self.ports = [str(server.port) for server in cluster.servers]
         self.gate = self.enter_context(
             Gate(cluster, num_init_children=30, user_pool_mode_list="sharer:transaction", **settings))
-        self.clients = [self.enter_context(self.gate.wire(user=("postgres", "sharer")[i % 2], application_name="reader"))
+        self.clients = [self.enter_context(self.gate.wire(user=("postgres", "sharer")[i % 2],
+                                                          application_name="reader"))
                         for i in range(count)]
         self.seen = [0] * count
 
