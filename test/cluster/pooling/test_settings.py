@@ -294,9 +294,10 @@ def test_nobody_sees_a_name_that_an_audit_has_brought_to_a_standby(cluster):
     with Gate(cluster, **ONE_LINK) as gate:
         with gate.session() as first:
             first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")  # a question for new names parts the links
+            first.run("BEGIN")  # to hold the standby's connection at the audit
             assert first.one(PLACE) == cluster.standbys[0].port
             mark = cluster.standbys[0].log.mark()
-            first.run("SET shop.tenant = '1'; SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")
+            first.run("COMMIT; SET shop.tenant = '1'; SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")
             cluster.standbys[0].log.wait_for("SET shop.tenant", mark)
         with gate.session() as other:
             assert other.one(TENANT) is None
@@ -327,6 +328,7 @@ def test_a_session_sees_its_own_name_on_each_link(cluster):
         for each in others:
             each.run("BEGIN")
             each.run("SELECT FROM place FOR SHARE")
+        cluster.standbys[0].terminate(f"SELECT {pid} AS pid")  # the others hold only connections to the primary
         assert client.one(f"{TENANT} FOR SHARE") == ""
         assert client.one(TENANT) == ""
         assert client.one("SELECT pg_backend_pid() + 0") != pid
