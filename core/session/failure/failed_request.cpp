@@ -1,6 +1,7 @@
 #include "core/session/failure/failed_request.hpp"
 
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/failure/refused_begin.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "protocol/message.hpp"
@@ -24,6 +25,23 @@ bool ends_before_sending(refusal_parts session)
     if (!is_session_over(session)) return false;
     record_refusal(session.client(), session.record());
     return true;
+}
+
+/// Drops a refused request. If that is a BEGIN, the writes that the client has already sent behind
+/// it would commit one by one, so the session ends instead.
+request_outcome skip_refused(refusal_parts session, const unit& what)
+{
+    auto& client = session.client();
+    if (session.transaction().status() != 'I' ||
+        !begins_pipelined_block(client, session.record())) {
+        skip_request(session, what);
+        return unless_over(session, request_outcome::refused);
+    }
+    record_refusal(client, session.record());
+    client.send_fatal({.sqlstate = "08006",
+                       .message = "terminating connection because a pipelined BEGIN has failed",
+                       .detail = "None of the requests behind it has been executed."});
+    return request_outcome::session_ended;
 }
 
 /// PostgreSQL then sends 57P01 in any case. resolve_commits promises 08007 for an unknown outcome.
@@ -114,8 +132,7 @@ request_outcome refuse_if_canceled(refusal_parts session, const unit& what)
     if (!session.client().wants_cancel) return request_outcome::pending;
     session.client().log_received(session.client().input.bytes().first(what.bytes));
     session.client().send_refusal({});
-    skip_request(session, what);
-    return request_outcome::refused;
+    return skip_refused(session, what);
 }
 
 request_outcome refuse_request(refusal_parts session, const unit& what)
@@ -123,8 +140,7 @@ request_outcome refuse_request(refusal_parts session, const unit& what)
     if (ends_before_sending(session)) return request_outcome::session_ended;
     if (session.transaction().status() == 'I')
         end_writes(session.client(), session.effects(), session.caching());  // that were announced
-    skip_request(session, what);
-    return unless_over(session, request_outcome::refused);
+    return skip_refused(session, what);
 }
 
 }  // namespace pgtorii::core

@@ -194,3 +194,23 @@ def test_an_idle_pool_gives_its_connection_up(cluster):
             queued(gate, WRITE, user="a") as waiting:
         small.query("COMMIT")
         assert waiting.answer().tags == ["INSERT 0 1"]
+
+
+def test_writes_behind_a_begin_that_gets_no_connection_do_not_commit(cluster):
+    named = wire.bind(statement="begin") + wire.execute() + wire.SYNC
+    with Gate(cluster, **SHARED | {"num_init_children": 1}) as gate:
+        for first, ends in ((wire.query("BEGIN"), True), (wire.ask("START TRANSACTION"), True), (named, True),
+                            (wire.query(f"BEGIN; {WRITE}; COMMIT"), False), (wire.query(WRITE), False)):
+            with gate.wire() as client:
+                assert not client.ask(wire.parse("BEGIN", "begin"), wire.parse("COMMIT"), wire.SYNC).error
+                with writing(gate), wire.Wire(gate.port) as canceler:
+                    client.send(first, wire.query("INSERT INTO note VALUES (-1)"), wire.query("ROLLBACK"),
+                                wire.query("SELECT 'last'"))
+                    harness.wait_until(lambda: waiting_count(gate) == 1, "the client waits")
+                    canceler.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
+                    assert client.answer(until="E").error["C"] == "57014"
+                if ends:
+                    assert client.read().kind == "E" and client.is_closed()
+                else:
+                    assert [client.answer() for _ in range(4)][-1].one == "last"
+            assert cluster.primary.run("DELETE FROM note WHERE n = -1") == f"DELETE {int(not ends)}"
