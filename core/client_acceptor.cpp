@@ -1,5 +1,8 @@
 #include "core/client_acceptor.hpp"
 
+#include "protocol/writer.hpp"
+
+#include <array>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -22,6 +25,19 @@ void defer_accept(int listener)
 {
     const int seconds = 1;
     ::setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, sizeof seconds);
+}
+
+/// Sends PostgreSQL's error for too many clients, without blocking.
+void refuse(int socket)
+{
+    // The kernel resets a connection that is closed with unread data.
+    std::array<std::byte, 1024> unread;
+    [[maybe_unused]] const auto taken = runtime::receive_some(socket, unread);
+    protocol::message_buffer words;
+    words.error_response(
+        {.severity = "FATAL", .sqlstate = "53300", .message = "sorry, too many clients already"});
+    [[maybe_unused]] const auto sent =
+        ::send(socket, words.bytes().data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 /// How soon an acceptor without room looks again.
@@ -63,7 +79,9 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
             events_.yield(event_arrival);
             return;
         }
-        if (!has_room()) {
+        // A new connection waits in the listen backlog if a login will end or be closed soon.
+        const bool is_full = !has_room();
+        if (is_full && !home_.services.pressure.is_empty()) {
             listener.is_readable = runtime::has_input(listener.fd());
             if (!listener.is_readable) return;
             home_.services.pressure.note_backlog(home_.loop.now());
@@ -75,7 +93,9 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
             home_.loop.arm(pause_, accept_pause);
             return;
         }
-        if (*next) {
+        if (*next && is_full) {
+            refuse((*next)->socket.get());
+        } else if (*next) {
             hand_over(std::move(**next));
         } else {
             listener.is_readable = false;
@@ -83,7 +103,6 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
     }
 }
 
-/// Without room, new connections wait in the listen backlog.
 bool client_acceptor::has_room() const
 {
     std::size_t count = 0;

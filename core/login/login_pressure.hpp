@@ -23,6 +23,7 @@ public:
 
     void begin_wait() { ++count_; }
     void end_wait() { --count_; }
+    bool is_empty() const { return count_ == 0; }
 
     /// Returns true if no connection may be accepted. The margin holds a whole listen backlog, so
     /// that one round of evictions reaches a valid client at its end.
