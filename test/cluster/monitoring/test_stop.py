@@ -42,20 +42,21 @@ def test_open_transactions_finish_and_idle_clients_are_closed(cluster):
     for mode in MODES:
         with Gate(cluster, shutdown_timeout=PATIENT, pool_mode=mode) as gate, cluster.primary.session() as holder:
             idle, open_, running = gate.wire(), gate.wire(), gate.wire()
-            first, second, third = itertools.islice(numbers, 3)
+            first, second, third, pipelined = itertools.islice(numbers, 4)
             open_.query("BEGIN")
             block(cluster, running, holder, wire.query(f"INSERT INTO t VALUES ({first})") +
-                  wire.query(f"INSERT INTO t VALUES ({third})"))
+                  wire.query(f"INSERT INTO t VALUES ({pipelined})") +
+                  wire.query(f"INSERT INTO t VALUES ({third}); SET work_mem = '8MB'"))  # is not sent ahead
             gate.process.send_signal(signal.SIGINT)
             assert idle.answer().error["C"] == "57P01"
             holder.run("COMMIT")
-            assert running.answer().tags == ["INSERT 0 1"]
+            assert running.answer().tags == running.answer().tags == ["INSERT 0 1"]
             assert running.answer().error["C"] == "57P01"
             assert open_.query(f"INSERT INTO t VALUES ({second})").tags == ["INSERT 0 1"]
             assert open_.query("COMMIT").tags == ["COMMIT"]
             assert open_.answer().error["C"] == "57P01"
             assert harness.wait_for_end(gate.process) == 0
-        assert [rows_with(cluster, each) for each in (first, second, third)] == [1, 1, 0]
+        assert [rows_with(cluster, each) for each in (first, second, third, pipelined)] == [1, 1, 0, 1]
 
 
 def test_a_write_that_is_cut_short_is_cancelled_and_never_told_57p01(cluster):
