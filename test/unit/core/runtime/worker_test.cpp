@@ -103,7 +103,7 @@ TEST_CASE_METHOD(worker_with_socket, "A worker's timer follows the earliest dead
 TEST_CASE("The CPU limit is the lowest quota of the control group and its ancestors")
 {
     const test::temporary_directory directory;
-    const std::filesystem::path root = directory.path();
+    const auto& root = directory.path();
     const auto write = [&](const std::string& name, std::string_view text) {
         std::filesystem::create_directories((root / name).parent_path());
         std::ofstream(root / name) << text << '\n';
