@@ -326,7 +326,8 @@ def test_slow_statements_are_logged_with_node_and_wait():
         assert own.query("SELECT 1 / (0 * length(pg_sleep(0.1)::text)) AS failed").error
         own.query("ROLLBACK")
 
-        holder.query("BEGIN; SELECT 1")
+        holder.query("BEGIN")
+        holder.query("SELECT 1")  # takes the standby's connection
         own.send(wire.query("SELECT 'queued'"))
         harness.wait_until(lambda: any(each["waiting_for"] == "pool" and each["state_seconds"] > 0.2
                                        for each in Web(gate).get("/api/sessions").json["sessions"]), "it has waited")
