@@ -136,7 +136,7 @@ def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
         holder.query("BEGIN")
         holder.query("UPDATE orders SET is_paid = true WHERE id = 7")
         for each in waiters:
-            each.send(wire.query("SELECT is_paid FROM orders WHERE id = 7"))
+            each.send(wire.query("SELECT is_paid FROM orders WHERE id = 7 FOR SHARE"))  # needs the primary
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
 
