@@ -1,6 +1,5 @@
 #include "core/session/failure/refused_begin.hpp"
 
-#include "core/session/failure/connection_loss.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"
@@ -45,7 +44,7 @@ bool begins_pipelined_block(const client& client, const session_record& record)
             for (const auto& each : facts->statements) {
                 if (each.kind == routing::statement_kind::begin)
                     is_open = true;
-                else if (ends_transaction(each) && !each.chain && !has_parse)
+                else if (routing::begins_or_ends(each) && !each.chain && !has_parse)
                     is_open = false;
             }
         }
