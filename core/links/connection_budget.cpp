@@ -51,12 +51,12 @@ client_limits client_limits_of(const config::settings& settings, std::size_t des
         to_servers += count + own_connection_count(settings);
         cancel_count = std::max(cancel_count, count);
     }
-    const auto needed = own_count + static_cast<std::size_t>(to_servers + cancel_count);
+    const auto needed = own_count + static_cast<std::size_t>(to_servers);
+    const auto reserved = needed + arrival_count + static_cast<std::size_t>(cancel_count);
     const auto left = descriptor_count_max - std::min(needed, descriptor_count_max / 2);
     // Pools that the open files cannot hold still leave three eighths of them to clients.
-    const auto most =
-        std::max({std::size_t{1}, left - left / 4,
-                  descriptor_count_max - std::min(needed + arrival_count, descriptor_count_max)});
+    const auto most = std::max({std::size_t{1}, left - left / 4,
+                                descriptor_count_max - std::min(reserved, descriptor_count_max)});
     const auto wanted = static_cast<std::size_t>(settings.max_client_connections);
     const auto logins = static_cast<std::size_t>(settings.login_count_max);
     client_limits made;

@@ -98,6 +98,15 @@ TEST_CASE("Clients leave file descriptors for servers and checks")
     CHECK(core::client_limits_of(values, 20'000).client_count == 7'500);
 }
 
+TEST_CASE("With few open files, clients get three quarters of what the servers leave")
+{
+    config::settings values;
+    values.num_init_children = 32;
+    values.max_pool = 4;
+    values.backends.resize(1);
+    CHECK(core::client_limits_of(values, 1'024).client_count == 556);
+}
+
 TEST_CASE("Each feature with a connection of its own is counted")
 {
     config::settings values;
