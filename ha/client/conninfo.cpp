@@ -178,6 +178,11 @@ std::optional<conninfo_options> read_conninfo(std::string_view conninfo)
 
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port)
 {
+    // Any change of the text restarts the WAL receiver, and synchronous commits wait meanwhile.
+    if (auto options = read_conninfo(conninfo); options && !options->contains("hostaddr") &&
+                                                (*options)["host"] == host &&
+                                                (*options)["port"] == std::to_string(port))
+        return std::string{conninfo};
     if (is_uri(conninfo)) return uri_to(conninfo, host, port);
     std::string text = "host=" + conninfo_value(host) + " port=" + std::to_string(port);
     for (;;) {

@@ -30,6 +30,16 @@ TEST_CASE("Connection strings are read as libpq reads them")
     }
 }
 
+TEST_CASE("A connection string that names the server already keeps its spelling")
+{
+    using pgtorii::ha::conninfo_to;
+    for (const auto* const same : {"user=jo port = 7 host=db", "postgresql://jo@db:7"})
+        CHECK(conninfo_to(same, "db", 7) == same);
+    for (const auto* const other : {"host=db", "host=db port=8", "host=db,db2 port=7",
+                                    "host=db port=7 hostaddr=192.0.2.1", "host=db port=7 host=db2"})
+        CHECK(conninfo_to(other, "db", 7) == "host='db' port=7");
+}
+
 TEST_CASE("Any host survives the way into a connection string and back")
 {
     std::mt19937 random(30);
