@@ -29,8 +29,11 @@ std::optional<std::int64_t> listed_limit_of(const config::settings& settings, in
 int own_connection_count(const config::settings& settings)
 {
     constexpr int check_count = 2;  // the health check and the replication check
-    const std::array features{settings.causal_reads != config::causality::off,
-                              settings.role_check_period.count() > 0, !settings.auth_query.empty()};
+    // Moves of sessions and the query cache need WAL positions, too.
+    const bool samples_positions =
+        settings.causal_reads != config::causality::off || settings.backends.size() > 1;
+    const std::array features{samples_positions, settings.role_check_period.count() > 0,
+                              !settings.auth_query.empty()};
     static_assert(look_up_count + check_count + features.size() == own_connection_count_max);
     return look_up_count + check_count + static_cast<int>(std::ranges::count(features, true));
 }

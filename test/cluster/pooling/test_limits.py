@@ -176,13 +176,13 @@ def test_more_connections_than_the_servers_let_in_are_warned_of(cluster):
     """Once for each server, with the numbers."""
     with Gate(cluster, num_init_children=49, max_pool=2, max_client_connections=500) as gate:
         for node in range(len(cluster.servers)):
-            gate.log.wait_for(rf"WARNING:  node {node} accepts 97 connections, but pgtorii may open up to 103")
+            gate.log.wait_for(rf"WARNING:  node {node} accepts 97 connections, but pgtorii may open up to 104")
         words = gate.log.since()
         assert words.count("num_init_children * max_pool = 49 * 2 = 98 for clients") == len(cluster.servers)
         assert "At most 500 clients may connect (max_client_connections)." in words
         gate.wait_for_status(0, "up")
         assert gate.log.since().count("accepts 97") == len(cluster.servers)
-    with Gate(cluster, num_init_children=46, max_pool=2) as gate:
+    with Gate(cluster, num_init_children=13, max_pool=7) as gate:
         gate.wait_for_status(0, "up")
         assert "but pgtorii may open" not in gate.log.since()
 

@@ -211,7 +211,7 @@ TEST_CASE("More connections than a server lets in, and how many would fit")
     here.told(1).connection_count_max = 200;
     CHECK_THAT(here.findings(),
                Catch::StartsWith("node 0 (db0:5432): warning: node 0 accepts 97 connections") &&
-                   Catch::Contains("hint: Set num_init_children = 23. Alternatively: ") &&
+                   Catch::Contains("hint: Set num_init_children = 22. Alternatively: ") &&
                    !Catch::Contains("node 1"));
 }
 
@@ -222,7 +222,7 @@ TEST_CASE("Watchdog nodes share the connections of a server")
     CHECK_THAT(here.findings(), !Catch::Contains("accepts 97"));
     here.of.values.use_watchdog = true;
     CHECK_THAT(here.findings(),
-               Catch::Contains("but 3 watchdog nodes together may open up to 111") &&
+               Catch::Contains("but 3 watchdog nodes together may open up to 114") &&
                    Catch::Contains("Set num_init_children = 6."));
 }
 

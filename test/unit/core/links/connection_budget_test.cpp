@@ -111,6 +111,8 @@ TEST_CASE("Each feature with a connection of its own is counted")
 {
     config::settings values;
     CHECK(core::own_connection_count(values) == 5);
+    values.backends.resize(2);
+    CHECK(core::own_connection_count(values) == 6);
     values.auth_query = "SELECT";
     values.causal_reads = config::causality::global;
     CHECK(core::own_connection_count(values) == core::own_connection_count_max);
