@@ -108,6 +108,8 @@ task<bool> serve_request(session_state& session, unit what)
     if (result.is_pending())
         result.take(check_pinned_node(client, session.lease, session.pinning, route));
     if (result.is_pending()) {
+        if (result.was_in_transaction && route.choice.target == routing::target::balanced)
+            avoid_congested_standby(session, route);
         work.way.reason = route.choice.reason;
         link = check_out_at_once(session, what, route);
         // On a full pool every request queues. Waiting here saves it the frame of check_out().

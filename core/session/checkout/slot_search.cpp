@@ -13,15 +13,27 @@ using runtime::task;
 
 namespace {
 
-/// Returns the other standbys that may serve the read, beginning at a random one.
-std::vector<int> overflow_nodes(route_parts session, const unit_route& route)
+bool is_movable_read(route_parts session, const unit_route& route)
 {
-    std::vector<int> nodes;
     // Only the chosen standby is known to accept the role of a SET LOCAL.
     const auto& facts = session.work().facts;
     const bool is_setting = facts && (facts->first().change == routing::setting_change::set_local ||
                                       !facts->first().assignments.empty());
-    if (route.choice.target != routing::target::balanced || is_setting) return nodes;
+    return route.choice.target == routing::target::balanced && !is_setting;
+}
+
+void read_from_primary(route_parts session, unit_route& route)
+{
+    // Later reads of the transaction must neither wait again nor see older data.
+    if (session.transaction().status() != 'I') session.record().tracker.keep_transaction();
+    route = resolve(session, {routing::target::primary, routing::reason::no_standby});
+}
+
+/// Returns the other standbys that may serve the read, beginning at a random one.
+std::vector<int> overflow_nodes(route_parts session, const unit_route& route)
+{
+    std::vector<int> nodes;
+    if (!is_movable_read(session, route)) return nodes;
     for (const auto& node : session.cluster().view->nodes) {
         if (node.id != route.node && may_overflow_to(session, node.id)) nodes.push_back(node.id);
     }
@@ -93,15 +105,26 @@ task<lease::turn_outcome> take_slot_for_standby(route_parts session, unit_route&
             if (co_await lease.try_standby_slot(route.node, patience)) co_return taken;
         }
         if (client.is_over() || client.wants_cancel) co_return missed;
-        // Its later reads must neither wait again nor see older data.
-        if (session.transaction().status() != 'I') session.record().tracker.keep_transaction();
-        route = resolve(session, {routing::target::primary, routing::reason::no_standby});
+        read_from_primary(session, route);
     }
     if (lease.has_slot_for(route.node)) co_return taken;
     co_return co_await lease.take_turn(true);
 }
 
 }  // namespace
+
+void avoid_congested_standby(route_parts session, unit_route& route)
+{
+    const auto& view = *session.cluster().view;
+    if (!session.lease().shares_links() || !is_movable_read(session, route) ||
+        !view.is_valid(route.node) || session.lease().main_node() != view.primary)
+        return;
+    const int node = choose_if_congested(session, route.node);
+    if (node == view.primary)
+        read_from_primary(session, route);
+    else
+        route.node = session.work().way.reader_node = node;
+}
 
 task<lease::turn_outcome> take_slot(route_parts session, unit_route& route)
 {

@@ -10,6 +10,9 @@
 
 namespace pgtorii::core {
 
+/// May send the first read of a transaction block elsewhere. Such a transaction holds a slot of the
+/// primary, so those on one slow standby would soon leave none for writes.
+void avoid_congested_standby(route_parts session, unit_route& route);
 /// Waits until lease::has_slot_for() is true of the route's node. May change `route`.
 runtime::task<lease::turn_outcome> take_slot(route_parts session, unit_route& route);
 

@@ -52,6 +52,17 @@ double draw(session_home& home)
     return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
 }
 
+/// Returns true if this read may leave the node that was chosen for it.
+bool may_change_node(route_parts session)
+{
+    const auto& settings = *session.client().settings;
+    // A session that keeps to one node relies on never seeing older data than before.
+    if (has_fixed_node(settings) && settings.causal_reads != config::causality::global)
+        return false;
+    const auto* const wish = redirect_of(session.client());
+    return joined_standby(session) < 0 && (!wish || wish->target != config::redirect_target::node);
+}
+
 /// Draws two nodes by weight. The second wins only if it is less busy, so the weights apply to idle
 /// nodes, and a failing node never gets more than its weight.
 int choose_least_busy(route_parts session)
@@ -195,17 +206,36 @@ bool waits_for_replay(route_parts session)
 
 bool may_overflow_to(route_parts session, int node)
 {
-    const auto& settings = *session.client().settings;
     const auto& cluster = session.cluster();
-    // A session that keeps to one node relies on never seeing older data than before.
-    const bool may_change =
-        !has_fixed_node(settings) || settings.causal_reads == config::causality::global;
-    if (!may_change || !cluster.view->is_valid(node) || joined_standby(session) >= 0 ||
-        !may_substitute(session, cluster.view->nodes[static_cast<std::size_t>(node)]))
-        return false;
-    const auto* const wish = redirect_of(session.client());
-    return (!wish || wish->target != config::redirect_target::node) &&
+    return may_change_node(session) && cluster.view->is_valid(node) &&
+           may_substitute(session, cluster.view->nodes[static_cast<std::size_t>(node)]) &&
            cluster.has_replayed(node, session.work().way.needed_ticket);
+}
+
+int choose_if_congested(route_parts session, int standby)
+{
+    if (!may_change_node(session)) return standby;
+    auto& cluster = session.cluster();
+    const auto& view = *cluster.view;
+    const auto& figures = session.home().services.figures;
+    const auto running = static_cast<double>(figures.busy_count(standby));
+    const double weight = view.nodes[static_cast<std::size_t>(standby)].weight;
+    if (2 * running < session.client().settings->num_init_children || weight <= 0) return standby;
+    int best = standby;
+    double least = running / weight;
+    for (const auto& node : view.nodes) {
+        const bool may_serve = node.id == view.primary
+                                   ? node.weight > 0 && !redirect_of(session.client())
+                                   : may_overflow_to(session, node.id);
+        if (!may_serve) continue;
+        const double load = static_cast<double>(figures.busy_count(node.id) + 1) / node.weight;
+        if (load <= least &&
+            !cluster.failures.is_failing(cluster.counters, node.id, session.home().loop.now())) {
+            best = node.id;
+            least = load;
+        }
+    }
+    return best;
 }
 
 }  // namespace pgtorii::core

@@ -35,5 +35,8 @@ bool choose_reader(route_parts session);
 bool waits_for_replay(route_parts session);
 /// Returns true if the read that has been routed may run on this standby, because its own is full.
 bool may_overflow_to(route_parts session, int node);
+/// Returns the least busy node for its weight that may serve the read, if `standby` is running half
+/// as many requests as a pool has slots. Otherwise returns `standby`.
+int choose_if_congested(route_parts session, int standby);
 
 }  // namespace pgtorii::core

@@ -42,11 +42,14 @@ def is_answered(client) -> bool:
     return bool(select.select([client.socket], [], [], 0)[0])
 
 
-def fill(gate, server) -> list[wire.Wire]:
+def fill(gate, server, begin: str = "") -> list[wire.Wire]:
     """Returns two clients whose reads wait on a stalled server."""
     stuck = []
     for _ in range(100):
-        client = gate.wire().send(wire.query(READ))
+        client = gate.wire()
+        if begin:
+            client.query(begin)
+        client.send(wire.query(READ))
         harness.wait_until(lambda it=client: is_answered(it) or stalled_count(server) > len(stuck), "the read runs")
         if is_answered(client):
             client.close()
@@ -85,6 +88,22 @@ def test_a_write_does_not_wait_for_a_stalled_standby(cluster):
             assert writer.query(READ).one == str(cluster.primary.port)
         assert [each.answer().one for each in readers] == [str(slow.port)] * 3
         assert writer.query(READ).one == str(cluster.primary.port)
+
+
+def test_transactions_on_a_stalled_standby_leave_slots_for_writes(cluster):
+    slow, healthy = cluster.standbys
+    for weights, other, rule in (((0, 1, 1), healthy, {"statement_level_load_balance": "on"}),
+                                 ((1, 1, 0), cluster.primary, {"causal_reads": "global"})):
+        with Gate(cluster, weights=weights, **SHARED | rule | {"num_init_children": 4}) as gate:
+            with stalled(slow):
+                stuck = fill(gate, slow, "BEGIN READ ONLY")
+                for _ in range(30):
+                    with gate.wire() as client:
+                        client.query("BEGIN READ ONLY")
+                        assert [client.query(READ).one for _ in range(2)] == [str(other.port)] * 2
+                        client.query("COMMIT")
+                writing(gate).close()
+            assert [each.answer().one for each in stuck] == [str(slow.port)] * 2
 
 
 def test_reads_overflow_to_another_standby(cluster):
