@@ -1,5 +1,6 @@
 """The scenarios of bench/run --under-load. Each yields the rows of a table, the titles first."""
 
+import itertools
 import random
 import statistics
 import struct
@@ -138,13 +139,13 @@ def pipeline(setup: Setup) -> Table:
 
 
 def logins(setup: Setup) -> Table:
-    """10,000 clients connect at once to a cold pool of 20, and run a query; the server is 5 ms away."""
+    """1,000 or 10,000 clients connect at once to a cold pool of 20, and run a query; the server is 5 ms away."""
     yield ["target", "served", "seconds", "CPU ms", "server connections: opened", "at once"]
-    for kind in (PGBOUNCER, PGTORII):
+    for kind, count in itertools.product((PGBOUNCER, PGTORII), (1_000, 10_000)):
         with (closing(DistantServer(setup.cluster.primary.port, DELAY)) as server,
               setup.proxy(kind, ports=[server.port]) as proxy):
             before = Usage.of(proxy.pid)
-            took = returning.come_back(proxy.port, DATABASE, 10_000, 120, user=COLD_USER)
+            took = returning.come_back(proxy.port, DATABASE, count, 120, user=COLD_USER)
             yield [kind.title, f"{len(took):,}", f"{max(took):.1f}",
                    f"{(Usage.of(proxy.pid) - before).cpu_seconds * 1e3:,.0f}",
                    str(server.opened_count), str(server.peak_count)]
@@ -184,7 +185,7 @@ def waiters(setup: Setup) -> Table:
         yield [kind.title, *(f"{each * 1e3:,.0f}" for each in used), f"{used[1] / used[0]:.1f}"]
 
 
-def _insert_beside_readers(proxy: Proxy, slow_port: int) -> tuple[float, list[int]]:
+def _insert_beside_readers(proxy: Proxy, slow_port: int, in_transaction: bool) -> tuple[float, list[int]]:
     """Returns the median time of an INSERT, and the server port of each read."""
     ports: list[int] = []
     is_over = threading.Event()
@@ -192,7 +193,11 @@ def _insert_beside_readers(proxy: Proxy, slow_port: int) -> tuple[float, list[in
     def read() -> None:
         with _session(proxy) as session:
             while not is_over.wait(0.05):
+                if in_transaction:
+                    session.run("BEGIN")
                 ports.append(session.one(f"SELECT bench_slow_on({slow_port})"))
+                if in_transaction:
+                    session.run("COMMIT")
 
     seconds = []
     with ThreadPoolExecutor(24) as threads, _session(proxy) as writer:
@@ -210,15 +215,18 @@ def _insert_beside_readers(proxy: Proxy, slow_port: int) -> tuple[float, list[in
 
 def slow_standby(setup: Setup) -> Table:
     """One client inserts while 24 read for 6 s, on a pool of 8. Then a read takes 1 s on one of two standbys."""
-    yield ["target", "INSERT ms: usual", "slow standby", "ratio", "reads: usual", "slow standby", "on the primary"]
+    yield ["target", "readers", "INSERT ms: usual", "slow standby", "ratio", "reads: usual", "slow standby",
+           "on the primary"]
     balanced = "statement_level_load_balance = on\nbackend_weight0 = 0\nwrite_function_list = 'nextval'\n"
     for kind in (PGBOUNCER, targets.with_settings(PGTORII.title, 2, balanced),
                  targets.with_settings("pgtorii, least_busy", 2, balanced + "load_balance_policy = least_busy\n")):
-        with setup.proxy(kind, 8) as proxy:
-            usual, usual_ports = _insert_beside_readers(proxy, 0)
-            slow, ports = _insert_beside_readers(proxy, setup.cluster.standbys[0].port)
-        yield [kind.title, f"{usual * 1e3:.2f}", f"{slow * 1e3:.2f}", f"{slow / usual:.2f}", f"{len(usual_ports):,}",
-               f"{len(ports):,}", f"{ports.count(setup.cluster.primary.port):,}"]
+        for in_transaction in (False, True):
+            with setup.proxy(kind, 8) as proxy:
+                usual, usual_ports = _insert_beside_readers(proxy, 0, in_transaction)
+                slow, ports = _insert_beside_readers(proxy, setup.cluster.standbys[0].port, in_transaction)
+            yield [kind.title, "in transactions" if in_transaction else "autocommit", f"{usual * 1e3:.2f}",
+                   f"{slow * 1e3:.2f}", f"{slow / usual:.2f}", f"{len(usual_ports):,}", f"{len(ports):,}",
+                   f"{ports.count(setup.cluster.primary.port):,}"]
 
 
 def locks(setup: Setup) -> Table:

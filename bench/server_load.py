@@ -7,7 +7,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
-from pathlib import Path
 
 import accounting
 import harness
@@ -16,7 +15,8 @@ import round_trips
 import schema_workloads
 import servers
 import targets
-from main import ROOT, RUN_ERRORS, raise_file_limit, say
+from main import RUN_ERRORS, raise_file_limit, say
+from program_options import parse_with_programs
 from schema_workloads import LARGE, SMALL, WORKLOADS, Run, Workload
 
 WARM_UP_SECONDS = 1
@@ -131,11 +131,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--workers", type=int, metavar="N", help="worker threads (2; with --large 8)")
     parser.add_argument("--rounds", type=int, metavar="N", help="timed rounds (4; with --large 8)")
     parser.add_argument("--seconds", type=int, metavar="N", default=1, help="length of a run (%(default)s)")
-    parser.add_argument("--program", type=Path, metavar="PATH", default=ROOT / "build/release/pgtorii",
-                        help="pgtorii's program, instead of building build/release/pgtorii")
-    parser.add_argument("--pgbouncer", type=Path, metavar="PATH", default=targets.PGBOUNCER,
-                        help="PgBouncer's program, instead of %(default)s")
-    options = parser.parse_args()
+    options = parse_with_programs(parser)
     options.workers = options.workers or options.scale.workers
     is_large = options.scale == LARGE
     names = options.only.split(",") if options.only else [key for key in keys if is_large or key != "databases"]
@@ -147,13 +143,6 @@ def parse() -> argparse.Namespace:
         options.rounds = 8 if is_large else 4
     if min(options.rounds, options.seconds) < 1:
         parser.error("--rounds and --seconds must be 1 or more")
-    options.program, options.pgbouncer = options.program.resolve(), options.pgbouncer.resolve()
-    if not options.program.is_file():
-        parser.error(f"{options.program} does not exist")
-    try:
-        targets.pgbouncer_version(options.pgbouncer)
-    except (OSError, RuntimeError) as error:
-        parser.error(f"--pgbouncer: {error}")
     return options
 
 

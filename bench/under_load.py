@@ -13,7 +13,8 @@ import report
 import servers
 import targets
 from load_scenarios import SCENARIOS, Setup
-from main import ROOT, RUN_ERRORS, raise_file_limit, say
+from main import RUN_ERRORS, raise_file_limit, say
+from program_options import parse_with_programs
 
 SCHEMA = f"""
 CREATE ROLE {servers.COLD_USER} LOGIN;
@@ -28,19 +29,12 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--under-load", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--only", metavar="NAME,...", default=",".join(SCENARIOS), help="some of %(default)s")
     parser.add_argument("--rounds", type=int, metavar="N", default=16, help="timed rounds (%(default)s)")
-    parser.add_argument("--program", type=Path, metavar="PATH", default=ROOT / "build/release/pgtorii",
-                        help="pgtorii's program, instead of building build/release/pgtorii")
-    parser.add_argument("--pgbouncer", type=Path, metavar="PATH", default=targets.PGBOUNCER,
-                        help="PgBouncer's program, instead of %(default)s")
-    options = parser.parse_args()
+    options = parse_with_programs(parser)
     for name in options.only.split(","):
         if name not in SCENARIOS:
             parser.error(f"unknown name {name!r}; known are {', '.join(SCENARIOS)}")
     if options.rounds < 2:
         parser.error("--rounds must be 2 or more")
-    for program in (options.program, options.pgbouncer):
-        if not program.is_file():
-            parser.error(f"{program} does not exist")
     return options
 
 
@@ -58,14 +52,14 @@ def run_init(program: Path, cluster: harness.Cluster) -> Path:
 def main() -> int:
     """Exit status: 0 when all targets ran every scenario, otherwise 1."""
     options = parse()
-    program, status = options.program.resolve(), 0
+    program, status = options.program, 0
     raise_file_limit()
     harness.install_clean_up()
     try:
         say("starting PostgreSQL")
         with servers.make_cluster(scale=1, standbys=2) as cluster:
             cluster.primary.run(SCHEMA, dbname=servers.DATABASE)
-            setup = Setup(cluster, run_init(program, cluster), program, options.pgbouncer.resolve(), options.rounds)
+            setup = Setup(cluster, run_init(program, cluster), program, options.pgbouncer, options.rounds)
             for name in options.only.split(","):
                 say(name)
                 try:
