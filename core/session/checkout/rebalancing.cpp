@@ -68,13 +68,16 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
     const auto epoch = cluster.balance_epoch();
     const auto until = cluster.loop.now() + limit;
     const auto ticket = cluster.causal.request();
+    // The primary serves the reads of a standby that lags too much.
+    const bool has_read_there =
+        !is_reader_endpoint(*cluster.view, from) &&
+        !client.rules()->is_late(cluster.view->nodes[static_cast<std::size_t>(from)]);
     std::uint64_t seen_lsn = 0;
     do {
         if (cluster.balance_epoch() != epoch) break;
         cluster.add_causal_waiter(client.id);
         const auto old = cluster.causal.progress_of(from);
-        if (seen_lsn == 0 && old.sampled >= ticket && !is_reader_endpoint(*cluster.view, from))
-            seen_lsn = old.lsn;
+        if (seen_lsn == 0 && old.sampled >= ticket && has_read_there) seen_lsn = old.lsn;
         const auto next = cluster.causal.progress_of(to);
         if (next.replayed >= ticket || (seen_lsn != 0 && next.lsn >= seen_lsn)) co_return true;
     } while (cluster.loop.now() < until && !is_far_behind(cluster, to, from) &&

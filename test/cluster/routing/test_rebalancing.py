@@ -103,6 +103,23 @@ def test_sessions_leave_a_standby_for_one_that_lags_less(cluster):
             readers.wait_for([2, 2])
 
 
+def test_a_move_covers_what_the_primary_has_served_for_a_lagging_standby(cluster):
+    old, new = cluster.standbys
+    with Readers(cluster, 2, weights=(0, 1, 0), delay_threshold=500_000) as readers, paused(old):
+        assert readers.nodes() == [1, 1]
+        cluster.primary.run("CREATE TABLE filler AS SELECT generate_series(1, 30000)")
+        readers.wait_for([0, 0])
+        harness.wait_until(lambda: new.one("SELECT to_regclass('filler')"), "the other standby is current")
+        with paused(new):
+            cluster.primary.run(TICK)
+            assert readers.nodes() == [0, 0]
+            readers.gate.reload(backend_weight1=0, backend_weight2=1)
+            until = time.monotonic() + 5  # the moves are spread over three seconds
+            while time.monotonic() < until:
+                assert readers.nodes() == [0, 0]
+        readers.wait_for([2, 2])
+
+
 def test_a_session_that_never_pauses_moves_under_constant_writes(cluster):
     cluster.standbys[0].set("recovery_min_apply_delay", "150ms")
     try:
