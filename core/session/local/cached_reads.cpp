@@ -55,7 +55,8 @@ std::uint64_t ticket_of_result(local_parts session, int node)
     const auto& cluster = session.cluster();
     if (node == cluster.view->primary) return cluster.causal.last_ticket();
     const auto replayed = node < 0 ? 0 : cluster.causal.progress_of(node).replayed;
-    return std::max(session.causal().ticket(), cluster.has_replayed(node, replayed) ? replayed : 0);
+    return std::max(session.work().way.needed_ticket,
+                    cluster.has_replayed(node, replayed) ? replayed : 0);
 }
 
 bool may_wait_for(const client& client, int node)
