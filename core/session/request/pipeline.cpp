@@ -8,6 +8,7 @@ namespace pgtorii::core {
 void pipeline::note_sent(request_effect effect, bool replaces_unnamed, bool keeps_reads)
 {
     using enum request_effect;
+    if (effect != read) has_only_read_ = effect == begin && !is_in_block_;
     if (effect == begin || effect == commit || effect == rollback) is_in_block_ = effect == begin;
     has_replaced_unnamed_ |= replaces_unnamed;
     keeps_reads_ |= keeps_reads;
@@ -16,6 +17,9 @@ void pipeline::note_sent(request_effect effect, bool replaces_unnamed, bool keep
 void pipeline::push(queued_request request)
 {
     always_assert(has_room());
+    // Its outcome is never in doubt, so the whole block may run again.
+    if (request.effect == request_effect::commit && has_only_read_)
+        request.effect = request_effect::rollback;
     bytes_ += request.messages.size();
     queued_.push_back(std::move(request));
 }

@@ -20,7 +20,7 @@ enum class request_effect : std::uint8_t {
     write,
     begin,
     commit,
-    rollback,
+    rollback,  ///< In the queue, also the COMMIT of a block that has only read.
 };
 
 /// A request that has been sent behind the current one, with the analysis of that moment.
@@ -138,6 +138,7 @@ private:
     int main_;
     clock::time_point began_;
     bool is_in_block_;
+    bool has_only_read_ = false;  // of the open block, if it began in this pipeline
     bool is_closed_ = false;
     bool was_canceled_ = false;
     bool has_replaced_unnamed_ = false;

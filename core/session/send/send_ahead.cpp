@@ -320,9 +320,10 @@ bool send_next(local_parts session, server_link& link)
         if (next.effect == request_effect::commit && session.caching().writes)
             session.caching().writes->begin();
     }
+    const auto effect = next.effect;
     pipeline.push(std::move(next));
     const auto& sent = pipeline.queued().back();
-    note_pipelined(session, sent.facts->first(), sent.effect, replaces_unnamed(sent.items));
+    note_pipelined(session, sent.facts->first(), effect, replaces_unnamed(sent.items));
     write_request(session.home(), link, sent);
     return true;
 }

@@ -36,6 +36,22 @@ TEST_CASE("A lost pipeline repeats only the requests behind its last possible wr
     }
 }
 
+TEST_CASE("A COMMIT is in doubt unless its whole block is known to have only read")
+{
+    using enum request_effect;
+    const bool began_earlier = GENERATE(false, true);
+    const auto inner =
+        GENERATE(request_effect::read, request_effect::unproven_read, request_effect::write);
+    pipeline sent{0, 0, began_earlier, {}};
+    for (const auto effect : {begin, inner, read, commit}) {
+        queued_request request;
+        request.effect = effect;
+        sent.push(std::move(request));
+        sent.note_sent(effect, false, false);
+    }
+    CHECK(sent.commits_block() == (began_earlier || inner != read));
+}
+
 TEST_CASE("A full pipeline takes more requests once half of them are answered")
 {
     const auto bytes = GENERATE(std::size_t{1}, pipeline::request_bytes_max);
