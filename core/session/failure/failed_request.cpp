@@ -1,7 +1,7 @@
 #include "core/session/failure/failed_request.hpp"
 
 #include "core/session/cache/invalidation.hpp"
-#include "core/session/failure/refused_begin.hpp"
+#include "core/session/failure/dependent_requests.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/statement_statistics.hpp"
 #include "protocol/message.hpp"
@@ -27,21 +27,16 @@ bool ends_before_sending(refusal_parts session)
     return true;
 }
 
-/// Drops a refused request. If that is a BEGIN, the writes that the client has already sent behind
-/// it would commit one by one, so the session ends instead.
 request_outcome skip_refused(refusal_parts session, const unit& what)
 {
     auto& client = session.client();
-    if (session.transaction().status() != 'I' ||
-        !begins_pipelined_block(client, session.record())) {
-        skip_request(session, what);
-        return unless_over(session, request_outcome::refused);
+    if (session.transaction().status() == 'I' &&
+        ends_after_refusal(client, session.record(), client.unread())) {
+        record_refusal(client, session.record());
+        return request_outcome::session_ended;
     }
-    record_refusal(client, session.record());
-    client.send_fatal({.sqlstate = "08006",
-                       .message = "terminating connection because a pipelined BEGIN has failed",
-                       .detail = "None of the requests behind it has been executed."});
-    return request_outcome::session_ended;
+    skip_request(session, what);
+    return unless_over(session, request_outcome::refused);
 }
 
 /// PostgreSQL then sends 57P01 in any case. resolve_commits promises 08007 for an unknown outcome.

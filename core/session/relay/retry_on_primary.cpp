@@ -5,6 +5,7 @@
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/dependent_requests.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/lost_pipeline.hpp"
 #include "core/session/parts/connections.hpp"
@@ -16,6 +17,7 @@
 #include "protocol/message.hpp"
 
 #include <algorithm>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -71,6 +73,23 @@ task<bool> continue_transaction(connection_parts session, unit_route& route)
     co_return true;
 }
 
+/// Ends a request that has found no server, and whose error the client has received.
+void end_failed_retry(connection_parts session, std::span<const std::byte> messages)
+{
+    auto& client = session.client();
+    end_writes(client, session.effects(), session.caching());  // that were announced
+    std::vector<std::byte> requests{messages.begin(), messages.end()};
+    const auto later = client.unread();
+    requests.insert(requests.end(), later.begin(), later.end());
+    if (session.transaction().status() == 'I' &&
+        ends_after_refusal(client, session.record(), requests)) {
+        client.is_ending = true;
+        return;
+    }
+    session.home().replies.ready_for_query(session.transaction().status());
+    client.send_replies();
+}
+
 }  // namespace
 
 task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
@@ -118,9 +137,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
         link = co_await check_out_link(session, route);
     if (client.is_over()) co_return nullptr;
     if (!link) {
-        end_writes(client, session.effects(), session.caching());  // that were announced
-        session.home().replies.ready_for_query(session.transaction().status());
-        client.send_replies();
+        end_failed_retry(session, messages);
         co_return nullptr;
     }
     if (work.way.reason == routing::reason::read_balanced) {

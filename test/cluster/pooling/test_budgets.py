@@ -215,10 +215,14 @@ def test_an_idle_pool_gives_its_connection_up(cluster):
         assert waiting.answer().tags == ["INSERT 0 1"]
 
 
-def test_writes_behind_a_begin_that_gets_no_connection_do_not_commit(cluster):
+def test_writes_behind_a_begin_or_set_that_gets_no_connection_do_not_commit(cluster):
     named = wire.bind(statement="begin") + wire.execute() + wire.SYNC
     with Gate(cluster, **SHARED | {"num_init_children": 1}) as gate:
         for first, ends in ((wire.query("BEGIN"), True), (wire.ask("START TRANSACTION"), True), (named, True),
+                            (wire.query("SET search_path = other"), True),
+                            (wire.ask("SELECT set_config('role', $1, false)", "a"), True),
+                            (wire.query(f"BEGIN; {WRITE} RETURNING WITH (OLD AS o) o.n"), True),
+                            (wire.query(f"BEGIN; {WRITE}" + ", (1)" * 60_000), True),
                             (wire.query(f"BEGIN; {WRITE}; COMMIT"), False), (wire.query(WRITE), False)):
             with gate.wire() as client:
                 assert not client.ask(wire.parse("BEGIN", "begin"), wire.parse("COMMIT"), wire.SYNC).error
