@@ -1,10 +1,40 @@
 #include "core/session/finish/abandoned_pipeline.hpp"
 
 #include "core/session/cache/invalidation.hpp"
+#include "core/session/parts/connections.hpp"
 #include "core/session/replies/replies.hpp"
 #include "core/session/send/queued_requests.hpp"
 
+#include <sys/socket.h>
+
 namespace pgtorii::core {
+
+namespace {
+
+bool has_unanswered_writes(connection_parts session, const server_link& link)
+{
+    return session.work().pipeline->has_writes() ||
+           (!link.ledger.is_idle() && !session.record().tracker.unit_is_read());
+}
+
+/// Keeps the server from starting the requests that it has received. A cancel request ends only
+/// one, and after an orderly close the server could still send its reply and go on with the next.
+runtime::task<> abort_queued(connection_parts session, server_link& link)
+{
+    auto& client = session.client();
+    const bool cancels = client.is_stopped || !has_unanswered_writes(session, link);
+    note_unanswered(session, link);
+    leave_writes(session, link);
+    link.residue.add(residue::broken);
+    constexpr linger reset{.l_onoff = 1, .l_linger = 0};
+    (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    link.transport.close();
+    if (cancels && !session.lease().is_dead(link)) session.lease().cancel_now(link);
+    while (link.cancels_under_way > 0) client.note(co_await client.wait());
+    drop_link(client, session.lease(), session.work(), link);
+}
+
+}  // namespace
 
 runtime::task<> abandon_pipeline(connection_parts session)
 {
@@ -15,8 +45,9 @@ runtime::task<> abandon_pipeline(connection_parts session)
     auto* const link = session.lease().link_to(work.pipeline->node());
     if (!link) co_return;
     if (!transaction.is_in_unit()) transaction.begin_unit(work.pipeline->main_node());
-    while (work.pipeline->has_writes() && !client.is_ending && !link->is_broken() &&
-           work.drained_bytes <= discarded_bytes_max && pump_internal(session, *link)) {
+    while (has_queued(work) && has_unanswered_writes(session, *link) && !client.is_ending &&
+           !link->is_broken() && work.drained_bytes <= discarded_bytes_max &&
+           pump_internal(session, *link)) {
         if (!link->ledger.is_idle()) {
             client.note(co_await client.wait());
             continue;
@@ -27,11 +58,7 @@ runtime::task<> abandon_pipeline(connection_parts session)
         work.repair.forget();
         apply_kept_replies(session, *link);
     }
-    if (has_queued(work)) {
-        note_unanswered(session, *link);
-        leave_writes(session, *link);
-        link->residue.add(residue::broken);
-    }
+    if (has_queued(work)) co_await abort_queued(session, *link);
     transaction.end_unit();
 }
 

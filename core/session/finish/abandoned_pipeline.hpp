@@ -6,7 +6,7 @@
 namespace pgtorii::core {
 
 /// Ends the pipeline of a session that is over. The writes of a client that is gone run to their
-/// end. The connection is not reused if requests remain queued.
+/// end. The connection is closed if requests remain queued.
 runtime::task<> abandon_pipeline(connection_parts session);
 
 }  // namespace pgtorii::core

@@ -10,6 +10,7 @@ import harness
 import wire
 from gate import Gate
 from relay import CHUNK, Relay
+from web import ACCESS, Web
 from wire import SYNC, ask, bind, describe_portal, execute, parse, query
 
 STANDBYS = 1
@@ -248,6 +249,76 @@ def test_writes_that_were_sent_finish_after_a_disconnect(cluster):
         with blocked(cluster, line, client, marked(BLOCKED, insert(1), insert(2), "BEGIN", insert(3), COUNT)):
             client.send(wire.TERMINATE).close()
         assert gate.one(COUNT) == 2
+
+
+def blocked_pid(cluster) -> int:
+    return harness.wait_until(lambda: cluster.primary.one("SELECT max(pid) FROM pg_locks WHERE NOT granted"),
+                              "a request waits for the lock")
+
+
+def wait_for_exit(cluster, pid: int) -> None:
+    harness.wait_until(lambda: not cluster.primary.count_backends(f"pid = {pid}"), "the server process exits")
+
+
+def test_reads_of_a_client_that_is_gone_leave_no_server_process_behind(cluster):
+    for first in ([], [insert(1)]):
+        requests = marked(*first, *["TABLE blocker"] * 4)
+        with (Gate(cluster, pool_mode="transaction", **ONE_SERVER) as gate, gate.wire() as client,
+              cluster.primary.session() as holder):
+            warm_up(cluster, client, requests)
+            holder.run("BEGIN; LOCK blocker")
+            client.send(*requests)
+            pid = blocked_pid(cluster)
+            client.close()
+            wait_for_exit(cluster, pid)
+            assert cluster.primary.one(COUNT) == len(first)
+
+
+def test_queued_writes_of_a_terminated_session_do_not_start(cluster):
+    requests = marked(BLOCKED, insert(1), insert(2))
+    for by_shutdown in (False, True):
+        with (Gate(cluster, **ONE_SERVER, **ACCESS) as gate, gate.wire() as client,
+              cluster.primary.session() as holder):
+            warm_up(cluster, client, requests)
+            holder.run(f"BEGIN; {BLOCKED}")
+            client.send(*requests)
+            pid = blocked_pid(cluster)
+            if by_shutdown:
+                gate.stop(signal.SIGINT)
+            else:
+                Web(gate).post(f"/api/sessions/{client.pid}/terminate")
+            assert client.answer().error["C"] == "08007"
+            wait_for_exit(cluster, pid)
+            assert cluster.primary.one(COUNT) == 0
+
+
+@contextlib.contextmanager
+def crashed_during(cluster, line, client, requests: list[bytes], sent_count: int):
+    """The primary crashes before the client has any answer, and starts when the block ends."""
+    warm_up(cluster, client, requests)
+    with line.holding():
+        client.send(*requests)
+        line.wait_for(sent_count)
+        cluster.primary.stop(signal.SIGQUIT)
+        line.lose()
+    try:
+        yield
+    finally:
+        cluster.primary.start()
+
+
+def test_a_block_of_reads_outlasts_a_restart(cluster):
+    with behind_line(cluster, pool_mode="transaction", **ONE_SERVER) as (line, gate, client):
+        with crashed_during(cluster, line, client, marked("BEGIN", COUNT, "COMMIT"), 3):
+            gate.log.wait_for("node 0 .* is down")
+        assert outcomes(client, 3) == ["ok T", "ok T", "ok I"]
+
+
+def test_writes_behind_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
+    with (behind_line(cluster, pool_mode="transaction", failover_hold_timeout=1, **ONE_SERVER) as (line, _, client),
+          crashed_during(cluster, line, client, marked("BEGIN", COUNT, "SAVEPOINT s", insert(1), "ROLLBACK"), 2)):
+        assert [client.read().fields()["C"] for _ in range(2)] == ["57P03", "08006"]
+        assert client.is_closed()
 
 
 def test_shutdown_reports_queued_writes_as_unknown(cluster):
