@@ -21,7 +21,7 @@ readiness::readiness() : epoll_(::epoll_create1(EPOLL_CLOEXEC))
     if (!epoll_.is_open()) throw std::system_error(errno, std::generic_category(), "epoll_create1");
 }
 
-int readiness::wait(int timeout)
+void readiness::wait(int timeout)
 {
     batch told;
     told.count = ::epoll_wait(epoll_.get(), told.events.data(), batch_count_max, timeout);
@@ -32,7 +32,6 @@ int readiness::wait(int timeout)
             static_cast<watched_descriptor*>(event.data.ptr)->on_events(event.events);
     }
     current_ = nullptr;
-    return told.next;
 }
 
 error_code readiness::add(int fd, watched_descriptor& target, std::uint32_t interest)

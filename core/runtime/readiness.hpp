@@ -26,10 +26,8 @@ public:
     readiness& operator=(const readiness&) = delete;
 
     /// Waits for events and raises the bits of the descriptors that they concern. `timeout`:
-    /// milliseconds, -1: no limit. Returns the number of events.
-    int wait(int timeout);
-    /// Is readable while there are events.
-    int fd() const { return epoll_.get(); }
+    /// milliseconds, -1: no limit.
+    void wait(int timeout);
 
     /// Registers or changes; `interest` as in epoll_event::events.
     error_code add(int fd, watched_descriptor& target, std::uint32_t interest);

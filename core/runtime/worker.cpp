@@ -1,19 +1,44 @@
 #include "core/runtime/worker.hpp"
 
-#include <chrono>
+#include "core/base/always_assert.hpp"
+
+#include <cerrno>
+#include <sys/eventfd.h>
+#include <system_error>
+#include <unistd.h>
 
 namespace pgtorii::runtime {
 
-worker::worker(int index)
-    : index_(index),
-      readiness_wait_(context_, readiness_.fd()),
-      scratch_(scratch_bytes)
+worker::worker(int index) : index_(index), wake_events_(ready_), scratch_(scratch_bytes)
 {
+    descriptor wake{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+    if (!wake.is_open()) throw std::system_error(errno, std::generic_category(), "eventfd");
+    wake_fd_ = wake.get();
+    // Nobody waits for the event set: the edge ends epoll_wait, and the loop looks at has_posts_.
+    const auto failure = wake_watch_.watch(readiness_, std::move(wake), wake_events_, 1, 0);
+    if (failure) throw std::system_error(failure.value(), std::generic_category(), "epoll_ctl");
 }
 
-worker::~worker()
+void worker::wake()
 {
-    readiness_wait_.release();  // readiness_ closes the descriptor
+    if (has_posts_.exchange(true)) return;  // a wake-up is under way already
+    const std::uint64_t one = 1;
+    const auto written = ::write(wake_fd_, &one, sizeof one);
+    always_assert(written == sizeof one || errno == EAGAIN);
+}
+
+void worker::stop()
+{
+    is_stopping_ = true;
+    wake();
+}
+
+int worker::timeout_of_next_wait() const
+{
+    const auto next = deadlines_.next();
+    if (!next) return -1;
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(*next - now_).count();
+    return static_cast<int>(std::clamp<std::int64_t>(left, 0, 60'000));
 }
 
 void worker::drain_ready()
@@ -34,77 +59,26 @@ void worker::drain_ready()
     }
 }
 
-void worker::resume_sessions()
-{
-    now_ = clock::now();
-    deadlines_.expire(now_);
-    drain_ready();
-}
-
-void worker::run_rounds()
-{
-    if (state_ != state::running) return;
-    for (int round = 0; round < round_count_max; ++round) {
-        const int event_count = readiness_.wait(0);
-        if (post_count_.load(std::memory_order_acquire) > 0) return resume_after_posts();
-        resume_sessions();
-        // After a single event, another round would usually be a system call in vain.
-        if (event_count < 2 && ready_.empty()) break;
-    }
-    await_work();
-}
-
-void worker::resume_after_posts()
-{
-    if (state_ != state::running) return;
-    state_ = state::behind_posts;
-    boost::asio::post(context_, [this] {
-        if (state_ == state::stopped) return;
-        state_ = state::running;
-        resume_sessions();
-        run_rounds();
-    });
-}
-
-void worker::begin_post()
-{
-    post_count_.fetch_sub(1, std::memory_order_relaxed);
-    if (state_ != state::stopped) now_ = clock::now();
-    resume_after_posts();
-}
-
-void worker::await_work()
-{
-    if (!ready_.empty()) return resume_after_posts();
-    if (!std::exchange(awaits_readiness_, true)) {
-        readiness_wait_.async_wait(asio_descriptor::wait_read, [this](error_code) {
-            awaits_readiness_ = false;
-            run_rounds();
-        });
-    }
-    // A timer that is set too early stays, because deadlines move with every request.
-    const auto next = deadlines_.next();
-    if (!next) return;
-    const clock::time_point due = std::chrono::ceil<std::chrono::milliseconds>(*next);
-    if (due >= timer_due_) return;
-    timer_due_ = due;
-    timer_.expires_at(due);
-    timer_.async_wait([this](error_code canceled) {
-        if (canceled) return;
-        timer_due_ = clock::time_point::max();
-        run_rounds();
-    });
-}
-
 void worker::run()
 {
-    await_work();
-    context_.run();
+    while (!is_stopping_) {
+        readiness_.wait(ready_.empty() ? timeout_of_next_wait() : 0);
+        now_ = clock::now();
+        if (has_posts_) {
+            std::uint64_t count = 0;
+            [[maybe_unused]] const auto taken = ::read(wake_fd_, &count, sizeof count);
+            has_posts_ = false;  // before the posts run: one that comes meanwhile wakes us again
+            context_.restart();
+            // Later posts wait for the next round, or they could starve the sockets.
+            for (auto left = post_count_.load(); left > 0 && context_.poll_one() > 0; --left)
+                --post_count_;
+        }
+        deadlines_.expire(now_);
+        drain_ready();
+    }
     // What was posted last (sessions handing back what they hold) still runs.
-    state_ = state::stopped;
     context_.restart();
     context_.poll();
-    context_.stop();
     while (!ready_.empty() || !deferred_.empty()) drain_ready();
 }
 

@@ -2,11 +2,9 @@
 
 #include "core/runtime/deadlines.hpp"
 #include "core/runtime/event_set.hpp"
-#include "core/runtime/executor.hpp"
 #include "core/runtime/readiness.hpp"
 
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/posix/basic_stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
 
 #include <array>
@@ -20,13 +18,12 @@
 
 namespace pgtorii::runtime {
 
-/// One thread of the pool. It runs an io_context, which awaits the worker's epoll set as one
-/// descriptor, a timer for the earliest deadline, and what other threads post. It also has the
-/// buffers that busy sessions borrow. Only `post` and `stop` are for other threads.
+/// One thread of the pool: an io_context (hint 1) for what other threads post, its readiness
+/// source, its deadlines, and the buffers that sessions at work borrow. Everything but `post` is
+/// for the thread that runs it.
 class worker {
 public:
     explicit worker(int index);
-    ~worker();
 
     int index() const { return index_; }
     readiness& source() { return readiness_; }
@@ -43,11 +40,9 @@ public:
     template <class Function>
     void post(Function function)
     {
-        post_count_.fetch_add(1, std::memory_order_release);
-        boost::asio::post(context_, [this, posted = std::move(function)]() mutable {
-            begin_post();
-            posted();
-        });
+        ++post_count_;
+        boost::asio::post(context_, std::move(function));
+        wake();
     }
 
     /// Runs `function` at the end of this turn of the loop: for what must outlive the coroutine
@@ -61,7 +56,7 @@ public:
     /// The loop. Ends after stop().
     void run();
     /// From any thread.
-    void stop() { context_.stop(); }
+    void stop();
 
     /// Scratch memory for one call (read, scan, forward): never kept across a wait.
     std::span<std::byte> scratch() { return scratch_; }
@@ -75,33 +70,21 @@ public:
 
 private:
     static constexpr std::size_t spare_buffer_count_max = 64;
-    /// Rounds of polling and resuming before the io_context regains control.
-    static constexpr int round_count_max = 64;
 
-    using asio_descriptor = boost::asio::posix::basic_stream_descriptor<executor>;
-    enum class state : std::uint8_t {
-        running,
-        behind_posts,  ///< The next round is in the io_context's queue, and no other may begin.
-        stopped,
-    };
-
-    void run_rounds();
-    void resume_sessions();
+    void wake();
+    int timeout_of_next_wait() const;
     void drain_ready();
-    void begin_post();
-    void resume_after_posts();
-    void await_work();
 
     int index_;
-    boost::asio::io_context context_{BOOST_ASIO_CONCURRENCY_HINT_UNSAFE_IO};  // posts are safe
+    boost::asio::io_context context_{1};
     readiness readiness_;
-    asio_descriptor readiness_wait_;
-    timer timer_{context_};
-    clock::time_point timer_due_ = clock::time_point::max();
-    bool awaits_readiness_ = false;
-    state state_ = state::running;
-    std::atomic<std::size_t> post_count_{0};  // posted, and not yet begun
     ready_list ready_;
+    event_set wake_events_;
+    watched_descriptor wake_watch_;
+    int wake_fd_ = -1;
+    std::atomic<bool> is_stopping_{false};
+    std::atomic<bool> has_posts_{false};
+    std::atomic<std::size_t> post_count_{0};  // posted, and not yet run
     runtime::deadlines deadlines_;
     clock::time_point now_ = clock::now();
     std::vector<std::function<void()>> deferred_;

@@ -44,7 +44,7 @@ TEST_CASE_METHOD(worker_with_socket,
     std::string order;
     event_set busy{loop.ready()};
     int round = 0;
-    const int posting_round = GENERATE(1, 2, 3, 64, 65, 66);
+    const int posting_round = GENERATE(1, 2, 3);
     auto spinner = on_each_event(busy, [&] {
         busy.yield(1);
         if (++round != posting_round) return;
