@@ -16,6 +16,7 @@
 #include "core/session/checkout/statement_preparation.hpp"
 #include "core/session/checkout/transaction_keepalive.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refused_statement.hpp"
 #include "core/session/finish/finish.hpp"
 #include "core/session/idle_events.hpp"
 #include "core/session/local/cached_reads.hpp"
@@ -63,7 +64,7 @@ task<bool> serve_request(session_state& session, unit what)
     std::shared_ptr<const routing::analyzed_text> long_statement;
     if (what.bytes > inline_analysis_bytes_max) [[unlikely]] {
         long_statement = co_await analyze_long_statement(client, what.bytes);
-        result.take(refuse_if_canceled(session, what));
+        result.take(co_await fail_if_canceled(session, what));
     }
     if (result.is_pending() && must_hold(session.transaction, session.lease))
         result.take(co_await hold_request(session, what));
@@ -75,7 +76,7 @@ task<bool> serve_request(session_state& session, unit what)
         route = route_request(session, what, analyzed);
         if (must_wait(session, route)) {
             route = co_await wait_to_route(session, what);
-            result.take(refuse_after_routing_wait(session, what));
+            result.take(co_await refuse_after_routing_wait(session, what));
         } else if (is_session_over(session)) {
             result.take(request_outcome::session_ended);
         }
@@ -121,7 +122,7 @@ task<bool> serve_request(session_state& session, unit what)
         }
         if (has_slot && !link) link = co_await check_out(session, what, route);
         if (!link || client.is_over())
-            result.take(refuse_request(session, what));
+            result.take(co_await fail_request(session, what));
         else if (session.transaction.may_defer_begin() && defer_begin(session, *link, what))
             result.take(request_outcome::answered_locally);
     }

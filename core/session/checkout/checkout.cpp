@@ -8,6 +8,7 @@
 #include "core/session/failure/connection_loss.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refused_statement.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/replies/loss.hpp"
 #include "core/session/route/router.hpp"
@@ -55,7 +56,7 @@ task<request_outcome> hold_request(connection_parts session, unit& what)
 {
     if (session.transaction().status() == 'I' && session.lease().is_held_back()) {
         co_await session.lease().wait_for_resume();
-        const auto outcome = refuse_if_canceled(session, what);
+        const auto outcome = co_await fail_if_canceled(session, what);
         if (outcome != request_outcome::pending) co_return outcome;
     }
     if (session.transaction().is_displaced() && !co_await move_before_request(session, what))

@@ -6,6 +6,7 @@
 #include "core/session/checkout/state_check.hpp"
 #include "core/session/failure/displaced_transaction.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refused_statement.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/internal_query.hpp"
@@ -95,10 +96,10 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     co_return route;
 }
 
-request_outcome refuse_after_routing_wait(connection_parts session, const unit& what)
+task<request_outcome> refuse_after_routing_wait(connection_parts session, const unit& what)
 {
     if (session.client().is_over() || !has_check_failed_transaction(session))
-        return refuse_if_canceled(session, what);
+        co_return co_await fail_if_canceled(session, what);
     auto& client = session.client();
     const auto& error = *session.work().own.error;
     // The next role check would end the session. Its statement is not at fault.
@@ -107,11 +108,11 @@ request_outcome refuse_after_routing_wait(connection_parts session, const unit& 
                            .message = "terminating connection due to administrator command",
                            .detail = "The role of the session has been dropped."});
         client.is_ending = true;
-        return refuse_if_canceled(session, what);
+        co_return co_await fail_if_canceled(session, what);
     }
     client.send_refusal(error);
     session.record().tracker.ready('E');
-    return refuse_request(session, what);
+    co_return refuse_request(session, what);
 }
 
 }  // namespace pgtorii::core

@@ -14,6 +14,7 @@ runtime::task<unit_route> wait_to_route(connection_parts session, unit& what);
 
 /// Refuses the request if it was canceled meanwhile, or if a state check has failed its
 /// transaction.
-request_outcome refuse_after_routing_wait(connection_parts session, const unit& what);
+runtime::task<request_outcome> refuse_after_routing_wait(connection_parts session,
+                                                         const unit& what);
 
 }  // namespace pgtorii::core

@@ -159,7 +159,9 @@ task<bool> fail_for_certain(loss_parts session)
 
 task<> fail_own_transaction(loss_parts session)
 {
-    if (session.transaction().status() != 'T') co_return;
+    if (session.transaction().status() != 'T' || session.transaction().is_lost()) co_return;
+    // It must not move to the next primary as if nothing had failed.
+    if (!session.lease().main_link()) co_return lose_transaction(session);
     if (co_await fail_for_certain(session)) {
         if (!session.transaction().is_lost()) session.record().tracker.ready('E');
     } else {

@@ -19,26 +19,6 @@ const protocol::pg_error shutting_down_in_doubt{
     .message = "terminating connection due to administrator command",
     .detail = "The statement may have been committed, or may still commit."};
 
-/// Returns true if the session is over. Its waiting statement then counts as an error.
-bool ends_before_sending(refusal_parts session)
-{
-    if (!is_session_over(session)) return false;
-    record_refusal(session.client(), session.record());
-    return true;
-}
-
-request_outcome skip_refused(refusal_parts session, const unit& what)
-{
-    auto& client = session.client();
-    if (session.transaction().status() == 'I' &&
-        ends_after_refusal(client, session.record(), client.unread())) {
-        record_refusal(client, session.record());
-        return request_outcome::session_ended;
-    }
-    skip_request(session, what);
-    return unless_over(session, request_outcome::refused);
-}
-
 /// PostgreSQL then sends 57P01 in any case. resolve_commits promises 08007 for an unknown outcome.
 bool is_terminated_by_sql(const unit_at_work& work)
 {
@@ -121,21 +101,19 @@ void report_shutdown(refusal_parts session)
     session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
 }
 
-request_outcome refuse_if_canceled(refusal_parts session, const unit& what)
-{
-    if (ends_before_sending(session)) return request_outcome::session_ended;
-    if (!session.client().wants_cancel) return request_outcome::pending;
-    session.client().log_received(session.client().input.bytes().first(what.bytes));
-    session.client().send_refusal({});
-    return skip_refused(session, what);
-}
-
 request_outcome refuse_request(refusal_parts session, const unit& what)
 {
-    if (ends_before_sending(session)) return request_outcome::session_ended;
-    if (session.transaction().status() == 'I')
-        end_writes(session.client(), session.effects(), session.caching());  // that were announced
-    return skip_refused(session, what);
+    auto& client = session.client();
+    const bool is_idle = session.transaction().status() == 'I';
+    const bool is_over = is_session_over(session);
+    if (is_idle && !is_over)
+        end_writes(client, session.effects(), session.caching());  // that were announced
+    if (is_over || (is_idle && ends_after_refusal(client, session.record(), client.unread()))) {
+        record_refusal(client, session.record());
+        return request_outcome::session_ended;
+    }
+    skip_request(session, what);
+    return unless_over(session, request_outcome::refused);
 }
 
 }  // namespace pgtorii::core

@@ -32,9 +32,8 @@ inline request_outcome unless_over(refusal_parts session, request_outcome outcom
 {
     return is_session_over(session) ? request_outcome::session_ended : outcome;
 }
-/// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
-request_outcome refuse_if_canceled(refusal_parts session, const unit& what);
-/// Ends a request that got no server connection. The client has received the error.
+/// Ends a request that got no server connection. The client has received the error. A transaction
+/// block must have failed already; see refused_statement.hpp.
 request_outcome refuse_request(refusal_parts session, const unit& what);
 
 }  // namespace pgtorii::core

@@ -135,6 +135,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
         link = co_await move_to_next_primary(session);
     else if (!is_in_transaction || co_await continue_transaction(session, route))
         link = co_await check_out_link(session, route);
+    if (!link && !client.is_over()) co_await fail_own_transaction(session);
     if (client.is_over()) co_return nullptr;
     if (!link) {
         end_failed_retry(session, messages);

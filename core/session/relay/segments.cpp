@@ -4,7 +4,7 @@
 #include "core/session/checkout/connection_search.hpp"
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/state_replay.hpp"
-#include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refused_statement.hpp"
 #include "core/session/local/local.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
@@ -90,7 +90,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
             client.send_refusal({});
-            abandon_request(session);
+            co_await fail_segment(session);
             co_return served_segment{};
         }
     }
@@ -113,7 +113,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
         if (!there) {
-            abandon_request(session);
+            co_await fail_segment(session);
             co_return served_segment{};
         }
     }

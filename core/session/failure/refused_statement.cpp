@@ -1,0 +1,37 @@
+#include "core/session/failure/refused_statement.hpp"
+
+#include "core/session/failure/connection_loss.hpp"
+#include "core/session/failure/failed_request.hpp"
+
+namespace pgtorii::core {
+
+using runtime::task;
+
+task<request_outcome> fail_request(connection_parts session, const unit& what)
+{
+    if (!session.client().is_over()) co_await fail_own_transaction(session);
+    co_return refuse_request(session, what);
+}
+
+task<request_outcome> fail_if_canceled(connection_parts session, const unit& what)
+{
+    auto& client = session.client();
+    if (!client.is_over()) {
+        if (!client.wants_cancel) co_return request_outcome::pending;
+        client.log_received(client.input.bytes().first(what.bytes));
+        client.send_refusal({});
+    }
+    co_return co_await fail_request(session, what);
+}
+
+task<> fail_segment(connection_parts session)
+{
+    // The connection that has this request's BEGIN is closed.
+    const bool has_begun =
+        session.transaction().status() == 'I' && session.record().tracker.unit_is_open();
+    abandon_request(session);
+    if (has_begun) lose_transaction(session);
+    co_await fail_own_transaction(session);
+}
+
+}  // namespace pgtorii::core

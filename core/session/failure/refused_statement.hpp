@@ -1,0 +1,19 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/request_result.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+// Ends requests that fail in pgtorii, possibly inside a transaction block. The block fails with
+// them, as in PostgreSQL: a COMMIT would otherwise commit it without the failed statement.
+
+namespace pgtorii::core {
+
+/// Ends an unsent request. The client has received the error.
+runtime::task<request_outcome> fail_request(connection_parts session, const unit& what);
+/// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
+runtime::task<request_outcome> fail_if_canceled(connection_parts session, const unit& what);
+/// Ends a request whose next segment cannot be sent. The client has received the error.
+runtime::task<> fail_segment(connection_parts session);
+
+}  // namespace pgtorii::core
