@@ -235,7 +235,8 @@ def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
                   user_redirect_preference_list="postgres:standby") as gate, gate.wire() as client:
         assert count_on_standbys(client) <= 5
         gate.reload(backend_weight0=0)
-        assert count_on_standbys(client) >= 10
+        # After one wait of 100 ms, the standbys count as lagging until the next poll.
+        harness.wait_until(lambda: count_on_standbys(client) >= 10, "reads wait for a standby")
         gate.reload(backend_weight0=1, causal_reads_timeout=LONG)
         assert count_on_standbys(client) == 20
 
