@@ -114,6 +114,7 @@ private:
     std::array<std::shared_ptr<budget_limit>, 4> limits_;  // pool, user, database, server
     std::array<slot_queue, 2> queues_;                     // authenticated, unauthenticated
     std::atomic<std::size_t> backlog_{0};
+    std::optional<clock::time_point> spare_until_;  // see pool_budget::allow_spare()
 };
 
 /// The accounts of one pool. Any thread may call the public functions.

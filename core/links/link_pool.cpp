@@ -276,6 +276,7 @@ void link_pool::expire(clock::time_point now, std::chrono::seconds life_time,
                                (kept_here == 0 || !present.lets_in) && !holds_family;
         each = is_unused ? pools_.erase(each) : std::next(each);
     }
+    budget_.expire_spares(now);
     evict_surplus(expired);
     budget_.forget_unused_pools();
     std::erase_if(demands_, [now](const auto& each) { return each.second.at + demand_life < now; });

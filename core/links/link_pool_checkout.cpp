@@ -251,6 +251,7 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
     link->park();
     std::unique_ptr<server_link> closed;  // destroyed after the guard, which releases its slot
     const std::lock_guard guard{mutex_};
+    if (is_of_look_up) pool_budget::allow_spare(*link->counted_in_, now);
     if (must_close(*link, now, is_of_look_up)) {
         closed = std::move(link);
         return;

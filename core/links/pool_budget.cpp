@@ -396,7 +396,8 @@ std::array<const budget_limit*, 4> pool_budget::exceeded_limits(const budget_acc
     std::array<const budget_limit*, 4> found{};
     std::size_t count = 0;
     for (const auto& limit : of.limits_) {
-        const auto wanted = static_cast<std::ptrdiff_t>(limit->connection_count) + change;
+        auto wanted = static_cast<std::ptrdiff_t>(limit->connection_count) + change;
+        if (of.spare_until_ && limit == of.limits_[pool_limit]) --wanted;
         if (std::cmp_greater(wanted, limit->count_max)) found[count++] = limit.get();
     }
     return found;
@@ -420,6 +421,21 @@ void pool_budget::remove_connection(budget_account& of)
 {
     always_assert(of.limits_[pool_limit]->connection_count > 0);
     for (const auto& limit : of.limits_) --limit->connection_count;
+}
+
+void pool_budget::allow_spare(budget_account& of, clock::time_point now)
+{
+    const auto& own = *of.limits_[pool_limit];
+    if (own.connection_count > own.count_max) of.spare_until_ = now + spare_life;
+}
+
+void pool_budget::expire_spares(clock::time_point now)
+{
+    for (const auto& pool : pools_) {
+        for (const auto& each : pool->all_) {
+            if (each->spare_until_ <= now) each->spare_until_.reset();
+        }
+    }
 }
 
 std::size_t pool_budget::count_ahead_of(const slot_request& request)

@@ -36,6 +36,7 @@ public:
     /// A pool keeps its connections from a larger pool, unless that one's queue has not advanced
     /// for this long.
     static constexpr std::chrono::milliseconds stall_max{100};
+    static constexpr std::chrono::seconds spare_life{2};
 
     /// The caller must carry these out and clear them after each change.
     struct effects {
@@ -92,6 +93,10 @@ public:
     /// Counts a new connection, unless it would exceed a limit by more than the extra ones.
     bool add_connection(pool_accounts& of, int node);
     static void remove_connection(budget_account& of);
+    /// Lets a pool that exceeds its own limit keep one of the extra connections for `spare_life`.
+    /// Each catalog lookup of a full pool would otherwise start a server process.
+    static void allow_spare(budget_account& of, clock::time_point now);
+    void expire_spares(clock::time_point now);
 
     // Reports
     /// Clients that have left from the middle of the queue may still be counted.

@@ -186,6 +186,19 @@ def test_idle_connections_count_against_the_limits_of_users_and_databases(cluste
             harness.wait_until(lambda: cluster.primary.count_backends("usename = 'a'") <= 2, "two are left")
 
 
+def test_the_lookups_of_a_full_pool_share_one_extra_connection(cluster):
+    cluster.run(";".join(f"CREATE TABLE new{number} (n int)" for number in range(12)))
+    pids = "SELECT array_agg(pid) FROM pg_stat_activity WHERE application_name = 'full'"
+    with Gate(cluster, **SHARED | {"num_init_children": 1, "max_pool": 4}) as gate, \
+            writing(gate, application_name="full") as client, cluster.primary.session() as observer:
+        seen = []
+        for number in range(12):
+            assert not client.query(f"INSERT INTO new{number} VALUES (1)").error
+            seen.append(sorted(observer.one(pids)))
+        assert len(seen[0]) == 2 and seen == [seen[0]] * 12, seen
+        harness.wait_until(lambda: len(observer.one(pids)) == 1, "the extra connection is closed")
+
+
 def test_a_full_queue_does_not_lock_another_user_out(cluster):
     with Gate(cluster, **SHARED, user_connection_limit_list="a:1,b:1", query_wait_queue_max=3) as gate, \
             writing(gate, user="a"), writing(gate, user="b") as holder, gate.wire(user="b") as other:
