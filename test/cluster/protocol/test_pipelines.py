@@ -389,7 +389,8 @@ def test_endless_pipeline_yields_to_waiters_and_to_shutdown(cluster):
 
 
 def test_memory_is_bounded_if_the_client_does_not_read(cluster):
-    with Gate(cluster, **ONE_SERVER) as gate, gate.wire() as client:
+    environment = {"ASAN_OPTIONS": "quarantine_size_mb=1"}  # it would retain 256 MB of freed memory
+    with Gate(cluster, environment=environment, **ONE_SERVER) as gate, gate.wire() as client:
         request = query("SELECT repeat('x', 100000)")
         client.ask(request)
         before = gate.rss()
