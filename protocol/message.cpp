@@ -1,7 +1,5 @@
 #include "protocol/message.hpp"
 
-#include "core/base/always_assert.hpp"
-
 namespace pgtorii::protocol {
 namespace {
 
@@ -43,8 +41,8 @@ std::string_view name_of(direction from, char type)
 std::optional<message_view> whole_message(std::span<const std::byte> input)
 {
     const auto header = peek_header(input);
-    if (!header || input.size() < header->total()) return std::nullopt;
-    always_assert(header->length >= 4);
+    // A caller that looks ahead has not checked the length. Its reader reports that error later.
+    if (!header || header->length < 4 || input.size() < header->total()) return std::nullopt;
     const auto whole = input.first(header->total());
     return message_view{header->type, whole.subspan(frame_header::size), whole};
 }

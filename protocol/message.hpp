@@ -186,8 +186,8 @@ const message_info* find_message(direction from, char type);
 /// PostgreSQL's name of the message, "unknown message" when there is none. For logs.
 std::string_view name_of(direction from, char type);
 
-/// The whole message at the head of `input`, or nullopt while a part of it is missing. The header
-/// must have been checked: a length below 4 is asserted against.
+/// The whole message at the head of `input`, or nullopt while a part of it is missing. A length
+/// below 4 also gives nullopt, so check the header before waiting for more.
 std::optional<message_view> whole_message(std::span<const std::byte> input);
 
 }  // namespace pgtorii::protocol

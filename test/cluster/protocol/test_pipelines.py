@@ -321,6 +321,17 @@ def test_writes_behind_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
         assert client.is_closed()
 
 
+def test_an_invalid_length_behind_a_begin_ends_only_its_session(cluster):
+    with Gate(cluster, pool_mode="transaction", **ONE_SERVER) as gate:
+        for length in (0, 3, 2 ** 31, 2 ** 32 - 1):
+            with gate.wire() as client:
+                for each in ("BEGIN", "COMMIT") * 3:  # the next BEGIN may be deferred
+                    client.query(each)
+                assert client.ask(query("BEGIN"), b"Q" + length.to_bytes(4, "big")).status == "T"
+                assert client.answer().error["S"] == "FATAL"
+        assert gate.one("SELECT 1") == 1
+
+
 def test_shutdown_reports_queued_writes_as_unknown(cluster):
     with (behind_line(cluster) as (line, gate, client),
           blocked(cluster, line, client, marked("BEGIN", BLOCKED, "COMMIT"))):
