@@ -93,7 +93,8 @@ def test_a_write_does_not_wait_for_a_stalled_standby(cluster):
 def test_transactions_on_a_stalled_standby_leave_slots_for_writes(cluster):
     slow, healthy = cluster.standbys
     for weights, other, rule in (((0, 1, 1), healthy, {"statement_level_load_balance": "on"}),
-                                 ((1, 1, 0), cluster.primary, {"causal_reads": "global"})):
+                                 ((1, 1, 0), cluster.primary, {"causal_reads": "global"}),
+                                 ((0, 1, 0), cluster.primary, {"node_connection_limit_list": "1:2"})):
         with Gate(cluster, weights=weights, **SHARED | rule | {"num_init_children": 4}) as gate:
             with stalled(slow):
                 stuck = fill(gate, slow, "BEGIN READ ONLY")
