@@ -656,6 +656,11 @@ constexpr parameter pgtorii_rows[] = {
                                       "metrics of pools, which name users.")
         .at_reload()
         .ours(),
+    row<&settings::pcp_rejoin_user>(
+        "pcp_rejoin_user", "",
+        "User in pcp.conf that may make only the requests of pgtorii rejoin, and none by REST.")
+        .at_reload()
+        .ours(),
     row<&settings::rest_read_token>(
         "rest_read_token", "",
         "Bearer token for read-only access to the REST API. Users in pcp.conf have full access.")

@@ -483,6 +483,7 @@ struct settings {
     bool rest_open_metrics{};
     std::string rest_read_token;  ///< Empty: nobody has it.
     std::string rest_act_token;
+    std::string pcp_rejoin_user;
     std::string console_database;  ///< Empty: there is no console.
     string_list admin_users;
     string_list stats_users;
