@@ -656,6 +656,11 @@ constexpr parameter pgtorii_rows[] = {
                                       "metrics of pools, which name users.")
         .at_reload()
         .ours(),
+    row<&settings::wd_terminate_lost_connections>(
+        "wd_terminate_lost_connections", "off",
+        "Terminate all server sessions from the host of a watchdog node when that host is lost.")
+        .at_reload()
+        .ours(),
     row<&settings::pcp_rejoin_user>(
         "pcp_rejoin_user", "",
         "User in pcp.conf that may make only the requests of pgtorii rejoin, and none by REST.")

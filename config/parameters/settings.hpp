@@ -484,6 +484,7 @@ struct settings {
     std::string rest_read_token;  ///< Empty: nobody has it.
     std::string rest_act_token;
     std::string pcp_rejoin_user;
+    bool wd_terminate_lost_connections{};
     std::string console_database;  ///< Empty: there is no console.
     string_list admin_users;
     string_list stats_users;
