@@ -1,5 +1,7 @@
 #include "core/listener.hpp"
 
+#include "core/control_socket.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -161,7 +163,22 @@ listening_socket::~listening_socket()
 {
     if (unix_path_.empty()) return;
     ::unlink(unix_path_.c_str());
-    ::unlink((unix_path_ + ".lock").c_str());
+    if (lock_.is_open()) ::unlink((unix_path_ + ".lock").c_str());
+}
+
+listening_socket listening_socket::open_control(const std::string& name)
+{
+    auto socket = listen_on_control_socket(name);
+    if (socket.has_error()) {
+        throw listen_failure{
+            fmt::format("could not bind Unix address \"{}\": {}", name, socket.error().message()),
+            "Commands such as \"pgtorii status\" may not find this process."};
+    }
+    listening_socket made;
+    made.socket_ = std::move(*socket);
+    made.name_ = name;
+    if (!name.starts_with('@')) made.unix_path_ = name;
+    return made;
 }
 
 listening_socket::tcp_sockets listening_socket::open_tcp(const std::vector<std::string>& hosts,

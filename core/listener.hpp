@@ -41,6 +41,9 @@ public:
     static listening_socket open_unix(const std::string& directory, int port, int backlog,
                                       unsigned permissions, const std::string& group);
 
+    /// Opens a socket of core/control_socket.hpp. The caller holds the lock on the PID file.
+    static listening_socket open_control(const std::string& name);
+
     /// Why open_unix would fail even with write access to the directory. Creates nothing.
     static std::optional<listen_failure> find_unix_obstacle(const std::string& directory, int port,
                                                             const std::string& group);

@@ -207,8 +207,10 @@ int bear_witness(const core::command_line& call, const core::settings_ptr& value
                               return load_again(call, running);
                           }};
     pgtorii::admin::pcp_server pcp{witness, call.pcp_file.string()};
+    pgtorii::admin::web_server web{witness, call};
     witness.run([&] {
         pcp.start();
+        web.start();
         tell_start(*values, detached);
     });
     return 0;

@@ -52,6 +52,9 @@ constexpr web_route routes[] = {
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 
+/// The routes that need no cluster.
+constexpr std::string_view witness_paths[] = {"/livez", "/api/watchdog", "/api/reload"};
+
 /// Whether the path fits; `id` is the number that stands for {id}.
 bool fits(std::string_view pattern, std::string_view path, int& id)
 {
@@ -109,6 +112,8 @@ found_route find_route(const web_request& request)
 runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int id,
                                           const web_request& request, web_right right)
 {
+    if (!house.gate.cluster() && std::ranges::count(witness_paths, route.path) == 0)
+        co_return answer_of(core::witness_refusal());
     web_call call{.house = house, .request = request, .id = id, .right = right, .body = {}};
     if (route.method == "POST") {
         // A form of another page can't send this type.

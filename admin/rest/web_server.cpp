@@ -1,7 +1,9 @@
 #include "admin/rest/web_server.hpp"
 
 #include "admin/rest/web_access.hpp"
+#include "core/control_socket.hpp"
 #include "core/runtime/log.hpp"
+#include "core/runtime/pid_file.hpp"
 
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/post.hpp>
@@ -36,11 +38,17 @@ void log_client(const core::peer_address& from, message_level level, std::string
                         {.message = message, .context = context});
 }
 
+std::string too_many_rest_clients()
+{
+    return to_bytes(web_error(503, "too many REST clients"), false, false);
+}
+
 }  // namespace
 
 /// A client, for as long as its task exists.
 struct web_server::client_state {
     admin_connection& connection;
+    bool is_local;  // on a control socket, whose listener has checked the user
     web_reader reader{};
     std::string input{};
     std::string out{};
@@ -53,16 +61,26 @@ web_server::web_server(core::operations& gate, const core::command_line& command
       users_file_(command_line.pcp_file.string()),
       listener_({.name = "REST",
                  .origin = {.application = "rest", .process_kind = "REST"},
-                 .too_many_clients =
-                     [] { return to_bytes(web_error(503, "too many REST clients"), false, false); },
-                 .serve = [this](auto& admitted) { return serve(admitted); }})
+                 .too_many_clients = too_many_rest_clients,
+                 .serve = [this](auto& admitted) { return serve(admitted, false); }}),
+      control_listener_({.name = "commands",
+                         .origin = {.application = "rest", .process_kind = "REST"},
+                         .too_many_clients = too_many_rest_clients,
+                         .serve = [this](auto& admitted) { return serve(admitted, true); },
+                         .is_private = true})
 {
 }
 
 void web_server::start()
 {
     const auto& settings = *gate_.settings();
-    if (settings.rest_port == 0) return;
+    const auto& config_file = house_.command_line.config_file;
+    control_listener_.open_control(
+        core::control_socket_beside(runtime::pid_file_path(settings.pid_file_name, config_file)));
+    control_listener_.open_control(core::control_socket_for(config_file));
+    control_listener_.start(gate_.admin_tasks());
+
+    if (settings.rest_port == 0 || !gate_.cluster()) return;
     if (settings.rest_ssl && !gate_.tls().clients) {
         listener_.warn("not listening: rest_ssl is on, but no certificate is configured",
                        "Set ssl, ssl_cert and ssl_key, or set rest_ssl to off.");
@@ -72,11 +90,11 @@ void web_server::start()
     listener_.start(gate_.admin_tasks());
 }
 
-awaitable<> web_server::serve(admin_listener::client& admitted)
+awaitable<> web_server::serve(admin_listener::client& admitted, bool is_local)
 {
-    client_state client{admitted.connection()};
+    client_state client{admitted.connection(), is_local};
     client.connection.arm(request_limit);
-    if (gate_.settings()->rest_ssl) {
+    if (!is_local && gate_.settings()->rest_ssl) {
         const auto context = gate_.tls().clients;
         if (!context || !co_await client.connection.encrypt(context)) co_return;
     }
@@ -133,8 +151,11 @@ awaitable<web_answer> web_server::answer(client_state& client, const web_request
     auto needs = found.route->needs;
     if (found.route->path == "/metrics" && settings->rest_open_metrics) needs = web_right::none;
     web_visitor visitor;
-    // Open metrics have more to show to a client with credentials.
-    if (found.route->needs != web_right::none) {
+    if (client.is_local) {
+        visitor = {.right = web_right::act, .name = "(control socket)"};
+        client.connection.is_authenticated = true;
+    } else if (found.route->needs != web_right::none) {
+        // Open metrics have more to show to a client with credentials.
         visitor = find_visitor(request.authorization, *settings,
                                [this] { return config::load_pcp_conf(users_file_).users; });
         if (visitor.right < needs) co_return co_await refuse(client, request, visitor);

@@ -16,13 +16,14 @@ public:
     /// pcp.conf is read at every login. `gate` must outlive this object.
     web_server(core::operations& gate, const core::command_line& command_line);
 
-    /// Opens the sockets, and serves clients until pgtorii stops.
+    /// Opens the sockets, and serves clients until pgtorii stops. A witness opens only the control
+    /// sockets. Call it while the PID file is locked.
     void start();
 
 private:
     struct client_state;
 
-    runtime::awaitable<> serve(admin_listener::client& admitted);
+    runtime::awaitable<> serve(admin_listener::client& admitted, bool is_local);
     runtime::awaitable<bool> take_step(client_state& client);
     runtime::awaitable<web_answer> answer(client_state& client, const web_request& request);
     runtime::awaitable<web_answer> refuse(client_state& client, const web_request& request,
@@ -33,6 +34,7 @@ private:
     web_house house_;
     std::string users_file_;
     admin_listener listener_;
+    admin_listener control_listener_;  // separate, so that a flood on the port leaves it usable
 };
 
 }  // namespace pgtorii::admin

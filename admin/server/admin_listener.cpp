@@ -1,9 +1,12 @@
 #include "admin/server/admin_listener.hpp"
 
+#include "core/control_socket.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>
+#include <unistd.h>
 
 namespace pgtorii::admin {
 
@@ -18,6 +21,15 @@ void admin_listener::open_unix(const std::string& directory, int port)
     }
 }
 
+void admin_listener::open_control(const std::string& name)
+{
+    try {
+        sockets_.push_back(core::listening_socket::open_control(name));
+    } catch (const core::listen_failure& failure) {
+        warn(failure.what(), failure.hint);
+    }
+}
+
 void admin_listener::open_tcp(const std::vector<std::string>& hosts, int port)
 {
     auto tried = core::listening_socket::open_tcp(hosts, port, core::steady_backlog);
@@ -27,9 +39,10 @@ void admin_listener::open_tcp(const std::vector<std::string>& hosts, int port)
 
 void admin_listener::start(runtime::task_group& tasks)
 {
+    using enum config::message_level;
     for (const auto& each : sockets_) {
         runtime::log::write(
-            config::message_level::log, service_.origin,
+            service_.is_private ? debug1 : log, service_.origin,
             {.message = fmt::format("listening on {} for {}", each.name(), service_.name)});
         tasks.spawn([this, &each, &tasks] {
             return core::accept_from(
@@ -46,6 +59,10 @@ void admin_listener::warn(std::string_view message, std::string_view hint) const
 
 void admin_listener::admit(core::arrival arrived, runtime::task_group& tasks)
 {
+    if (service_.is_private) {
+        const auto peer = core::peer_credentials(arrived.socket);
+        if (!peer || (peer->uid != 0 && peer->uid != ::geteuid())) return;
+    }
     if (!connections_.has_room()) {
         const auto refusal = service_.too_many_clients();
         (void)runtime::send_some(arrived.socket.get(), std::as_bytes(std::span{refusal}));

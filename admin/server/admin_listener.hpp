@@ -19,16 +19,18 @@ public:
     using client = admin_connection_list::entry;
 
     struct service {
-        std::string_view name;  ///< For the log: "PCP" or "REST".
+        std::string_view name;  ///< For the log: "PCP", "REST" or "commands".
         runtime::log::origin origin;
         std::function<std::string()> too_many_clients;  ///< The bytes that a refused client gets.
         std::function<runtime::awaitable<>(client&)> serve;  ///< Runs until the connection ends.
+        bool is_private = false;  ///< Admits only this process's user and root.
     };
 
     explicit admin_listener(service what) : service_(std::move(what)) {}
 
     /// Open sockets, before start(). A socket that cannot be opened is logged as a warning.
     void open_unix(const std::string& directory, int port);
+    void open_control(const std::string& name);
     void open_tcp(const std::vector<std::string>& hosts, int port);
 
     /// Accepts clients until `tasks` is stopped.

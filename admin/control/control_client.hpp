@@ -1,0 +1,60 @@
+#pragma once
+
+#include "core/runtime/descriptor.hpp"
+
+#include <boost/json/object.hpp>
+
+#include <chrono>
+#include <filesystem>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <sys/types.h>
+
+namespace pgtorii::admin {
+
+/// The running process could not be reached, or did not answer.
+class control_failure : public std::runtime_error {
+public:
+    explicit control_failure(const std::string& message, std::string hint_text = {},
+                             bool absent = false)
+        : std::runtime_error(message),
+          hint(std::move(hint_text)),
+          is_absent(absent)
+    {
+    }
+    std::string hint;
+    /// No process listens. Pgpool-II or an older pgtorii may be running all the same.
+    bool is_absent;
+};
+
+struct control_response {
+    unsigned status = 0;       ///< The HTTP status.
+    boost::json::object body;  ///< After a failure: "error", and perhaps "detail".
+};
+
+/// Calls REST routes of the running process over its control socket. Every function blocks, and
+/// throws control_failure. The process closes a connection that is idle for a minute.
+class control_client {
+public:
+    /// Connects to the process that runs with `config_file`, an absolute path. The file may have
+    /// errors, be incomplete or be missing.
+    explicit control_client(const std::filesystem::path& config_file);
+
+    /// Waits up to 30 seconds for the response.
+    control_response get(std::string_view path);
+    /// Waits without a limit: each operation has its own in the process.
+    control_response post(std::string_view path, const boost::json::object& body = {});
+
+    /// Returns zero if the process is in another PID namespace.
+    pid_t pid() const { return pid_; }
+
+private:
+    control_response call(std::string_view request, std::chrono::milliseconds limit);
+    void wait_for(short events, std::chrono::milliseconds limit) const;
+
+    runtime::descriptor socket_;
+    pid_t pid_ = 0;
+};
+
+}  // namespace pgtorii::admin
