@@ -80,6 +80,7 @@ public:
 
     // For administrators: cluster_administration.cpp and cluster_reports.cpp.
     const ha::cluster_view_ptr& view() const override { return view_; }
+    cluster_details details() const override;
     runtime::awaitable<std::optional<census>> take_census() override;
     runtime::awaitable<std::optional<query_report>> report_queries() override;
     void reset_queries() override;

@@ -2,6 +2,7 @@
 
 #include "core/cache/query_cache.hpp"
 #include "core/links/link_pool.hpp"
+#include "core/login/login_rules.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/session/worker/console_question.hpp"
 #include "core/session/worker/hosted_session.hpp"
@@ -10,7 +11,9 @@
 #include "core/statistics/pin_board.hpp"
 #include "core/statistics/session_figures.hpp"
 #include "ha/monitor/check_statistics.hpp"
+#include "ha/record/cluster_record.hpp"
 #include "ha/view/cluster_view.hpp"
+#include "ha/view/evidence.hpp"
 #include "ha/view/failover_history.hpp"
 #include "ha/view/refusal.hpp"
 
@@ -22,6 +25,15 @@
 
 namespace pgtorii::core {
 
+/// What the process knows about its servers besides the view.
+struct cluster_details {
+    ha::cluster_evidence seen{};
+    ha::cluster_record record{};
+    login_rules_ptr login{};
+    std::vector<int> lookup_nodes{};  ///< Where users are looked up, in the order of the attempts.
+    bool has_lookup_connection = false;
+};
+
 /// What an administrator can ask of a cluster, through PCP, REST or the console. Control thread
 /// only. A function returns at once unless it is an awaitable.
 class cluster_operations {
@@ -29,6 +41,7 @@ public:
     virtual ~cluster_operations() = default;
 
     virtual const ha::cluster_view_ptr& view() const = 0;
+    virtual cluster_details details() const = 0;
     /// Lists the sessions and server connections of all workers. Returns nullopt if a worker does
     /// not answer within ten seconds.
     virtual runtime::awaitable<std::optional<census>> take_census() = 0;

@@ -40,6 +40,15 @@ awaitable<std::optional<query_report>> cluster::report_queries()
     co_return sum_reports(found->queries);
 }
 
+cluster_details cluster::details() const
+{
+    return {.seen = evidence(),
+            .record = monitor_->state().decided(),
+            .login = login_,
+            .lookup_nodes = users_.servers_to_ask(),
+            .has_lookup_connection = users_.is_connected()};
+}
+
 void cluster::reset_queries()
 {
     reset_query_statistics(process_.services);

@@ -67,6 +67,9 @@ public:
     /// askers have all gone (`is_wanted`, called on that thread) is dropped. Any thread.
     void ask(std::string user, bool wants_password, listener told, std::function<bool()> is_wanted);
 
+    std::vector<int> servers_to_ask() const;
+    bool is_connected() const { return channel_ != nullptr; }
+
     void stop();
     runtime::awaitable<void> join() { return tasks_.join(); }
 
@@ -95,7 +98,6 @@ private:
 
     runtime::awaitable<user_facts_ptr> look_up(const std::string& user);
     runtime::awaitable<std::shared_ptr<user_facts>> ask_server(const std::string& user);
-    std::vector<int> servers_to_ask() const;
     runtime::awaitable<bool> open_channel();
     runtime::awaitable<bool> open_channel_to(int node);
     runtime::awaitable<bool> converse(channel_ptr with);

@@ -1,5 +1,6 @@
 #include "ha/client/probe.hpp"
 
+#include "config/text/text.hpp"
 #include "core/base/always_assert.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/server_fault.hpp"
@@ -71,7 +72,16 @@ constexpr question_texts questions_since_10 = {
     " pg_catalog.to_jsonb(s) OPERATOR(pg_catalog.@>)"
     " '{\"failover\": true, \"temporary\": false, \"invalidation_reason\": null}'),"
     " EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL) a WHERE a.wait_event"
-    " OPERATOR(pg_catalog.~*) '^wal(init)?(write|writelock|sync)$')",
+    " OPERATOR(pg_catalog.~*) '^wal(init)?(write|writelock|sync)$'),"
+    " pg_catalog.pg_has_role(pg_catalog.to_regrole('pg_read_all_stats'), 'USAGE'),"
+    // See slots_in(). The limit keeps the row below message_bytes_max.
+    " pg_catalog.array_to_string(ARRAY(SELECT pg_catalog.concat(s.slot_name, ':', s.plugin IS NULL,"
+    " s.active, j OPERATOR(pg_catalog.@>) '{\"wal_status\": \"lost\"}'"
+    " OR j OPERATOR(pg_catalog.@>) '{\"conflicting\": true}'"
+    " OR pg_catalog.jsonb_extract_path_text(j, 'invalidation_reason') IS NOT NULL,"
+    " j OPERATOR(pg_catalog.@>) '{\"synced\": true}', s.restart_lsn)"
+    " FROM pg_catalog.pg_get_replication_slots() s, pg_catalog.to_jsonb(s) j"
+    " WHERE NOT j OPERATOR(pg_catalog.@>) '{\"temporary\": true}' LIMIT 700), ',')",
 };
 constexpr question_texts questions_before_10 = {
     questions_since_10[0],
@@ -133,6 +143,26 @@ std::string standby_name_in(std::string_view conninfo)
         return std::string{rest.substr(0, next == rest.npos ? next : rest.rfind(' ', next))};
     }
     return {};
+}
+
+/// Parses a list of items such as "name:tfff0/3000060": a name, four flags, and restart_lsn.
+std::vector<replication_slot> slots_in(std::string_view list)
+{
+    constexpr std::size_t flag_count = 4;
+    std::vector<replication_slot> slots;
+    for (const auto item : config::split_list(list, ',')) {
+        const auto colon = item.find(':');
+        if (colon == item.npos || item.size() <= colon + flag_count) continue;
+        const auto state = item.substr(colon + 1);
+        slots.push_back({.name = std::string{item.substr(0, colon)},
+                         .is_physical = state[0] == 't',
+                         .is_active = state[1] == 't',
+                         .is_invalid = state[2] == 't',
+                         .is_synced = state[3] == 't',
+                         .restart_lsn = lsn_from(state.substr(flag_count)).value_or(0)});
+    }
+    std::ranges::sort(slots, {}, &replication_slot::name);
+    return slots;
 }
 
 }  // namespace
@@ -240,6 +270,7 @@ void probe::ask()
     const auto& texts = is_older_than_10() ? questions_before_10 : questions_since_10;
     result_.facts = {};
     result_.facts.synchronous_names.reset();
+    result_.facts.is_receiver_unknown = true;
     question_ = q_recovery;
     has_limits_ = false;
     auto& queries = begin_question();
@@ -317,12 +348,15 @@ void probe::take_activity(std::span<const reply_column> row)
     else if (!row[0].is_null && !is_restoring && facts.replay == replay_activity::unknown)
         facts.replay = replay_activity::busy;
     facts.waits_for_wal_write = row[2].text == "t";
+    if (!row[3].is_null) facts.sees_statistics = row[3].text == "t";
+    facts.slots = slots_in(row[4].text);
     facts.failover_slot_count = number_from<int>(row[1].text, 10).value_or(0);
 }
 
 void probe::take_history(std::span<const reply_column> row)
 {
     auto& facts = result_.facts;
+    facts.is_receiver_unknown = false;
     // A bigint there: large identifiers look negative.
     facts.system_identifier =
         static_cast<std::uint64_t>(number_from<std::int64_t>(row[0].text, 10).value_or(0));
@@ -363,6 +397,7 @@ void probe::take_limits(std::span<const reply_column> row)
     facts.synchronous_names = row[3].text;
     facts.start_time = row[4].text;
     facts.seal = row[16].text;
+    if (!row[5].is_null) facts.is_superuser = row[5].text == "on";
     facts.may_alter_system = row[5].text == "on" && row[6].text != "off";
     if (row[7].text == "on")
         facts.fenced_timeline = number_from<std::uint32_t>(row[8].text, 10).value_or(0);

@@ -153,6 +153,9 @@ cluster_evidence cluster_state::evidence() const
         out.is_detached = decided_.node(node.config.id).state == node_state::detached;
         out.is_lost = node.is_down || out.is_detached;
         out.cause = node.cause;
+        out.rejection = node.look.rejection;
+        if (!skips_check(node.config.id) && pause_until_next_check(node.config.id))
+            out.health_rejection = node.check.rejection;
         if (out.is_writable()) out.write_failure = node.writes.failure();
         seen.servers.push_back(std::move(out));
     }

@@ -182,6 +182,8 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
                             !node.config.always_primary);
     out.is_astray = is_astray(node);
     if (is_raw() || primary_ < 0 || node.config.id == primary_) return;
+    // A former primary replays nothing, so it has no lag.
+    if (!out.is_valid() && out.pg_role == node_role::primary) return;
     const auto& primary = records_[static_cast<std::size_t>(primary_)].facts;
     if (!node.is_several) out.replication_delay_time = delays_.time_of(node.config.id);
     const bool is_measured =
@@ -193,12 +195,41 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
                                     ? limit
                                     : static_cast<std::int64_t>(distance);
     }
-    if (node.config.application_name.empty()) return;
-    for (const auto& row : primary.receivers) {  // of several rows the last, as Pgpool-II
-        if (row.application_name != node.config.application_name) continue;
-        out.replication_state = row.state;
-        out.replication_sync_state = row.sync_state;
+    describe_stream(out, node, records_[static_cast<std::size_t>(primary_)]);
+}
+
+/// Finds the standby in pg_stat_replication by backend_application_name, or else by the name that
+/// it reports itself. Standbys with default names share one, and get what their rows agree on.
+void cluster_state::describe_stream(node_view& out, const record& node, const record& primary) const
+{
+    const auto& name = node.config.application_name;
+    const auto& own = node.facts;
+    if (!name.empty() &&
+        std::ranges::count(config_.nodes, name, &node_config::application_name) == 1) {
+        for (const auto& row : primary.facts.receivers) {  // of several rows the last, as Pgpool-II
+            if (row.application_name != name) continue;
+            out.replication_state = row.state;
+            out.replication_sync_state = row.sync_state;
+        }
+        if (!out.replication_state.empty() || own.standby_name.empty()) return;
     }
+    if (node.look.found != verdict::answered || !own.is_receiving) return;
+    const auto sender = std::ranges::find_if(records_, [&own](const record& each) {
+        return each.config.hostname == own.sender_host && each.config.port == own.sender_port;
+    });
+    const auto& rows = (sender == records_.end() ? primary : *sender).facts.receivers;
+    const auto agreed = [&](std::string replication_row::* column) {
+        std::optional<std::string> value;
+        for (const auto& row : rows) {
+            if (row.application_name != own.standby_name) continue;
+            if (value && *value != row.*column) return std::string{};
+            value = row.*column;
+        }
+        return value.value_or("");
+    };
+    out.replication_state = agreed(&replication_row::state);
+    if (out.replication_state.empty()) out.replication_state = "streaming";
+    out.replication_sync_state = agreed(&replication_row::sync_state);
 }
 
 cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::time_point wall)

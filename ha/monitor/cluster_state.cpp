@@ -58,6 +58,12 @@ bool is_unavailable(const observation& seen)
     return seen.verdict == verdict::absent || is_closed(seen.verdict, seen.sqlstate);
 }
 
+std::optional<login_rejection> rejection_in(const observation& seen)
+{
+    if (seen.verdict != verdict::refused || is_unavailable(seen)) return std::nullopt;
+    return login_rejection{seen.failure, seen.sqlstate, seen.message};
+}
+
 }  // namespace
 
 cluster_state::cluster_state(cluster_config config, moment start,
@@ -106,8 +112,8 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     auto& node = records_[static_cast<std::size_t>(seen.node)];
     now_ = when.now;
     note_addresses(node, seen);
-    const auto before =
-        std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate, seen.begun});
+    const auto before = std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate,
+                                                       seen.begun, rejection_in(seen)});
     // A server that only refuses pgtorii's login may still be taking writes.
     const bool was_failing = node.progress.failing_since != clock::time_point{};
     if (is_unavailable(seen)) {
@@ -154,8 +160,8 @@ cluster_view_ptr cluster_state::on_check(observation seen, clock::time_point beg
             seen.was_reported = seen.saw_shutdown = false;  // all retries apply
         }
     }
-    const auto before =
-        std::exchange(node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun});
+    const auto before = std::exchange(
+        node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun, rejection_in(seen)});
     auto how = check_tally::outcome::success;
     now_ = when.now;
     if (is_unavailable(seen) && !seen.has_write_failed) expect_successor(node);
@@ -165,7 +171,11 @@ cluster_view_ptr cluster_state::on_check(observation seen, clock::time_point beg
         note_absent(node, seen);
         how = is_tolerated(node) ? check_tally::outcome::retry : check_tally::outcome::failure;
         break;
-    case verdict::refused: note_refused(node, before, seen, true); break;
+    case verdict::refused:
+        note_refused(node, before, seen, true);
+        // The node stays up, but a check that cannot log in is no success.
+        if (!protocol::speaks_of_server(seen.sqlstate)) how = check_tally::outcome::failure;
+        break;
     case verdict::answered: node.failure_count = 0; break;
     }
     if (how != check_tally::outcome::retry || node.failure_count != failure_count)

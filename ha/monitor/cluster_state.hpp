@@ -108,6 +108,7 @@ private:
         verdict found = verdict::absent;
         std::string sqlstate{};  // when refused
         clock::time_point begun{};
+        std::optional<login_rejection> rejection{};
     };
 
     /// All that is remembered of a node.
@@ -190,6 +191,7 @@ private:
     node_role role_of(const record& node) const;
     node_view describe(const record& node, double weight_sum) const;
     void describe_replication(node_view& out, const record& node) const;
+    void describe_stream(node_view& out, const record& node, const record& primary) const;
     cluster_view_ptr publish_if_changed(std::chrono::system_clock::time_point wall);
 
     cluster_config config_;

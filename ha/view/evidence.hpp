@@ -55,6 +55,8 @@ struct server_evidence {
     bool is_detached = false;
     std::string cause{};          ///< Why the last failed probe failed.
     std::string write_failure{};  ///< Why it answers but cannot commit; empty if it can.
+    std::optional<login_rejection> rejection{};         ///< Of the last replication check.
+    std::optional<login_rejection> health_rejection{};  ///< Of the last health check.
 
     int id() const { return config.id; }
     bool was_probed() const { return looked_at != clock::time_point{}; }

@@ -21,6 +21,16 @@ struct replication_row {
     std::chrono::microseconds replay_lag{};  ///< Zero: none, or not told.
 };
 
+/// A permanent replication slot.
+struct replication_slot {
+    std::string name;
+    bool is_physical = false;
+    bool is_active = false;
+    bool is_invalid = false;
+    bool is_synced = false;         ///< By sync_replication_slots.
+    std::uint64_t restart_lsn = 0;  ///< Zero: it retains no WAL.
+};
+
 /// What the startup process of a standby is doing.
 enum class replay_activity : std::uint8_t {
     unknown,  ///< The user may not see it, or the wait event is ambiguous.
@@ -69,6 +79,10 @@ struct server_facts {
     std::uint64_t flushed_lsn = 0;
     bool waits_for_wal_write = false;  ///< Some process does. Only pg_monitor sees all of them.
     std::string seal;  ///< seal_of() its primary_conninfo. Only a superuser sees it.
+    std::vector<replication_slot> slots{};
+    bool is_receiver_unknown = false;  ///< The query for `is_receiving` has failed, as on Aurora.
+    std::optional<bool> is_superuser{};
+    std::optional<bool> sees_statistics{};  ///< The user has the privileges of pg_read_all_stats.
 };
 
 /// How a look at a server ended.
@@ -76,6 +90,13 @@ enum class verdict : std::uint8_t {
     answered,  ///< It let us in and told whether it is in recovery.
     refused,   ///< It said no: PostgreSQL is there, whether it serves or not.
     absent,    ///< No timely answer in PostgreSQL's protocol, or the server is broken.
+};
+
+/// Why a running server did not accept a login.
+struct login_rejection {
+    error_code failure{};
+    std::string sqlstate{};
+    std::string message{};  ///< From the server; empty if pgtorii has given up the login.
 };
 
 /// One look at one server.

@@ -77,6 +77,7 @@ max_pool = 1
 
     core::cluster_operations* cluster() const override { return cluster_; }
     const ha::cluster_view_ptr& view() const override { return view_; }
+    core::cluster_details details() const override { return {}; }
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
     const core::figures_board& figures() const override { return figures_; }
