@@ -224,12 +224,13 @@ result_table pool_failovers_table(const admin_source& source)
         std::chrono::milliseconds length{};
         std::string phases;
         for (const auto& phase : each.phases) {
-            length += phase.length;
+            if (!each.is_open() || phase.name == ha::failover_record::detecting)
+                length += phase.length;
             phases += fmt::format("{}{} {} ms", phases.empty() ? "" : ", ", phase.name,
                                   phase.length.count());
         }
         if (each.is_open())
-            length = std::chrono::duration_cast<std::chrono::milliseconds>(
+            length += std::chrono::duration_cast<std::chrono::milliseconds>(
                 std::chrono::system_clock::now() - each.started);
         table.rows.push_back({std::to_string(each.epoch), each.kind, std::to_string(each.node),
                               std::to_string(each.new_primary), local_time(each.started),

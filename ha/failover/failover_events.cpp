@@ -36,6 +36,18 @@ failover_record& machine_part::add_event(std::string kind, int node, std::string
     return events.back();
 }
 
+/// Adds the time since the event's server last responded, if it has stopped responding.
+void machine_part::add_detection(failover_record& event) const
+{
+    const auto* const server = seen_.find(event.node);
+    if (!server || !(server->has_failed || server->is_absent || server->is_closed) ||
+        !server->write_failure.empty() || server->progress.alive_at == clock::time_point{})
+        return;
+    event.phases.push_back({.name = std::string{failover_record::detecting},
+                            .length = std::chrono::duration_cast<std::chrono::milliseconds>(
+                                when_.now - server->progress.alive_at)});
+}
+
 failover_record* machine_part::find_event(std::uint64_t number)
 {
     const auto found = std::ranges::find(record_.events, number, &failover_record::number);

@@ -83,6 +83,7 @@ protected:
 
     // failover_events.cpp
     failover_record& add_event(std::string kind, int node, std::string cause);
+    void add_detection(failover_record& event) const;
     failover_record* find_event(std::uint64_t number);
     void block(failover_record& event, std::string message, std::string detail, std::string hint);
     failover_record& open_alert(const std::string& kind, std::string cause);

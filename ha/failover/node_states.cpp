@@ -26,6 +26,7 @@ void node_states::degenerate(int node, node_state next, std::string kind, std::s
         fmt::format("=== Starting degeneration. shutdown host {} ===", place_of(node)));
     auto& event =
         add_event(node == record_.primary ? "failover" : std::move(kind), node, std::move(cause));
+    add_detection(event);
     const auto order = run_command("failover_command", rules().failover_command, node, main_node(),
                                    old_main, node != record_.primary);
     if (order == 0)

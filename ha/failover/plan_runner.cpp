@@ -138,8 +138,9 @@ void plan_runner::begin(plan_step first, bool is_switchover, std::string cause)
     const auto* const kind = is_switchover        ? "switchover"
                              : rules().promotes() ? "failover"
                                                   : "primary lost";
-    const auto event = add_event(kind, record_.primary, std::move(cause)).number;
-    record_.plan = {.step = first, .is_switchover = is_switchover, .event = event};
+    auto& event = add_event(kind, record_.primary, std::move(cause));
+    if (!is_switchover) add_detection(event);
+    record_.plan = {.step = first, .is_switchover = is_switchover, .event = event.number};
     if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, seen_);
     own_.plan_begun = when_.now;
     step_ = {.begun = when_.now};

@@ -64,6 +64,14 @@ std::optional<login_rejection> rejection_in(const observation& seen)
     return login_rejection{seen.failure, seen.sqlstate, seen.message};
 }
 
+/// The host responds, but the server has ended or is shutting down.
+bool has_ended(const observation& seen)
+{
+    namespace os = boost::system::errc;
+    return is_closed(seen.verdict, seen.sqlstate) || seen.failure == os::connection_refused ||
+           seen.failure == os::no_such_file_or_directory;
+}
+
 }  // namespace
 
 cluster_state::cluster_state(cluster_config config, moment start,
@@ -112,6 +120,7 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     auto& node = records_[static_cast<std::size_t>(seen.node)];
     now_ = when.now;
     note_addresses(node, seen);
+    note_life(node, seen, seen.begun);
     const auto before = std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate,
                                                        seen.begun, rejection_in(seen)});
     // A server that only refuses pgtorii's login may still be taking writes.
@@ -150,6 +159,7 @@ cluster_view_ptr cluster_state::on_check(observation seen, clock::time_point beg
 {
     always_assert(seen.node >= 0 && static_cast<std::size_t>(seen.node) < records_.size());
     auto& node = records_[static_cast<std::size_t>(seen.node)];
+    note_life(node, seen, begun);
     if (node.config.checks_writes) {
         node.writes.on_test(seen);
         if (node.writes.has_test_failed() &&
@@ -372,6 +382,16 @@ bool cluster_state::has_failed(const record& node)
     const bool is_absent = node.look.number > 0 && node.look.found == verdict::absent;
     return (node.is_down && (node.loss > 0 || is_absent)) ||
            node.failure_count > node.config.failure_count_max;
+}
+
+/// The end of a server closes the connection of the last replication check, which starts a probe at
+/// once. The server was therefore running until the first probe that finds it ended.
+void cluster_state::note_life(record& node, const observation& seen, clock::time_point begun)
+{
+    const bool was_connected =
+        node.look.found == verdict::answered && node.failure_count == 0 && !lets_nobody_in(node);
+    if (!is_unavailable(seen) || (was_connected && has_ended(seen)))
+        node.progress.alive_at = std::max(node.progress.alive_at, begun);
 }
 
 void cluster_state::note_absent(record& node, const observation& seen)

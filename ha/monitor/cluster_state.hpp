@@ -159,6 +159,7 @@ private:
     void note_progress(record& node, const server_facts& facts);
     bool counts_as_failure(const observation& seen) const;
     void note_start(record& node);
+    static void note_life(record& node, const observation& seen, clock::time_point begun);
     void note_absent(record& node, const observation& seen);
     void note_refused(record& node, const sight& before, const observation& seen, bool is_check);
     void note_answered(record& node, observation& seen);

@@ -33,6 +33,8 @@ struct server_progress {
     bool streamed_to_end = false;  ///< It was streaming when the primary last answered.
     /// Replay had run out of WAL at an earlier answer, and its position has not moved since.
     bool is_out_of_wal = false;
+    /// The last time at which any probe, or its open connection, showed that the server runs.
+    clock::time_point alive_at{};
 };
 
 /// What the probes show of one server. Evidence decides nothing: see cluster_record.

@@ -25,6 +25,8 @@ struct failover_record {
     };
     static constexpr std::string_view in_progress = "in progress";
     static constexpr std::string_view blocked = "blocked";
+    /// The phase from the last response of a failed server until `started`.
+    static constexpr std::string_view detecting = "detecting";
 
     std::uint64_t epoch = 0;  ///< Zero: no server was named.
     std::string kind{};       ///< "failover", "switchover" and others: see docs/failover.md.
