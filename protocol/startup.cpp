@@ -32,6 +32,25 @@ startup_result refuse_length(std::string_view what)
     return made;
 }
 
+/// Returns the version of the PROXY protocol whose header begins with these four bytes, or 0.
+int proxy_protocol_version(std::uint32_t first_bytes)
+{
+    if (first_bytes == 0x50524f58) return 1;   // "PROX"
+    return first_bytes == 0x0d0a0d0a ? 2 : 0;  // CR LF CR LF
+}
+
+startup_result refuse_proxy_header(int version)
+{
+    auto made = refuse_length("startup packet");
+    made.error.message += fmt::format(
+        ": received a PROXY protocol version {} header, which is not supported", version);
+    made.error.hint =
+        "Disable the PROXY protocol in the load balancer (send-proxy or send-proxy-v2 in HAProxy). "
+        "pool_hba.conf then sees the load balancer's address, so restrict client addresses in the "
+        "load balancer.";
+    return made;
+}
+
 bool less_without_case(std::string_view a, std::string_view b)
 {
     return std::lexicographical_compare(a.begin(), a.end(), b.begin(), b.end(), [](char x, char y) {
@@ -237,6 +256,7 @@ startup_result startup_parser::parse(std::span<const std::byte> input)
     if (input.size() < 4) return made;
     const auto length = read_uint32(input.data());
     if (length < startup_length_min || length > startup_length_max) {
+        if (const int version = proxy_protocol_version(length)) return refuse_proxy_header(version);
         return refuse_length("startup packet");
     }
     if (input.size() < length) return made;

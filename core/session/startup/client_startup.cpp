@@ -56,9 +56,11 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
             if (!takes_tls() || !co_await encrypt(parser, true)) co_return false;
             continue;
         case kind::refused:
-            client_.log(config::message_level::log, packet.error.message,
-                        fmt::format("startup packet from host={} port={}", client_.peer_name(),
-                                    client_.peer_port));
+            client_.log(config::message_level::log,
+                        {.message = packet.error.message,
+                         .detail = fmt::format("startup packet from host={} port={}",
+                                               client_.peer_name(), client_.peer_port),
+                         .hint = packet.error.hint});
             if (packet.is_silent) co_return false;
             if (packet.is_before_v3) {
                 home_.replies.error_response_before_v3(packet.error);
