@@ -3,6 +3,7 @@
 #include "core/runtime/log.hpp"
 
 #include <boost/asio/post.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -14,10 +15,10 @@ namespace {
 using runtime::awaitable;
 using runtime::tuple_token;
 
-void log_look_up(config::message_level level, std::string_view message,
-                 std::string_view detail = {})
+void log_look_up(config::message_level level, std::string_view message, std::string_view detail,
+                 std::string_view hint = {})
 {
-    runtime::log::write(level, {}, {.message = message, .detail = detail});
+    runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
 }  // namespace
@@ -173,13 +174,18 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
     const auto with = channel_;
     auto& talk = with->talk();
     auto facts = std::make_shared<user_facts>();
+    const auto server_error = [&] {
+        return fmt::format("Server {}: {}", with->node(), talk.refusal());
+    };
     if (!settings_->auth_query.empty()) {
         talk.ask_secret(settings_->auth_query, user);
         if (!co_await converse(with)) co_return nullptr;
         if (talk.is_refused()) {
             facts->is_whole = false;
+            facts->has_query_failed = !talk.is_user_unknown();
             log_look_up(config::message_level::warning, "auth_query failed on the server",
-                        "Users that are not in pool_passwd are rejected.");
+                        server_error(),
+                        "Users that are not in pool_passwd are rejected. Run pgtorii check.");
         } else if (talk.secret()) {
             facts->credential = credential::of_stored(talk.secret()->view());
         }
@@ -195,6 +201,8 @@ awaitable<std::shared_ptr<user_facts>> user_directory::ask_server(const std::str
     talk.ask_roles(user);
     if (!co_await converse(with)) co_return nullptr;
     facts->knows_roles = !talk.is_refused();
+    if (talk.is_refused())
+        log_look_up(config::message_level::warning, "could not look up user", server_error());
     facts->is_whole = facts->is_whole && facts->knows_roles;
     facts->roles = talk.roles();
     co_return facts;

@@ -30,7 +30,8 @@ struct user_facts {
     std::vector<std::string> roles;  ///< That he is in.
     clock::time_point roles_read_at{};
     bool knows_roles = true;
-    bool is_whole = true;  ///< Else the server has refused a question. Not kept then.
+    bool is_whole = true;           ///< Else the server has refused a question. Not kept then.
+    bool has_query_failed = false;  ///< auth_query has failed, so the user may have a password.
 };
 using user_facts_ptr = std::shared_ptr<const user_facts>;
 

@@ -94,8 +94,7 @@ void user_talk::ask_statuses(std::span<const role_login> logins)
 
 void user_talk::on_answer_message(char type, std::span<const std::byte> body)
 {
-    if (type == 'E')
-        has_rejected_a_name_ = protocol::read_error(body).sqlstate.value_or("").starts_with("22");
+    if (type == 'E') sqlstate_ = protocol::read_error(body).sqlstate.value_or("");
     server_talk::on_answer_message(type, body);
 }
 

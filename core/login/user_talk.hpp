@@ -34,7 +34,10 @@ public:
     /// The server has refused the question.
     bool is_refused() const { return is_refused_; }
     /// After ask_statuses() has failed: a parameter was the cause.
-    bool has_rejected_a_name() const { return has_rejected_a_name_; }
+    bool has_rejected_a_name() const { return sqlstate_.starts_with("22"); }
+    /// After ask_secret() has failed: the error only means that there is no such user. The name is
+    /// invalid in the server's encoding, or SELECT INTO STRICT found no row.
+    bool is_user_unknown() const { return sqlstate_ == "22021" || sqlstate_ == "P0002"; }
 
 private:
     static constexpr std::size_t role_count_max = 10'000;
@@ -47,7 +50,7 @@ private:
     enum class subject : std::uint8_t { secret, roles, statuses };
     subject subject_ = subject::secret;
     bool is_status_query_prepared_ = false;
-    bool has_rejected_a_name_ = false;
+    std::string sqlstate_;  // of the last error
     bool is_refused_ = false;
     std::optional<config::secret> secret_;
     std::vector<std::string> roles_;

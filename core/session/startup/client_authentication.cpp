@@ -107,8 +107,10 @@ task<bool> client_login::check_md5(credential_ptr known)
     const bool is_right = protocol::is_md5_response(*answer, verifier, salt);
     config::wipe(verifier);
     if (is_right) co_return true;
-    co_await refuse_login(protocol::password_failed(client_.user()),
-                          known ? "password does not match" : "there is no password for this user");
+    if (known)
+        co_await refuse_login(protocol::password_failed(client_.user()), "password does not match");
+    else
+        co_await refuse_unknown_user();
     co_return false;
 }
 
@@ -171,8 +173,11 @@ task<bool> client_login::check_scram(credential_ptr known)
     if (!told) {
         auto why = told.error().message();
         if (told.error() == protocol::errc::scram_proof_wrong) {
-            why = !known ? "there is no password for this user"
-                  : known->is_fit_for(challenge::scram)
+            if (!known) {
+                co_await refuse_unknown_user();
+                co_return false;
+            }
+            why = known->is_fit_for(challenge::scram)
                       ? "password does not match"
                       : "the stored password cannot be used for SCRAM";
         }
@@ -183,6 +188,19 @@ task<bool> client_login::check_scram(credential_ptr known)
     client_.send_replies();
     if (known) known->learn(server.client_keys());
     co_return true;
+}
+
+/// Rejects a client for which pgtorii has no credential.
+task<> client_login::refuse_unknown_user()
+{
+    if (!has_lookup_failed_)
+        return refuse_login(protocol::password_failed(client_.user()),
+                            "there is no password for this user");
+    return refuse_login({.severity = "FATAL",
+                         .sqlstate = "57P03",
+                         .message = "could not verify the password, because auth_query failed",
+                         .hint = "The log of pgtorii has the server's error."},
+                        {});
 }
 
 /// A challenge of ours, and what the client is when he has answered it.
@@ -271,6 +289,7 @@ task<std::optional<user_facts>> client_login::look_up_user(const login_rules& ru
             {.sqlstate = "57P03", .message = "no server is available to look up the user"});
         co_return std::nullopt;
     }
+    has_lookup_failed_ = has_question && told->has_query_failed;
     is_looked_up_ = has_question && told->credential;
     if (!found.credential) found.credential = told->credential;
     found.roles = told->roles;
@@ -444,8 +463,7 @@ task<bool> client_login::prove_without_servers(const protocol::startup_result& a
     }
     if (!co_await prove_by_hba(asked)) co_return false;
     if (!must_be_judged_) co_return true;
-    co_await refuse_login(protocol::password_failed(client_.user()),
-                          "there is no password for this user");
+    co_await refuse_unknown_user();
     co_return false;
 }
 

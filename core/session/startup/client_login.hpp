@@ -105,6 +105,7 @@ private:
     runtime::task<bool> prove_to_console(const protocol::startup_result& asked);
     void become(credential_ptr proven);
     runtime::task<> refuse_login(protocol::pg_error told, std::string why);
+    runtime::task<> refuse_unknown_user();
     void refuse_answer(const protocol::pg_error& told);
     runtime::task<> pause_login(clock::duration length);
     runtime::task<bool> wait_for_login_step();
@@ -156,6 +157,7 @@ private:
     bool must_be_judged_ = false;      // only a server can verify the password
     bool has_server_user_ = false;     // by server_user_list; servers do not challenge the client
     bool is_looked_up_ = false;        // auth_query has supplied the credential
+    bool has_lookup_failed_ = false;   // auth_query has returned an error
     bool was_asked_ = false;           // pgtorii has asked for a password
 };
 
