@@ -40,7 +40,11 @@ int children_that_fit(config::settings values, const ha::node_view& node, int in
 /// Judges the servers that answer, in streaming replication.
 class cluster_checker {
 public:
-    cluster_checker(const configuration& of, const cluster_facts& facts) : of_(of)
+    cluster_checker(const configuration& of, const cluster_facts& facts,
+                    const ha::cluster_record& record)
+        : of_(of),
+          record_(record),
+          seen_(evidence_of(of, facts))
     {
         for (const auto& each : facts.servers) {
             if (each.look.seen.verdict == ha::verdict::answered) servers_.push_back(&each);
@@ -56,8 +60,11 @@ public:
         if (!is_streaming || servers_.empty()) return std::move(found_);
         drop_foreign();
         drop_repeated();
+        for (auto& each : seen_.servers)
+            each.answers = std::ranges::count(servers_, each.id(), &server_facts::node) > 0;
         check_roles();
-        check_rights();
+        const auto& asked = *seen_.find((primary_ ? primary_ : servers_.front())->node);
+        if (const auto missing = problems::find_missing_privilege(of_, asked)) say(*missing);
         for (const auto* each : servers_) check_standby(*each);
         for (const auto* each : servers_) check_feedback(each);
         return std::move(found_);
@@ -76,6 +83,7 @@ private:
     {
         say(level, place_of(of_.node(on->node)), message, hint);
     }
+    void say(const problems::problem& what) { found_.push_back(as_finding(of_, what, of_.file)); }
 
     void check_budgets()
     {
@@ -159,49 +167,20 @@ private:
 
     void check_roles()
     {
-        std::vector<int> primaries;
+        const auto extra = problems::find_extra_primaries(seen_, record_);
         for (const auto* each : servers_) {
-            if (told_by(each).in_recovery) continue;
-            primaries.push_back(each->node);
-            if (!primary_) primary_ = each;
+            const bool is_extra =
+                std::ranges::count(extra, each->node, &problems::problem::node) > 0;
+            if (!primary_ && !told_by(each).in_recovery && !is_extra) primary_ = each;
         }
         const bool is_fixed =
             std::ranges::any_of(of_.cluster.nodes, &ha::node_config::always_primary);
         if (is_fixed) return;
-        if (primaries.size() > 1) {
-            say(severity::error, of_.file,
-                fmt::format("nodes {} are running as primaries (split brain)",
-                            fmt::join(primaries, " and ")),
-                "Stop PostgreSQL on the node with the wrong data, and rebuild it as a standby with "
-                "pcp_recovery_node, pg_rewind or pg_basebackup.");
-        }
+        for (const auto& each : extra) say(each);
         // One that does not answer may be it, and has a line already.
-        if (primaries.empty() && is_whole_) {
+        if (!primary_ && is_whole_) {
             say(severity::error, of_.file, "there is no primary: all servers are standbys",
                 "Run SELECT pg_promote() on the standby that should become the primary.");
-        }
-    }
-
-    /// Roles are the same on all servers of a cluster: one line is enough.
-    void check_rights()
-    {
-        const auto* const asked = primary_ ? primary_ : servers_.front();
-        if (!asked->rights) return;
-        const auto& user = asked->look.by.as.user;
-        const auto& failover = of_.cluster.failover;
-        if (failover.is_managed && failover.auto_promote && !asked->rights->is_superuser) {
-            say(severity::error, asked,
-                fmt::format(
-                    "auto_promote cannot promote a standby: sr_check_user {} is not a superuser",
-                    config::in_quotes(user)),
-                fmt::format("Run ALTER ROLE {} SUPERUSER on the primary, or change sr_check_user.",
-                            sql_name(user)));
-        } else if (!asked->rights->sees_statistics && of_.cluster.nodes.size() > 1) {
-            say(severity::warning, asked,
-                fmt::format("sr_check_user {} lacks permission to see the state and replication "
-                            "lag of standbys",
-                            config::in_quotes(user)),
-                fmt::format("Run GRANT pg_monitor TO {} on the primary.", sql_name(user)));
         }
     }
 
@@ -217,26 +196,9 @@ private:
                        "permission to call the WAL functions.");
         }
         if (standby.look.seen.unsupported != 0) return;
-        if (!facts.seal.empty()) {
-            return say(severity::error, &standby,
-                       "standby is sealed by a failover, and receives no WAL",
-                       "pgtorii removes the seal from primary_conninfo when the failover ends, "
-                       "unless the standby has diverged. See SHOW POOL_FAILOVERS, and run pgtorii "
-                       "rejoin on its host if it has.");
-        }
-        // Else it doesn't tell whether it streams.
-        const bool is_open = standby.rights && standby.rights->sees_statistics;
-        if (is_open && !facts.is_receiving) {
-            const auto lead = primary_ ? fmt::format("must point to {}, port {}",
-                                                     of_.node(primary_->node).hostname,
-                                                     of_.node(primary_->node).port)
-                                       : "must point to the primary";
-            return say(
-                severity::error, &standby,
-                "standby is not streaming from the primary, so its data is becoming stale",
-                fmt::format("Its primary_conninfo {}. See the standby's server log for the cause.",
-                            lead));
-        }
+        const auto* const primary = primary_ ? &of_.node(primary_->node) : nullptr;
+        if (const auto broken = problems::find_broken_stream(*seen_.find(standby.node), primary))
+            return say(*broken);
         // With synchronous_mode, check_synchronous() reports a wrong name as an error.
         if (primary_ && !of_.cluster.failover.owns_standby_names()) check_name(standby);
     }
@@ -275,6 +237,8 @@ private:
     }
 
     const configuration& of_;
+    const ha::cluster_record& record_;
+    ha::cluster_evidence seen_;
     std::vector<server> servers_;  // that answer
     bool is_whole_ = true;         // All do.
     server primary_ = nullptr;
@@ -283,9 +247,10 @@ private:
 
 }  // namespace
 
-std::vector<diagnostic> check_cluster(const configuration& of, const cluster_facts& facts)
+std::vector<diagnostic> check_cluster(const configuration& of, const cluster_facts& facts,
+                                      const ha::cluster_record& record)
 {
-    return cluster_checker{of, facts}.take();
+    return cluster_checker{of, facts, record}.take();
 }
 
 std::vector<diagnostic> check_cache(const configuration& of, const cluster_facts& facts)

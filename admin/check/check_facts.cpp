@@ -37,6 +37,10 @@ ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& f
         auto& server = seen.servers.at(static_cast<std::size_t>(each.node));
         const auto verdict = each.look.seen.verdict;
         server.facts = each.look.seen.facts;
+        if (each.rights) {
+            server.facts.is_superuser = each.rights->is_superuser;
+            server.facts.sees_statistics = each.rights->sees_statistics;
+        }
         server.answers = server.has_facts = verdict == ha::verdict::answered;
         server.is_absent = server.is_lost = server.has_failed = verdict == ha::verdict::absent;
         server.looked_at = when;
@@ -46,11 +50,6 @@ ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& f
         server.progress.answer_ended = server.progress.writable_since = when + clock::duration{1};
     }
     return seen;
-}
-
-bool is_candidate(const ha::server_evidence& server)
-{
-    return server.is_standby() && server.config.failover_priority > 0;
 }
 
 bool recovers(const config::settings& values)

@@ -1,5 +1,7 @@
 #pragma once
 
+#include "admin/problems/login_problems.hpp"
+#include "admin/problems/server_problems.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/login/credential.hpp"
 #include "ha/view/cluster_config.hpp"
@@ -18,18 +20,10 @@ namespace pgtorii::admin::check {
 /// The application_name of the probes.
 inline constexpr const char* application_name = "pgtorii check";
 
-/// What pgtorii logs in for, beside its clients.
-enum class purpose : std::uint8_t {
-    role,       ///< Looks at the server's role and delay: sr_check_user.
-    health,     ///< The health check.
-    recovery,   ///< Online recovery.
-    directory,  ///< auth_query, and the roles that pool_hba.conf names.
-};
-
-struct login {
-    purpose what = purpose::role;
-    ha::check_login as;
-};
+using problems::configuration;
+using problems::is_candidate;
+using problems::login;
+using problems::purpose;
 
 /// An attempt to log in, and how it ended.
 struct attempt {
@@ -51,15 +45,6 @@ struct rewind_facts {
     std::optional<bool> keeps_wal;  ///< By wal_keep_size, or in an archive.
 };
 
-struct slot_facts {
-    std::string name;
-    bool is_physical = false;
-    bool is_active = false;
-    bool is_invalid = false;
-    bool is_synced = false;  ///< By sync_replication_slots.
-    bool retains_wal = false;
-};
-
 /// What a failover depends on, besides the result of the replication check.
 struct replication_facts {
     int version = 0;  ///< server_version_num. Zero: the server did not answer.
@@ -69,7 +54,6 @@ struct replication_facts {
     bool lacks_feedback = false;               ///< A standby with hot_standby_feedback off.
     std::optional<std::string> slot_name{};    ///< primary_slot_name
     std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots
-    std::vector<slot_facts> slots{};
     /// The failover candidates to which this standby could not open a replication connection.
     std::vector<int> unreachable_candidates{};
 };
@@ -118,26 +102,9 @@ struct cluster_facts {
     std::vector<int> unreachable_watchdog_nodes;
 };
 
-/// The configuration as it is judged.
-struct configuration {
-    std::string file;         ///< The path of pgpool.conf.
-    std::string passwd_file;  ///< That of pool_passwd.
-    config::settings written;
-    config::settings values;  ///< With the passwords that pool_passwd has for the checks.
-    ha::cluster_config cluster;
-
-    const ha::node_config& node(int id) const
-    {
-        return cluster.nodes.at(static_cast<std::size_t>(id));
-    }
-};
-
 /// Returns the results of the probes in the form that the failover logic reads, as of `when`.
 ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts,
                                  clock::time_point when = {});
-
-/// Whether the server is a standby that may be promoted automatically.
-bool is_candidate(const ha::server_evidence& server);
 
 /// Whether online recovery is set up.
 bool recovers(const config::settings& values);

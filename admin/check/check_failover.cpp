@@ -27,16 +27,6 @@ void check_followers(const configuration& of, const cluster_facts& facts,
     }
 }
 
-void check_priorities(const configuration& of, const ha::cluster_evidence& seen,
-                      std::vector<config::diagnostic>& found)
-{
-    if (std::ranges::any_of(seen.servers, &ha::server_evidence::is_standby) &&
-        std::ranges::none_of(seen.servers, is_candidate))
-        found.push_back(finding(severity::warning, of.file,
-                                "no standby will be promoted automatically: all have priority 0",
-                                "Set backend_failover_priorityN above 0 for a standby."));
-}
-
 void check_restart(const ha::cluster_evidence& seen, std::vector<config::diagnostic>& found)
 {
     for (const auto& each : seen.servers) {
@@ -60,7 +50,8 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
     const auto seen = evidence_of(of, facts);
     const auto primary = std::ranges::find_if(seen.servers, &ha::server_evidence::is_writable);
     if (!rules.promotes() || primary == seen.servers.end()) return found;
-    check_priorities(of, seen, found);
+    if (const auto none = problems::find_zero_priorities(seen))
+        found.push_back(as_finding(of, *none, of.file));
     if (!rules.restart_command.empty()) check_restart(seen, found);
     for (const auto& each : facts.servers) {
         if (rules.moves_standbys() && each.rights && each.rights->is_alter_system_off) {

@@ -2,7 +2,6 @@
 
 #include "config/text/text.hpp"
 #include "ha/view/error.hpp"
-#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 
@@ -21,12 +20,6 @@ std::string place_of(const ha::node_config& node)
     return fmt::format("node {} ({}:{})", node.id, node.hostname, node.port);
 }
 
-std::string shortened(const std::string& words)
-{
-    constexpr std::size_t length_max = 300;
-    return words.size() > length_max ? words.substr(0, length_max) + "..." : words;
-}
-
 std::string cause_of(const ha::observation& seen)
 {
     if (!seen.message.empty()) return shortened(seen.message);
@@ -35,17 +28,22 @@ std::string cause_of(const ha::observation& seen)
     return seen.failure.message();
 }
 
-std::string sql_name(std::string_view name)
+config::diagnostic as_finding(const configuration& of, const problems::problem& what,
+                              const std::string& file)
 {
-    std::string quoted = "\"";
-    for (const char each : name) quoted.append(each == '"' ? 2 : 1, each);
-    return quoted + '"';
+    auto place = what.node < 0 ? file : place_of(of.node(what.node));
+    // A sentence precedes the hint. The error of a server continues the message.
+    if (what.detail.ends_with('.') && !what.detail.ends_with("..."))
+        return finding(what.level, std::move(place), what.message, what.detail + ' ' + what.hint);
+    return finding(what.level, std::move(place), what.message + ": " + what.detail, what.hint);
 }
 
-std::string passwd_call(const configuration& of, std::string_view user)
+std::vector<config::diagnostic> as_findings(const configuration& of,
+                                            const std::vector<problems::problem>& all)
 {
-    return fmt::format("pgtorii passwd -m -u {} -f {}", ha::shell_word(user),
-                       ha::shell_word(of.file));
+    std::vector<config::diagnostic> found;
+    for (const auto& each : all) found.push_back(as_finding(of, each, of.file));
+    return found;
 }
 
 }  // namespace pgtorii::admin::check

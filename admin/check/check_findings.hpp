@@ -1,6 +1,7 @@
 #pragma once
 
 #include "admin/check/check_facts.hpp"
+#include "admin/problems/wording.hpp"
 #include "config/load/load.hpp"
 
 #include <string>
@@ -17,16 +18,19 @@ config::diagnostic finding(config::severity level, std::string place, std::strin
 /// "node 1 (db1:5432)".
 std::string place_of(const ha::node_config& node);
 
-/// A server's words, cut to what a line can have.
-std::string shortened(const std::string& words);
-
 /// Why an attempt has failed: the server's own words, or those of the connection's error.
 std::string cause_of(const ha::observation& seen);
 
-/// A name as SQL has it: in double quotes.
-std::string sql_name(std::string_view name);
+/// Returns a problem as a finding on its node, or else on `file`.
+config::diagnostic as_finding(const configuration& of, const problems::problem& what,
+                              const std::string& file);
 
-/// The command that puts a user's password into pool_passwd.
-std::string passwd_call(const configuration& of, std::string_view user);
+/// The same for several problems, with pgpool.conf as the file.
+std::vector<config::diagnostic> as_findings(const configuration& of,
+                                            const std::vector<problems::problem>& all);
+
+using problems::passwd_call;
+using problems::shortened;
+using problems::sql_name;
 
 }  // namespace pgtorii::admin::check

@@ -1,7 +1,6 @@
 #include "admin/check/check_logins.hpp"
 
 #include "admin/check/check_findings.hpp"
-#include "config/auth/ip_address.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/tls_error.hpp"
@@ -21,130 +20,9 @@ using config::diagnostic;
 using config::severity;
 using ha::verdict;
 
-/// The parameters that a login comes from.
-struct login_parameters {
-    std::string_view user;
-    std::string_view password;
-    std::string_view database;
-};
-
-constexpr login_parameters role_parameters{"sr_check_user", "sr_check_password",
-                                           "sr_check_database"};
-constexpr login_parameters health_parameters{"health_check_user", "health_check_password",
-                                             "health_check_database"};
-constexpr login_parameters recovery_parameters{"recovery_user", "recovery_password",
-                                               "recovery_database"};
-constexpr login_parameters directory_parameters{"auth_user", "auth_password", "auth_dbname"};
-
-login_parameters parameters_of(const configuration& of, purpose what)
+ha::login_rejection rejection_of(const ha::observation& seen)
 {
-    switch (what) {
-    case purpose::role:
-        return of.values.sr_check_user.empty() && !of.values.health_check_user.empty()
-                   ? health_parameters
-                   : role_parameters;
-    case purpose::health: return health_parameters;
-    case purpose::recovery: return recovery_parameters;
-    case purpose::directory: return directory_parameters;
-    }
-    return role_parameters;
-}
-
-/// Whether pgpool.conf itself has the password.
-bool is_written(const configuration& of, purpose what)
-{
-    switch (what) {
-    case purpose::role: return !of.written.sr_check_password.empty();
-    case purpose::health: return !of.written.health_check_password.empty();
-    case purpose::recovery: return !of.written.recovery_password.empty();
-    case purpose::directory: return !of.written.auth_password.empty();
-    }
-    return false;
-}
-
-/// The first address in a text of any language.
-std::optional<config::ip_address> address_in(std::string_view text)
-{
-    constexpr std::string_view digits = "0123456789abcdefABCDEF.:";
-    while (true) {
-        const auto begin = text.find_first_of(digits);
-        if (begin == std::string_view::npos) return std::nullopt;
-        text.remove_prefix(begin);
-        const auto word = text.substr(0, text.find_first_not_of(digits));
-        if (const auto found = config::ip_address::parse(word)) return found;
-        text.remove_prefix(word.size());
-    }
-}
-
-std::string hba_name(std::string_view name)
-{
-    const bool is_plain = std::ranges::all_of(name, [](char each) {
-        return (each >= 'a' && each <= 'z') || (each >= '0' && each <= '9') || each == '_';
-    });
-    return is_plain ? std::string{name} : sql_name(name);
-}
-
-/// The record of pg_hba.conf that lets this login in. PostgreSQL's words name our address.
-std::string hba_record(const ha::check_login& as, std::string_view words)
-{
-    const auto who = fmt::format("{} {}", hba_name(as.database), hba_name(as.user));
-    if (words.find("[local]") != std::string_view::npos)
-        return fmt::format("local {} scram-sha-256", who);
-    const auto from = address_in(words);
-    if (!from) return fmt::format("host {} ADDRESS-OF-PGTORII/32 scram-sha-256", who);
-    return fmt::format("host {} {}/{} scram-sha-256", who, from->to_text(),
-                       from->is_ipv4() ? 32 : 128);
-}
-
-bool is_hba_refusal(const ha::observation& seen)
-{
-    return seen.sqlstate == "28000" && seen.message.find("pg_hba.conf") != std::string::npos;
-}
-
-std::string advice_on_hba(const ha::check_login& as, const ha::observation& seen)
-{
-    return fmt::format("Add this line to the node's pg_hba.conf, above any line that rejects the "
-                       "connection, and reload: {}",
-                       hba_record(as, seen.message));
-}
-
-std::string advice_on_password(const configuration& of, const login& by)
-{
-    const auto names = parameters_of(of, by.what);
-    if (is_written(of, by.what))
-        return fmt::format("Set the correct password: {} = '...'", names.password);
-    return fmt::format("Run {}, or set {} = '...'", passwd_call(of, by.as.user), names.password);
-}
-
-std::string advice_on_refusal(const configuration& of, const attempt& tried)
-{
-    const auto& as = tried.by.as;
-    const auto& seen = tried.seen;
-    const auto names = parameters_of(of, tried.by.what);
-    if (seen.failure == ha::errc::password_missing || seen.sqlstate == "28P01")
-        return advice_on_password(of, tried.by);
-    if (seen.failure == ha::errc::authentication_unsupported) {
-        return as.password.starts_with("md5")
-                   ? fmt::format(
-                         "An MD5 hash cannot be used for SCRAM-SHA-256 authentication. Run {}",
-                         passwd_call(of, as.user))
-                   : "Use the method scram-sha-256 for this user in the node's pg_hba.conf.";
-    }
-    if (is_hba_refusal(seen)) return advice_on_hba(as, seen);
-    if (seen.sqlstate == "28000") {
-        return fmt::format("Run CREATE ROLE {0} LOGIN on the primary (ALTER ROLE {0} LOGIN if the "
-                           "role exists), or change {1}.",
-                           sql_name(as.user), names.user);
-    }
-    if (seen.sqlstate == "3D000")
-        return fmt::format("Set {} = 'postgres', or name another existing database.",
-                           names.database);
-    if (seen.sqlstate == "42501") {
-        return fmt::format("Run GRANT CONNECT ON DATABASE {} TO {} on the primary.",
-                           sql_name(as.database), sql_name(as.user));
-    }
-    if (seen.sqlstate == "53300") return "Increase max_connections on this node.";
-    return "See the node's server log for details.";
+    return {seen.failure, seen.sqlstate, seen.message};
 }
 
 bool is_of_tls(const error_code& failure)
@@ -170,17 +48,13 @@ std::string advice_on_absence(const ha::observation& seen, int node)
 
 diagnostic finding_of(const configuration& of, const ha::node_config& node, const attempt& tried)
 {
-    const auto& as = tried.by.as;
     if (tried.seen.verdict == verdict::absent) {
         return finding(severity::error, place_of(node),
                        fmt::format("could not connect to server: {}", cause_of(tried.seen)),
                        advice_on_absence(tried.seen, node.id));
     }
-    return finding(severity::error, place_of(node),
-                   fmt::format("{} {} could not log in to database {}: {}",
-                               parameters_of(of, tried.by.what).user, config::in_quotes(as.user),
-                               config::in_quotes(as.database), cause_of(tried.seen)),
-                   advice_on_refusal(of, tried));
+    return as_finding(of, problems::rejected_login(of, node.id, tried.by, rejection_of(tried.seen)),
+                      of.file);
 }
 
 /// Nothing: the secret serves, or that can't be told.
@@ -222,7 +96,7 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
             advice);
     }
     // Databases other than the one that was tried may be open to him.
-    if (is_hba_refusal(seen)) return std::nullopt;
+    if (problems::is_hba_refusal(rejection_of(seen))) return std::nullopt;
     if (seen.sqlstate == "28000") {
         return say(
             severity::error,
@@ -247,15 +121,10 @@ std::vector<diagnostic> check_logins(const configuration& of, const cluster_fact
             if (each.seen.verdict != verdict::answered) found.push_back(finding_of(of, node, each));
         }
     }
-    if (!facts.directory_refusal.empty()) {
-        found.push_back(finding(
-            severity::error, place_of(of.node(facts.asked_node)),
-            fmt::format("auth_query failed: {}", shortened(facts.directory_refusal)),
-            fmt::format(
-                "Correct auth_query, or create its function in database {} and grant auth_user "
-                "permission to execute it. Until then, only users in pool_passwd can log in.",
-                sql_name(core::login_of_directory(of.values).database))));
-    }
+    if (!facts.directory_refusal.empty())
+        found.push_back(as_finding(
+            of, problems::failed_auth_query(of, facts.asked_node, facts.directory_refusal),
+            of.file));
     return found;
 }
 

@@ -27,7 +27,8 @@ public:
         const bool may_fail_over = of_.cluster.failover.promotes() && primary != seen.servers.end();
         for (const auto& each : facts_.servers) {
             const auto& server = *seen.find(each.node);
-            for (const auto& slot : each.replication.slots) check_slot(server, slot);
+            for (const auto& wrong : problems::find_slot_problems(of_, server, record_))
+                found_.push_back(as_finding(of_, wrong, of_.file));
             if (server.is_writable()) check_primary(each);
             if (may_fail_over && is_candidate(server)) check_candidate(each, *primary);
         }
@@ -41,37 +42,11 @@ private:
             finding(config::severity::warning, place_of(of_.node(node)), message, hint));
     }
 
-    /// Whether PostgreSQL, a cluster manager or pgtorii advances or drops an inactive slot.
-    bool is_maintained(int node, const slot_facts& slot) const
-    {
-        return slot.is_synced || of_.cluster.failover.has_manager ||
-               std::ranges::any_of(record_.slots, [&](const ha::created_slot& each) {
-                   return each.node == node && each.name == slot.name;
-               });
-    }
-
-    void check_slot(const ha::server_evidence& server, const slot_facts& slot)
-    {
-        const auto drop =
-            fmt::format("Run SELECT pg_drop_replication_slot('{}') on this node", slot.name);
-        if (slot.is_invalid)
-            warn(server.id(), fmt::format("replication slot \"{}\" is invalid", slot.name),
-                 slot.is_synced && server.is_standby()
-                     ? "Check the slot on the primary, and sync_replication_slots on this node."
-                     : drop + ", and create it again if it is needed.");
-        else if (server.is_standby() && !slot.is_active && slot.retains_wal &&
-                 !is_maintained(server.id(), slot))
-            warn(server.id(),
-                 fmt::format("inactive replication slot \"{}\" retains WAL on this standby",
-                             slot.name),
-                 drop + ", unless its consumer will return.");
-    }
-
     void check_primary(const server_facts& primary)
     {
-        const auto& slots = primary.replication.slots;
+        const auto& slots = primary.look.seen.facts.slots;
         for (const auto& name : primary.replication.awaited_slots) {
-            const auto slot = std::ranges::find(slots, name, &slot_facts::name);
+            const auto slot = std::ranges::find(slots, name, &ha::replication_slot::name);
             if (slot != slots.end() && slot->is_physical && slot->is_active) continue;
             warn(primary.node,
                  fmt::format("logical failover slots stall: no standby uses the slot \"{}\" in "

@@ -49,9 +49,8 @@ public:
             report(severity::warning,
                    "state file is ignored: it is corrupt, or was written by a later version",
                    "After the start, check the primary with SHOW POOL_NODES.");
-        if (rules.is_managed && stored_.record.is_paused)
-            report(severity::warning, "automatic failover is paused",
-                   "Run pcp_resume_failover when the maintenance is over.");
+        if (const auto paused = problems::find_paused_failover(of_, stored_.record))
+            report(*paused);
         // Patroni's leader overrides the state file.
         if (of_.cluster.compares_histories() && !rules.asks_patroni) check_primary();
         for (const auto& each : seen_.servers) {
@@ -80,6 +79,7 @@ private:
     {
         found_.push_back(finding(level, path_, message, hint));
     }
+    void report(const problems::problem& what) { found_.push_back(as_finding(of_, what, path_)); }
 
     void refuse(int node, std::string_view cause, std::string_view remedy = {})
     {
@@ -172,16 +172,10 @@ private:
                         of_.cluster.failover.detaches_false_primary))
                 : node.state == ha::node_state::former_primary;
         if (node.state == ha::node_state::detached)
-            warn("node gets no sessions: an administrator has detached it", attach);
+            report(problems::detached_node(server.id()));
         else if (stays_down)
             warn("node gets no sessions: it is marked down in pgpool_status", attach);
-        if (!server.is_standby()) return;
-        if (node.history == ha::node_history::diverged)
-            warn("standby gets no sessions: its WAL has diverged from the primary's",
-                 "Run pgtorii rejoin on its host, or pcp_recovery_node.");
-        if (server.facts.replay == ha::replay_activity::paused && !server.facts.has_apply_delay)
-            warn("replay is paused on this standby, so its data is becoming stale",
-                 "Run SELECT pg_wal_replay_resume() on this node.");
+        for (const auto& each : problems::find_replay_problems(server, record_)) report(each);
     }
 
     const configuration& of_;

@@ -12,6 +12,7 @@
 #include "admin/check/check_synchronous.hpp"
 #include "admin/check/check_watchdog.hpp"
 #include "admin/cli/check_config.hpp"
+#include "admin/problems/certificate_problems.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/pid_file.hpp"
 
@@ -66,13 +67,16 @@ int run_check(const core::command_line& call, std::ostream& out)
         add(check::check_commands(of, who));
         if (!call.is_witness) add(check::check_watchdog(of, who));
         add(check::check_secrets(of, facts));
-        add(check::check_cluster(of, facts));
+        const auto stored = check::read_stored_state(of);
+        add(check::check_cluster(of, facts, stored.record));
+        add(check::as_findings(
+            of, problems::find_expiring_certificates(problems::certificates_of(read.tls),
+                                                     std::chrono::system_clock::now())));
         add(check::check_cache(of, facts));
         add(check::check_pooling(of, facts));
         add(check::check_unknown_passwords(of, facts, *read.login));
-        const auto stored = check::read_stored_state(of);
         if (!call.is_witness) add(check::check_state(of, facts, stored, who.is_running));
-        add(check::check_quorum(of, facts));
+        add(check::check_quorum(of, facts, who.is_running));
         add(check::check_failover(of, facts));
         add(check::check_synchronous(of, facts, stored.record));
         add(check::check_slots(of, facts, stored.record));

@@ -1,6 +1,7 @@
 #include "admin/check/check_watchdog.hpp"
 
 #include "admin/check/check_findings.hpp"
+#include "admin/problems/watchdog_problems.hpp"
 #include "ha/vip/address_config.hpp"
 
 #include <fmt/format.h>
@@ -78,20 +79,23 @@ std::vector<config::diagnostic> check_watchdog(const configuration& of, const ru
     return found;
 }
 
-std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts)
+std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts,
+                                             bool is_running)
 {
     const auto count = facts.watchdog_node_count;
     const auto& missing = facts.unreachable_watchdog_nodes;
     const auto needed =
         of.values.enable_consensus_with_half_votes ? (count + 1) / 2 : count / 2 + 1;
-    if (missing.empty() || count - missing.size() >= needed) return {};
-    return {finding(
-        severity::warning, of.file,
-        fmt::format(
-            "writes are held without a quorum of {} watchdog nodes: could not connect to node {}",
-            needed, fmt::join(missing, " and node ")),
-        "Start the other watchdog nodes, or correct hostnameN and wd_portN. If they are stopped, "
-        "pcp_serve_alone lets this node write.")};
+    std::vector<problems::problem> found;
+    if (!missing.empty() && count - missing.size() < needed) {
+        found.push_back(problems::missing_quorum(
+            needed, fmt::format("could not connect to node {}", fmt::join(missing, " and node "))));
+        found.back().level = severity::warning;  // the first node starts without a quorum
+    } else if (is_running) {
+        for (const int id : missing)
+            found.push_back(problems::lost_watchdog_node(id, "could not connect to it"));
+    }
+    return as_findings(of, found);
 }
 
 }  // namespace pgtorii::admin::check

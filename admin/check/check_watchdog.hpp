@@ -11,6 +11,7 @@ namespace pgtorii::admin::check {
 std::vector<config::diagnostic> check_watchdog(const configuration& of, const runner& who);
 
 /// Warns if too few watchdog nodes accept connections for this one to serve writes.
-std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts);
+std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts,
+                                             bool is_running);
 
 }  // namespace pgtorii::admin::check

@@ -17,32 +17,6 @@ constexpr const char* replication_settings_query =
     " pg_catalog.lower(pg_catalog.translate("
     "pg_catalog.current_setting('synchronized_standby_slots', true), '\"', ''))";
 
-/// A list of name:flags. to_jsonb reads columns that older versions lack.
-constexpr const char* slot_list_query =
-    "SELECT pg_catalog.string_agg(pg_catalog.concat(slot_name, ':', slot_type = 'physical', active,"
-    " (j ->> 'wal_status' = 'lost' OR j ->> 'conflicting' = 'true'"
-    " OR j ->> 'invalidation_reason' IS NOT NULL) IS TRUE, (j ->> 'synced' = 'true') IS TRUE,"
-    " restart_lsn IS NOT NULL), ',' ORDER BY slot_name)"
-    " FROM pg_catalog.pg_replication_slots s, pg_catalog.to_jsonb(s) j"
-    " WHERE j ->> 'temporary' IS DISTINCT FROM 'true'";
-
-std::vector<slot_facts> slots_in(std::string_view list)
-{
-    std::vector<slot_facts> slots;
-    for (const auto item : config::split_list(list, ',')) {
-        const auto colon = item.find(':');
-        const auto flags = item.substr(colon + 1);
-        if (flags.size() != 5) continue;
-        slots.push_back({.name = std::string{item.substr(0, colon)},
-                         .is_physical = flags[0] == 't',
-                         .is_active = flags[1] == 't',
-                         .is_invalid = flags[2] == 't',
-                         .is_synced = flags[3] == 't',
-                         .retains_wal = flags[4] == 't'});
-    }
-    return slots;
-}
-
 }  // namespace
 
 runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& server)
@@ -62,8 +36,6 @@ runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& 
         co_await server.ask("SELECT pg_catalog.current_setting('hot_standby_feedback') WHERE "
                             "pg_catalog.pg_is_in_recovery()");
     facts.lacks_feedback = feedback == "off";
-    const auto list = co_await server.ask(slot_list_query);
-    facts.slots = slots_in(list);
     facts.reload_error = co_await server.ask(ha::reload_error_query);
     co_return facts;
 }

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <fstream>
+#include <set>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -37,6 +38,19 @@ void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
     page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a watchdog node is participating.");
     for (const auto& each : report.members)
         page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.trouble.empty()});
+}
+
+void add_problems(metrics_page& page, const std::vector<problems::problem>& current)
+{
+    page.begin("pgtorii_problem", "gauge",
+               "A current problem. /api/problems has its cause and remedy.");
+    // Problems that differ only in their subject, such as two slots of a node, share a series.
+    std::set<std::tuple<std::string_view, std::string_view, int>> series;
+    for (const auto& each : current) series.emplace(each.code, each.severity_name(), each.node);
+    for (const auto& [code, level, node] : series)
+        page.add(
+            {{"code", code}, {"severity", level}, {"node", node < 0 ? "" : std::to_string(node)}},
+            std::uint64_t{1});
 }
 
 /// A server, and how its id stands in labels.
@@ -304,11 +318,13 @@ void add_cache(metrics_page& page, const core::cache_report& cache)
 
 }  // namespace
 
-std::string metrics_of(const core::operations& gate, bool includes_pools)
+std::string metrics_of(const core::operations& gate, const std::vector<problems::problem>& current,
+                       bool includes_pools)
 {
     metrics_page page;
     const auto nodes = nodes_of(gate);
     add_process(page);
+    add_problems(page, current);
     add_clients(page, gate);
     add_databases(page, gate);
     const auto loads = gate.cluster()->pool_loads();

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/problems/problem.hpp"
 #include "core/operations.hpp"
 
 #include <string>
@@ -8,7 +9,8 @@ namespace pgtorii::admin {
 
 /// All metrics in Prometheus' text format. Asks no worker: a scrape holds up no session. The
 /// metrics of pools have user names as labels, and are left out unless `includes_pools` is true.
-std::string metrics_of(const core::operations& gate, bool includes_pools);
+std::string metrics_of(const core::operations& gate, const std::vector<problems::problem>& current,
+                       bool includes_pools);
 
 /// One request for the metrics of pgpool2_exporter.
 struct scrape {

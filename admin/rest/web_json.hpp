@@ -70,6 +70,7 @@ runtime::awaitable<web_answer> explain_statement(web_call& call);
 runtime::awaitable<web_answer> get_liveness(web_call& call);
 runtime::awaitable<web_answer> get_readiness(web_call& call);
 runtime::awaitable<web_answer> get_overview(web_call& call);
+runtime::awaitable<web_answer> get_problems(web_call& call);
 runtime::awaitable<web_answer> get_metrics(web_call& call);
 runtime::awaitable<web_answer> get_page(web_call& call);
 runtime::awaitable<web_answer> get_api_document(web_call& call);

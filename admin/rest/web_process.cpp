@@ -4,9 +4,11 @@
 #include "admin/rest/embedded_files.hpp"
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
+#include "admin/show/node_names.hpp"
 #include "core/command_line.hpp"
 
 #include <boost/json/array.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -29,15 +31,28 @@ std::string_view unreadiness_of(const web_house& house)
         return "the primary is failing health checks";
     const bool has_primaries =
         house.gate.settings()->backend_clustering_mode != config::clustering_mode::raw;
-    return has_primaries && view.primary < 0 && view.leaving < 0 ? "no primary is known" : "";
+    if (has_primaries && view.primary < 0 && view.leaving < 0) return "no primary is known";
+    return house.problem_monitor.are_logins_blocked() ? "clients cannot log in" : "";
 }
 
-bool is_degraded(const ha::cluster_view& view)
+boost::json::array problems_of(web_house& house)
 {
-    return std::ranges::any_of(view.nodes, [](const ha::node_view& node) {
-        const bool is_configured = node.port != 0 && node.status != ha::node_status::unused;
-        return is_configured && (!node.is_valid() || node.is_failing);
-    });
+    boost::json::array all;
+    for (const auto& each : house.problem_monitor.refresh()) {
+        const auto message =
+            each.node < 0
+                ? each.message
+                : fmt::format("node {} ({}): {}", each.node,
+                              node_name_of(*house.gate.cluster()->view(), each.node), each.message);
+        all.push_back(boost::json::object{{"code", json_text(each.code)},
+                                          {"severity", json_text(each.severity_name())},
+                                          {"node", json_optional(each.node >= 0, each.node)},
+                                          {"message", json_text(message)},
+                                          {"detail", json_text(each.detail)},
+                                          {"hint", json_text(each.hint)},
+                                          {"since", json_time(each.since)}});
+    }
+    return all;
 }
 
 }  // namespace
@@ -74,6 +89,7 @@ awaitable<web_answer> get_overview(web_call& call)
         queries += each.queries;
         transactions += each.transactions;
     }
+    const auto listed = problems_of(call.house);
     json::array routes;
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
@@ -86,7 +102,8 @@ awaitable<web_answer> get_overview(web_call& call)
     co_return json_answer(json::object{
         {"version", core::pgtorii_version},
         {"ready", unreadiness_of(call.house).empty()},
-        {"degraded", is_degraded(*gate.cluster()->view())},
+        {"degraded", !listed.empty()},
+        {"problems", listed},
         {"clients",
          json::object{{"logging_in", figures.session_count(logging_in)},
                       {"active", figures.session_count(serving)},
@@ -97,6 +114,11 @@ awaitable<web_answer> get_overview(web_call& call)
         {"queries", queries},
         {"transactions", transactions},
         {"routes", std::move(routes)}});
+}
+
+awaitable<web_answer> get_problems(web_call& call)
+{
+    co_return json_answer(boost::json::object{{"problems", problems_of(call.house)}});
 }
 
 awaitable<web_answer> get_cache(web_call& call)
@@ -135,7 +157,9 @@ awaitable<web_answer> get_metrics(web_call& call)
     const auto& gate = call.house.gate;
     const auto format = call.request.query.find("format");
     if (format == call.request.query.end())
-        co_return web_answer{.body = metrics_of(gate, call.right >= web_right::read), .type = type};
+        co_return web_answer{.body = metrics_of(gate, call.house.problem_monitor.refresh(),
+                                                call.right >= web_right::read),
+                             .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");
     const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
     const auto everybody = co_await call.house.gate.cluster()->take_census();

@@ -27,6 +27,7 @@ constexpr web_route routes[] = {
     {"GET", "/openapi.json", none, &get_api_document},
     {"GET", "/metrics", read, &get_metrics},
     {"GET", "/api/overview", read, &get_overview},
+    {"GET", "/api/problems", read, &get_problems},
     {"GET", "/api/servers", read, &get_servers},
     {"GET", "/api/events", read, &get_events},
     {"GET", "/api/watchdog", read, &get_watchdog},
@@ -53,7 +54,8 @@ constexpr web_route routes[] = {
 };
 
 /// The routes that need no cluster.
-constexpr std::string_view witness_paths[] = {"/livez", "/api/watchdog", "/api/reload"};
+constexpr std::string_view witness_paths[] = {"/api/problems", "/livez", "/api/watchdog",
+                                              "/api/reload"};
 
 /// Whether the path fits; `id` is the number that stands for {id}.
 bool fits(std::string_view pattern, std::string_view path, int& id)

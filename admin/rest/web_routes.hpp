@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/problems/problem_monitor.hpp"
 #include "admin/rest/web_access.hpp"
 #include "admin/rest/web_message.hpp"
 #include "core/command_line.hpp"
@@ -21,6 +22,7 @@ struct web_house {
     core::command_line command_line;  ///< Locates the configuration files.
     bool is_draining = false;         ///< /readyz says no, so that new clients go elsewhere.
     std::uint64_t scrape_count = 0;   ///< With format=pgpool2.
+    problems::problem_monitor problem_monitor{gate, command_line.config_file};
 };
 
 /// A request that has found its route.

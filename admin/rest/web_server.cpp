@@ -73,6 +73,7 @@ web_server::web_server(core::operations& gate, const core::command_line& command
 
 void web_server::start()
 {
+    house_.problem_monitor.start();
     const auto& settings = *gate_.settings();
     const auto& config_file = house_.command_line.config_file;
     control_listener_.open_control(

@@ -3,8 +3,10 @@
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
 #include "admin/server/promotion.hpp"
+#include "admin/show/node_names.hpp"
 #include "admin/show/node_words.hpp"
 #include "admin/show/pool_tables.hpp"
+#include "ha/record/replication.hpp"
 #include "ha/view/cluster_config.hpp"
 
 #include <boost/json/array.hpp>
@@ -37,11 +39,12 @@ json::object errors_of(const core::node_counts& counts)
 }
 
 /// How far a standby is behind: in bytes, or in seconds where the delay is measured so.
-void add_delay(json::object& server, const ha::node_view& node, const config::settings& settings)
+void add_delay(json::object& server, const ha::node_view& node, const config::settings& settings,
+               bool is_known)
 {
     server["delay_bytes"] = nullptr;
     server["delay_seconds"] = nullptr;
-    if (node.is_several) return;
+    if (node.is_several || !is_known) return;
     if (ha::measures_delay_by_time(settings)) {
         const std::chrono::duration<double> length = node.replication_delay_time;
         server["delay_seconds"] = length.count();
@@ -50,19 +53,52 @@ void add_delay(json::object& server, const ha::node_view& node, const config::se
     }
 }
 
+/// What a server reported before it became unreachable is not why it is down now.
+std::string_view down_reason_of(const ha::node_view& node, const ha::server_evidence& seen)
+{
+    using enum ha::down_reason;
+    const auto why = node.why_down;
+    const bool is_outdated = seen.is_absent && (why == stale_timeline || why == second_primary ||
+                                                why == foreign_system || why == remembered);
+    return word_of(is_outdated ? unreachable : why);
+}
+
+/// SHOW POOL_NODES, like Pgpool-II, calls every server but the primary a standby.
+std::string_view known_role_of(const ha::node_view& node, const admin_source& source)
+{
+    const auto role = role_of(node, source);
+    const bool is_unknown =
+        role == "standby" && !node.is_valid() && node.pg_role != ha::node_role::standby;
+    return is_unknown ? "unknown" : role;
+}
+
+void add_stream(json::object& server, const ha::node_view& node, const ha::server_evidence& seen,
+                const core::cluster_details& details)
+{
+    const auto* const sender = ha::sender_of(details.record, details.seen, seen);
+    server["upstream"] = id_or_null(sender ? sender->id() : -1);
+    server["streaming"] = json_optional(seen.is_standby() && !seen.facts.is_receiver_unknown,
+                                        seen.facts.is_receiving);
+    server["synchronous"] =
+        node.replication_sync_state == "sync" || node.replication_sync_state == "quorum";
+}
+
 json::object server_of(const ha::node_view& node, const admin_source& source,
-                       const core::link_counts& links, std::uint64_t busy_count)
+                       const core::cluster_details& details, const core::link_counts& links,
+                       std::uint64_t busy_count)
 {
     const auto& counts = source.counters[static_cast<std::size_t>(node.id)];
     const auto open = links.open.find(node.id);
-    const auto why = word_of(node.why_down);
+    const auto& seen = *details.seen.find(node.id);
+    const auto why = down_reason_of(node, seen);
     json::object server{
         {"id", node.id},
+        {"name", json_text(node_name_of(*source.view, node.id))},
         {"host", json_text(node.hostname)},
         {"port", node.port},
         {"status", json_text(word_of(node.status))},
         {"reason", json_optional(!why.empty(), json_text(why))},
-        {"role", json_text(role_of(node, source))},
+        {"role", json_text(known_role_of(node, source))},
         {"weight", node.weight_normalized},
         {"replication_state", json_text(node.replication_state)},
         {"sync_state", json_text(node.replication_sync_state)},
@@ -74,7 +110,11 @@ json::object server_of(const ha::node_view& node, const admin_source& source,
         {"errors", errors_of(counts)},
         {"last_status_change", json_time(node.last_status_change)},
     };
-    add_delay(server, node, source.settings);
+    const auto* const primary = details.seen.find(details.seen.primary);
+    const bool is_compared =
+        primary && primary->answers && seen.answers && (node.is_valid() || seen.is_standby());
+    add_delay(server, node, source.settings, primary == &seen || is_compared);
+    add_stream(server, node, seen, details);
     return server;
 }
 
@@ -112,11 +152,12 @@ awaitable<web_answer> get_servers(web_call& call)
     const auto counters = gate.cluster()->counters();
     const auto links = gate.cluster()->count_links();
     const admin_source source{.view = view, .settings = *gate.settings(), .counters = counters};
+    const auto details = gate.cluster()->details();
     json::array servers;
     for (const auto& node : view->nodes) {
-        if (node.port == 0) continue;  // a hole between ids
+        if (!details.seen.find(node.id)) continue;  // a hole between ids
         servers.push_back(
-            server_of(node, source, links, gate.cluster()->figures().busy_count(node.id)));
+            server_of(node, source, details, links, gate.cluster()->figures().busy_count(node.id)));
     }
     co_return json_answer(
         json::object{{"primary", id_or_null(view->primary)},

@@ -127,6 +127,7 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
         shown.state = state_of(peer, self, now);
         shown.priority = peer.priority;
         shown.is_witness = peer.is_witness;
+        shown.connection_failure = trouble_with(peer.id);
         shown.has_address_failed = peer.status && peer.status->vip_failure_age;
         if (shown.state != watchdog_state::dead) shown.name = name_of_member(place, false);
         const bool is_there = self.is_there(peer, now);

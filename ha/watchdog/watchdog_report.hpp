@@ -27,8 +27,10 @@ struct watchdog_member {
     int wd_port = 0;
     int priority = 1;
     watchdog_state state = watchdog_state::dead;
-    bool is_witness = false;          ///< It only votes.
-    std::string trouble{};            ///< Why it takes no part; empty: it does.
+    bool is_witness = false;  ///< It only votes.
+    std::string trouble{};    ///< Why it takes no part; empty: it does.
+    /// Why a peer is not connected. It shows a crash before the heartbeats have timed out.
+    std::string connection_failure{};
     bool has_address_failed = false;  ///< Of a peer: its last attempt to set the virtual IP failed.
 };
 

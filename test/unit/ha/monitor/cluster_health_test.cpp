@@ -148,7 +148,7 @@ TEST_CASE("Health checks are retried as configured")
     }
 }
 
-TEST_CASE("A server that refuses a health check is alive, and the check has succeeded")
+TEST_CASE("A server that refuses a health check is alive, but a rejected login counts as failed")
 {
     auto cluster = checked_cluster();
     const auto sqlstate = GENERATE("53300", "28P01", "28000", "3D000");
@@ -158,7 +158,10 @@ TEST_CASE("A server that refuses a health check is alive, and the check has succ
     CHECK_FALSE(cluster.node(1).is_closed);
     CHECK_FALSE(cluster.node(1).answers);
     CHECK(cluster.log() == lines{"node 1 (server1:5432) is alive but rejects the health check"});
-    CHECK(cluster.state.statistics(1).success_count == 3);
+    const bool is_full = std::string_view{sqlstate} == "53300";
+    CHECK(cluster.state.statistics(1).success_count == (is_full ? 3 : 1));
+    CHECK(cluster.state.statistics(1).fail_count == (is_full ? 0 : 2));
+    CHECK(cluster.state.evidence().servers[1].health_rejection->sqlstate == sqlstate);
 }
 
 TEST_CASE("Whichever look is newer says whether a server is closed")

@@ -1,0 +1,27 @@
+#pragma once
+
+#include "admin/problems/problem.hpp"
+#include "core/runtime/tls_context.hpp"
+
+#include <chrono>
+#include <string_view>
+#include <vector>
+
+namespace pgtorii::admin::problems {
+
+/// The validity of a certificate that pgtorii presents.
+struct certificate {
+    std::string_view parameter;
+    std::chrono::sys_seconds not_before;
+    std::chrono::sys_seconds not_after;
+};
+
+/// Returns the loaded certificates, which may be older than the files. Of a chain, it returns the
+/// one that expires first.
+std::vector<certificate> certificates_of(const runtime::tls_contexts& tls);
+
+/// Warns in the last 14 days, but no earlier than in the last fifth of a certificate's life.
+std::vector<problem> find_expiring_certificates(const std::vector<certificate>& all,
+                                                std::chrono::system_clock::time_point now);
+
+}  // namespace pgtorii::admin::problems

@@ -1,0 +1,246 @@
+#include "admin/problems/cluster_problems.hpp"
+
+#include "admin/problems/login_problems.hpp"
+#include "admin/problems/server_problems.hpp"
+#include "admin/problems/wording.hpp"
+#include "ha/record/replication.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::admin::problems {
+
+namespace {
+
+problem problem_of_event(const ha::failover_record& event)
+{
+    problem found{.code = "failover_blocked",
+                  .level = severity::error,
+                  .subject = event.kind,
+                  .message = event.cause,
+                  .detail = event.detail,
+                  .hint = event.hint.empty() ? "See pgtorii history." : event.hint};
+    if (event.kind == "commits wait" || event.kind == "asynchronous") {
+        found.code = "synchronous_standby_missing";
+        if (event.kind == "asynchronous") found.level = severity::warning;
+    } else if (event.kind == "writes fail") {
+        found.code = "writes_fail";
+    } else if (event.kind == "failover" || event.kind == "switchover") {
+        found.message = event.kind + " is blocked";
+    }
+    return found;
+}
+
+problem down_node(const ha::node_view& node, const ha::server_evidence& server)
+{
+    using enum ha::down_reason;
+    if (node.why_down == administrator) return detached_node(node.id);
+    problem found{.code = "node_down", .node = node.id, .message = "server is not available"};
+    const auto attach = fmt::format("run pgtorii attach {}.", node.id);
+    if (!server.answers || server.has_failed) {
+        found.detail = server.cause.empty() ? "It has not responded yet." : shortened(server.cause);
+        found.hint = "Start PostgreSQL on this node, or restore the connection to it.";
+        if (!server.facts.in_recovery)
+            found.hint += " If it is a former primary, run pgtorii rejoin before you start it.";
+    } else if (node.why_down == foreign_system) {
+        found.detail = "It has the system identifier of another cluster.";
+        found.hint = fmt::format(
+            "Correct backend_hostname{0} and backend_port{0}, or rebuild it as a standby.",
+            node.id);
+    } else if (node.is_failing) {
+        found.detail = "It is configured as the primary, but is in recovery.";
+        found.hint = "Promote it, or correct its address.";
+    } else if (node.why_down == stale_timeline || node.why_down == second_primary) {
+        found.detail = "It is a former or false primary.";
+        found.hint = "Stop PostgreSQL on this node, and run pgtorii rejoin on its host.";
+    } else {
+        found.detail =
+            "It responds, but was not attached again after it had failed or was replaced.";
+        found.hint = "Make sure that it has the data of the primary, and " + attach;
+    }
+    return found;
+}
+
+std::optional<problem> find_lag(const ha::delay_config& limits, const ha::node_view& node)
+{
+    const bool is_by_time = limits.threshold_time.count() > 0;
+    const bool is_over =
+        is_by_time ? node.replication_delay_time > limits.threshold_time
+                   : limits.threshold_bytes > 0 && node.replication_delay > limits.threshold_bytes;
+    if (!is_over) return std::nullopt;
+    return problem{
+        .code = "replication_lag",
+        .node = node.id,
+        .message = "standby gets no reads because of its replication lag",
+        .detail = is_by_time
+                      ? fmt::format("The lag is {} ms, and delay_threshold_by_time is {} ms.",
+                                    node.replication_delay_time.count() / 1000,
+                                    limits.threshold_time.count())
+                      : fmt::format("The lag is {} bytes, and delay_threshold is {}.",
+                                    node.replication_delay, limits.threshold_bytes),
+        .hint = "Check the standby's load and network, and look for queries that hold up replay.",
+        // The primary and the standby are checked at different moments.
+        .grace = limits.period / 2};
+}
+
+class cluster_inspector {
+public:
+    cluster_inspector(const configuration& of, const ha::cluster_view& view,
+                      const ha::cluster_evidence& seen, const ha::cluster_record& record)
+        : of_(of),
+          view_(view),
+          seen_(seen),
+          record_(record)
+    {
+    }
+
+    std::vector<problem> take()
+    {
+        inspect_outage();
+        append(found_, find_paused_failover(of_, record_));
+        for (const auto& each : record_.events) {
+            // The outage has the text of "no primary".
+            if (each.outcome == ha::failover_record::blocked && each.kind != "no primary")
+                found_.push_back(problem_of_event(each));
+        }
+        if (of_.cluster.compares_histories()) inspect_roles();
+        for (const auto& node : view_.nodes) {
+            const auto* const server = seen_.find(node.id);
+            if (server && (server->was_probed() || !node.is_valid())) inspect_server(node, *server);
+        }
+        inspect_replication();
+        // A switchover passes through states that would be problems if they lasted.
+        if (record_.plan.is_active() && record_.plan.is_switchover) {
+            for (auto& each : found_) {
+                if (each.code != "failover_blocked") each.grace = switchover_grace;
+            }
+        }
+        return std::move(found_);
+    }
+
+private:
+    static constexpr std::chrono::seconds switchover_grace{30};
+
+    void inspect_outage()
+    {
+        const auto& outage = view_.outage;
+        if (outage.detail.empty()) return;
+        const auto* const primary = seen_.find(record_.primary);
+        const bool is_certain = outage.stalled_since && primary && primary->is_lost;
+        found_.push_back({.code = "no_primary",
+                          .level = severity::error,
+                          .message = "no primary is available, so writes wait or fail",
+                          .detail = outage.detail,
+                          .hint = outage.hint.empty()
+                                      ? "See pgtorii history, and run pgtorii check."
+                                      : outage.hint,
+                          .grace = is_certain ? clock::duration{} : ha::outage::grace});
+    }
+
+    void inspect_roles()
+    {
+        auto members = seen_;
+        for (auto& each : members.servers)
+            each.answers = each.answers && !ha::is_foreign(record_, each.facts);
+        append(found_, find_extra_primaries(members, record_));
+    }
+
+    void inspect_server(const ha::node_view& node, const ha::server_evidence& server)
+    {
+        const bool is_explained = std::ranges::count(found_, node.id, &problem::node) > 0;
+        if (!is_explained &&
+            (node.status == ha::node_status::down || node.is_failing || server.stays_closed))
+            found_.push_back(down_node(node, server));
+        else if (server.is_absent && server.is_unverified)
+            found_.push_back(
+                {.code = "sr_check_failed",
+                 .level = severity::error,
+                 .node = node.id,
+                 .message = "the role and replication lag of this server are unknown",
+                 .detail =
+                     "It passes its health check, but the replication check does not complete.",
+                 .hint = "Run pgtorii check, and look for the sessions of sr_check_user in "
+                         "pg_stat_activity."});
+        if (server.rejection)
+            found_.push_back(rejected_login(of_, node.id, {purpose::role, server.config.login},
+                                            *server.rejection));
+        if (server.health_rejection)
+            found_.push_back(rejected_login(of_, node.id,
+                                            {purpose::health, server.config.health_login},
+                                            *server.health_rejection));
+        append(found_, find_slot_problems(of_, server, record_));
+    }
+
+    void inspect_replication()
+    {
+        const auto* const primary = seen_.find(record_.primary);
+        // No standby streams from a primary that is down.
+        if (of_.cluster.mode != config::clustering_mode::streaming_replication || !primary ||
+            !primary->has_facts || primary->is_absent || primary->is_closed)
+            return;
+        if (primary->answers) append(found_, find_missing_privilege(of_, *primary));
+        for (const auto& node : view_.nodes) {
+            const auto* const standby = seen_.find(node.id);
+            if (!standby || standby == primary || !standby->is_standby()) continue;
+            append(found_, find_broken_stream(*standby, &primary->config));
+            append(found_, find_replay_problems(*standby, record_));
+            if (node.is_valid()) append(found_, find_lag(of_.cluster.delay, node));
+            if (of_.cluster.compares_histories()) inspect_sender(*standby, *primary);
+        }
+        if (of_.cluster.failover.promotes() && primary->answers) inspect_candidates();
+    }
+
+    void inspect_sender(const ha::server_evidence& standby, const ha::server_evidence& primary)
+    {
+        const auto* const sender = ha::sender_of(record_, seen_, standby);
+        if (!sender || sender == &primary || !sender->is_writable()) return;
+        found_.push_back(
+            {.code = "standby_not_streaming",
+             .level = severity::error,
+             .node = standby.id(),
+             .message = "standby does not follow the primary",
+             .detail =
+                 fmt::format("It streams from node {}, a former or false primary.", sender->id()),
+             .hint = fmt::format(
+                 "Point its primary_conninfo to {}, port {}, or run pgtorii rejoin on its host.",
+                 primary.config.hostname, primary.config.port)});
+    }
+
+    void inspect_candidates()
+    {
+        if (auto none = find_zero_priorities(seen_)) return append(found_, std::move(none));
+        bool has_others = false;
+        for (const auto& each : seen_.servers) {
+            if (!each.config.is_configured || each.id() == record_.primary) continue;
+            has_others = true;
+            const bool has_diverged = record_.node(each.id()).history == ha::node_history::diverged;
+            if (!each.was_probed() || (is_candidate(each) && !each.is_detached && !has_diverged))
+                return;
+        }
+        if (!has_others) return;
+        found_.push_back({.code = "no_failover_candidate",
+                          .message = "no standby will be promoted automatically",
+                          .detail = "Each other server is unavailable, detached, diverged or not a "
+                                    "standby, or has priority 0.",
+                          .hint = "Start, attach or rejoin a standby."});
+    }
+
+    const configuration& of_;
+    const ha::cluster_view& view_;
+    const ha::cluster_evidence& seen_;
+    const ha::cluster_record& record_;
+    std::vector<problem> found_;
+};
+
+}  // namespace
+
+std::vector<problem> find_cluster_problems(const configuration& of, const ha::cluster_view& view,
+                                           const ha::cluster_evidence& seen,
+                                           const ha::cluster_record& record)
+{
+    return cluster_inspector{of, view, seen, record}.take();
+}
+
+}  // namespace pgtorii::admin::problems

@@ -1,0 +1,224 @@
+#include "admin/problems/login_problems.hpp"
+
+#include "admin/problems/wording.hpp"
+#include "config/auth/ip_address.hpp"
+#include "config/text/text.hpp"
+#include "core/login/user_directory.hpp"
+#include "ha/view/error.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::problems {
+
+namespace {
+
+/// The parameters that a login comes from.
+struct login_parameters {
+    std::string_view user;
+    std::string_view password;
+    std::string_view database;
+};
+
+constexpr login_parameters role_parameters{"sr_check_user", "sr_check_password",
+                                           "sr_check_database"};
+constexpr login_parameters health_parameters{"health_check_user", "health_check_password",
+                                             "health_check_database"};
+constexpr login_parameters recovery_parameters{"recovery_user", "recovery_password",
+                                               "recovery_database"};
+constexpr login_parameters directory_parameters{"auth_user", "auth_password", "auth_dbname"};
+
+login_parameters parameters_of(const configuration& of, purpose what)
+{
+    switch (what) {
+    case purpose::role:
+        return of.values.sr_check_user.empty() && !of.values.health_check_user.empty()
+                   ? health_parameters
+                   : role_parameters;
+    case purpose::health: return health_parameters;
+    case purpose::recovery: return recovery_parameters;
+    case purpose::directory: return directory_parameters;
+    }
+    return role_parameters;
+}
+
+/// Whether pgpool.conf itself has the password.
+bool is_written(const configuration& of, purpose what)
+{
+    switch (what) {
+    case purpose::role: return !of.written.sr_check_password.empty();
+    case purpose::health: return !of.written.health_check_password.empty();
+    case purpose::recovery: return !of.written.recovery_password.empty();
+    case purpose::directory: return !of.written.auth_password.empty();
+    }
+    return false;
+}
+
+/// The first address in a text of any language.
+std::optional<config::ip_address> address_in(std::string_view text)
+{
+    constexpr std::string_view digits = "0123456789abcdefABCDEF.:";
+    while (true) {
+        const auto begin = text.find_first_of(digits);
+        if (begin == std::string_view::npos) return std::nullopt;
+        text.remove_prefix(begin);
+        const auto word = text.substr(0, text.find_first_not_of(digits));
+        if (const auto found = config::ip_address::parse(word)) return found;
+        text.remove_prefix(word.size());
+    }
+}
+
+std::string hba_name(std::string_view name)
+{
+    const bool is_plain = std::ranges::all_of(name, [](char each) {
+        return (each >= 'a' && each <= 'z') || (each >= '0' && each <= '9') || each == '_';
+    });
+    return is_plain ? std::string{name} : sql_name(name);
+}
+
+/// The record of pg_hba.conf that lets this login in. PostgreSQL's words name our address.
+std::string hba_record(const ha::check_login& as, std::string_view words)
+{
+    const auto who = fmt::format("{} {}", hba_name(as.database), hba_name(as.user));
+    if (words.find("[local]") != std::string_view::npos)
+        return fmt::format("local {} scram-sha-256", who);
+    const auto from = address_in(words);
+    if (!from) return fmt::format("host {} ADDRESS-OF-PGTORII/32 scram-sha-256", who);
+    return fmt::format("host {} {}/{} scram-sha-256", who, from->to_text(),
+                       from->is_ipv4() ? 32 : 128);
+}
+
+std::string advice_on_hba(const ha::check_login& as, const ha::login_rejection& seen)
+{
+    return fmt::format("Add this line to the node's pg_hba.conf, above any line that rejects the "
+                       "connection, and reload: {}",
+                       hba_record(as, seen.message));
+}
+
+std::string advice_on_password(const configuration& of, const login& by)
+{
+    const auto names = parameters_of(of, by.what);
+    if (is_written(of, by.what))
+        return fmt::format("Set the correct password: {} = '...'", names.password);
+    return fmt::format("Run {}, or set {} = '...'", passwd_call(of, by.as.user), names.password);
+}
+
+std::string advice_on_refusal(const configuration& of, const login& by,
+                              const ha::login_rejection& seen)
+{
+    const auto& as = by.as;
+    const auto names = parameters_of(of, by.what);
+    if (seen.failure == ha::errc::password_missing || seen.sqlstate == "28P01")
+        return advice_on_password(of, by);
+    if (seen.failure == ha::errc::authentication_unsupported) {
+        return as.password.starts_with("md5")
+                   ? fmt::format(
+                         "An MD5 hash cannot be used for SCRAM-SHA-256 authentication. Run {}",
+                         passwd_call(of, as.user))
+                   : "Use the method scram-sha-256 for this user in the node's pg_hba.conf.";
+    }
+    if (is_hba_refusal(seen)) return advice_on_hba(as, seen);
+    if (seen.sqlstate == "28000") {
+        return fmt::format("Run CREATE ROLE {0} LOGIN on the primary (ALTER ROLE {0} LOGIN if the "
+                           "role exists), or change {1}.",
+                           sql_name(as.user), names.user);
+    }
+    if (seen.sqlstate == "3D000")
+        return fmt::format("Set {} = 'postgres', or name another existing database.",
+                           names.database);
+    if (seen.sqlstate == "42501") {
+        return fmt::format("Run GRANT CONNECT ON DATABASE {} TO {} on the primary.",
+                           sql_name(as.database), sql_name(as.user));
+    }
+    if (seen.sqlstate == "53300") return "Increase max_connections on this node.";
+    return "See the node's server log for details.";
+}
+
+std::string_view code_of(purpose what)
+{
+    switch (what) {
+    case purpose::role: return "sr_check_login_failed";
+    case purpose::health: return "health_check_login_failed";
+    case purpose::recovery: return "recovery_login_failed";
+    case purpose::directory: break;
+    }
+    return "auth_user_login_failed";
+}
+
+/// Whether auth_query names an object that is missing or not permitted, or has a syntax error.
+bool fails_for_every_user(const lookup_test& test)
+{
+    return test.query_sqlstate.starts_with("42") || test.query_sqlstate == "3F000";
+}
+
+bool has_stored_clients(const config::settings& values, const core::login_rules& rules)
+{
+    return std::ranges::any_of(rules.credentials, [&](const auto& entry) {
+        const auto& user = entry.first;
+        return user != values.sr_check_user && user != values.health_check_user &&
+               user != values.recovery_user && user != values.auth_user;
+    });
+}
+
+}  // namespace
+
+bool is_hba_refusal(const ha::login_rejection& seen)
+{
+    return seen.sqlstate == "28000" && seen.message.find("pg_hba.conf") != std::string::npos;
+}
+
+problem rejected_login(const configuration& of, int node, const login& by,
+                       const ha::login_rejection& seen)
+{
+    // Without auth_user, users are looked up with the login of the replication check.
+    auto source = by;
+    if (by.what == purpose::directory && of.values.auth_user.empty()) source.what = purpose::role;
+    return {.code = code_of(by.what),
+            .level = severity::error,
+            .node = node,
+            .message = fmt::format(
+                "{} {} could not log in to database {}", parameters_of(of, source.what).user,
+                config::in_quotes(by.as.user), config::in_quotes(by.as.database)),
+            .detail = seen.message.empty() ? seen.failure.message() : shortened(seen.message),
+            .hint = advice_on_refusal(of, source, seen)};
+}
+
+problem failed_auth_query(const configuration& of, int node, const std::string& error)
+{
+    return {.code = "auth_query_failed",
+            .level = severity::error,
+            .node = node,
+            .message = "auth_query failed",
+            .detail = shortened(error),
+            .hint = fmt::format(
+                "Correct auth_query, or create its function in database {} and grant auth_user "
+                "permission to execute it. Until then, only users in pool_passwd can log in.",
+                sql_name(core::login_of_directory(of.values).database))};
+}
+
+std::optional<problem> find_lookup_problem(const configuration& of, const lookup_test& test)
+{
+    if (test.rejection)
+        return rejected_login(of, test.node,
+                              {purpose::directory, core::login_of_directory(of.values)},
+                              *test.rejection);
+    // A PL/pgSQL function may raise an error on purpose for the name that the test looks up.
+    if (test.query_sqlstate.empty() || test.query_sqlstate.starts_with("P0")) return std::nullopt;
+    return failed_auth_query(of, test.node, test.query_error);
+}
+
+bool blocks_logins(const lookup_test& test, const config::settings& values,
+                   const core::login_rules& rules, bool has_lookup_connection)
+{
+    if (test.is_rejected_by_all)
+        return !has_lookup_connection && (rules.names_roles || !has_stored_clients(values, rules));
+    const auto needs_secret = [](const config::hba_record& each) {
+        using enum config::hba_method;
+        return each.method == md5 || each.method == scram_sha_256 || each.method == reject;
+    };
+    return fails_for_every_user(test) && !has_stored_clients(values, rules) &&
+           values.enable_pool_hba && std::ranges::all_of(rules.hba.records(), needs_secret);
+}
+
+}  // namespace pgtorii::admin::problems

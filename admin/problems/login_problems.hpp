@@ -1,0 +1,51 @@
+#pragma once
+
+#include "admin/problems/configuration.hpp"
+#include "admin/problems/problem.hpp"
+#include "core/login/login_rules.hpp"
+#include "ha/view/observation.hpp"
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+/// Rules about the logins of pgtorii itself.
+namespace pgtorii::admin::problems {
+
+/// What pgtorii logs in for, beside its clients.
+enum class purpose : std::uint8_t {
+    role,       ///< Looks at the server's role and delay: sr_check_user.
+    health,     ///< The health check.
+    recovery,   ///< Online recovery.
+    directory,  ///< auth_query, and the roles that pool_hba.conf names.
+};
+
+struct login {
+    purpose what = purpose::role;
+    ha::check_login as;
+};
+
+/// The result of looking up a user on a new connection, as the login of a client does.
+struct lookup_test {
+    int node = -1;                                   ///< The first server that was tried.
+    std::optional<ha::login_rejection> rejection{};  ///< By that server.
+    bool is_rejected_by_all = false;
+    std::string query_sqlstate{};  ///< Empty unless auth_query has failed.
+    std::string query_error{};
+};
+
+bool is_hba_refusal(const ha::login_rejection& seen);
+
+problem rejected_login(const configuration& of, int node, const login& by,
+                       const ha::login_rejection& seen);
+
+problem failed_auth_query(const configuration& of, int node, const std::string& error);
+
+std::optional<problem> find_lookup_problem(const configuration& of, const lookup_test& test);
+
+/// Whether the failure of the test keeps out all clients. It does not if pool_passwd has clients,
+/// if pool_hba.conf lets some in without a secret, or while an older lookup connection still works.
+bool blocks_logins(const lookup_test& test, const config::settings& values,
+                   const core::login_rules& rules, bool has_lookup_connection);
+
+}  // namespace pgtorii::admin::problems

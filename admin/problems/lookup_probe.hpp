@@ -1,0 +1,19 @@
+#pragma once
+
+#include "admin/problems/login_problems.hpp"
+#include "core/runtime/executor.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/view/cluster_view.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::problems {
+
+/// Logs in to the first of `servers` that accepts the login, and runs `auth_query`, unless that is
+/// empty, for the login's own name. A server that is down or full is no failure of the test.
+runtime::awaitable<lookup_test> test_lookup(runtime::executor home,
+                                            std::vector<ha::node_view> servers, ha::check_login as,
+                                            std::string auth_query, runtime::tls_context_ptr tls);
+
+}  // namespace pgtorii::admin::problems

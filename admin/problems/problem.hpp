@@ -1,0 +1,46 @@
+#pragma once
+
+#include "config/load/load.hpp"
+#include "core/base/clock.hpp"
+
+#include <chrono>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::admin::problems {
+
+using config::severity;
+
+/// Something that needs an administrator's attention now.
+struct problem {
+    std::string_view code;  ///< A literal. Scripts read it: see docs/operating.md.
+    severity level = severity::warning;
+    int node = -1;          ///< -1: it concerns no single server.
+    std::string subject{};  ///< Tells apart the problems of one code and node, such as two slots.
+    std::string message{};  ///< Does not name the node.
+    std::string detail{};   ///< The cause.
+    std::string hint{};     ///< The remedy.
+    /// A condition that is normal for a moment is listed only after it has lasted this long.
+    clock::duration grace{};
+    std::chrono::system_clock::time_point since{};  ///< Set by problem_list.
+
+    std::string_view severity_name() const
+    {
+        return level == severity::error ? "error" : "warning";
+    }
+};
+
+inline void append(std::vector<problem>& to, std::optional<problem> one)
+{
+    if (one) to.push_back(std::move(*one));
+}
+
+inline void append(std::vector<problem>& to, std::vector<problem> more)
+{
+    for (auto& each : more) to.push_back(std::move(each));
+}
+
+}  // namespace pgtorii::admin::problems

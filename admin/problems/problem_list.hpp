@@ -1,0 +1,41 @@
+#pragma once
+
+#include "admin/problems/problem.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <map>
+#include <string>
+#include <tuple>
+#include <vector>
+
+namespace pgtorii::admin::problems {
+
+/// Remembers since when each problem has been found. The texts of a problem may change while it
+/// lasts.
+class problem_list {
+public:
+    struct changes {
+        std::vector<problem> appeared;
+        std::vector<problem> resolved;
+    };
+
+    /// Takes all problems that the rules find at present.
+    changes update(std::vector<problem> found, ha::moment when);
+
+    /// Errors come first.
+    const std::vector<problem>& current() const { return current_; }
+
+private:
+    using key = std::tuple<std::string_view, int, std::string>;
+    struct entry {
+        ha::moment first_found;
+        bool is_listed = false;
+    };
+
+    static key key_of(const problem& what) { return {what.code, what.node, what.subject}; }
+
+    std::map<key, entry> entries_;
+    std::vector<problem> current_;
+};
+
+}  // namespace pgtorii::admin::problems

@@ -1,0 +1,147 @@
+#include "admin/problems/problem_monitor.hpp"
+
+#include "admin/problems/certificate_problems.hpp"
+#include "admin/problems/cluster_problems.hpp"
+#include "admin/problems/lookup_probe.hpp"
+#include "admin/problems/watchdog_problems.hpp"
+#include "config/text/text.hpp"
+#include "core/login/user_directory.hpp"
+#include "core/runtime/log.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::admin::problems {
+
+namespace {
+
+constexpr std::chrono::seconds refresh_period{1};
+
+/// Returns the shorter of the two check periods, or nullopt if both checks are off.
+std::optional<clock::duration> lookup_period_of(const ha::node_config& node)
+{
+    if (node.look_period.count() == 0) return std::nullopt;
+    return node.health_period.count() > 0 ? std::min(node.health_period, node.look_period)
+                                          : node.look_period;
+}
+
+std::string log_name_of(const problem& what)
+{
+    return what.node < 0 ? fmt::format("problem {}", what.code)
+                         : fmt::format("problem {} on node {}", what.code, what.node);
+}
+
+void log_changes(const problem_list::changes& changed)
+{
+    for (const auto& each : changed.resolved) {
+        const auto message = fmt::format("{}{} is resolved", log_name_of(each),
+                                         each.subject.empty() ? "" : " (" + each.subject + ")");
+        runtime::log::write(config::message_level::log, {},
+                            {.message = config::printable(message)});
+    }
+    for (const auto& each : changed.appeared) {
+        runtime::log::write(config::message_level::warning, {},
+                            {.message = config::printable(log_name_of(each) + ": " + each.message),
+                             .detail = config::printable(each.detail),
+                             .hint = config::printable(each.hint)});
+    }
+}
+
+}  // namespace
+
+problem_monitor::problem_monitor(core::operations& process, std::string config_file)
+    : process_(process)
+{
+    configuration_.file = std::move(config_file);
+}
+
+void problem_monitor::start()
+{
+    process_.admin_tasks().spawn([this] { return refresh_periodically(); });
+    if (process_.cluster()) process_.admin_tasks().spawn([this] { return test_lookups(); });
+}
+
+void problem_monitor::adopt_settings()
+{
+    if (settings_ == process_.settings()) return;
+    settings_ = process_.settings();
+    lookup_due_ = {};
+    configuration_.cluster = ha::cluster_config_of(*settings_);
+    auto& written = configuration_.written = configuration_.values = *settings_;
+    for (const auto& user : settings_->users_from_pool_passwd) {
+        if (user == written.sr_check_user) written.sr_check_password.clear();
+        if (user == written.health_check_user) written.health_check_password.clear();
+        if (user == written.auth_user) written.auth_password.clear();
+    }
+}
+
+const std::vector<problem>& problem_monitor::refresh()
+{
+    adopt_settings();
+    const ha::moment when{clock::now(), std::chrono::system_clock::now()};
+    auto found = find_watchdog_problems(process_.watchdog());
+    if (const auto* const cluster = process_.cluster()) {
+        const auto details = cluster->details();
+        append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
+                                            details.record));
+        if (details.seen.find(lookup_.node))
+            append(found, find_lookup_problem(configuration_, lookup_));
+    }
+    append(found, find_expiring_certificates(certificates_of(process_.tls()), when.wall));
+    log_changes(list_.update(std::move(found), when));
+    return list_.current();
+}
+
+bool problem_monitor::are_logins_blocked() const
+{
+    const auto details = process_.cluster()->details();
+    return blocks_logins(lookup_, *process_.settings(), *details.login,
+                         details.has_lookup_connection);
+}
+
+runtime::awaitable<> problem_monitor::refresh_periodically()
+{
+    runtime::timer pause{process_.admin_tasks().home()};
+    for (;;) {
+        pause.expires_after(refresh_period);
+        const auto woken = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(woken)) co_return;
+        refresh();
+    }
+}
+
+/// The connection of the user directory proves nothing: it outlives a change of its password.
+runtime::awaitable<> problem_monitor::test_lookups()
+{
+    const auto home = process_.admin_tasks().home();
+    runtime::timer pause{home};
+    for (;;) {
+        pause.expires_after(refresh_period);
+        const auto woken = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(woken)) co_return;
+        adopt_settings();
+        if (clock::now() < lookup_due_) continue;
+        const auto details = process_.cluster()->details();
+        const auto view = process_.cluster()->view();
+        std::vector<ha::node_view> servers;
+        for (const int id : details.lookup_nodes) {
+            if (view->is_valid(id) && details.seen.find(id))
+                servers.push_back(view->nodes[static_cast<std::size_t>(id)]);
+        }
+        const auto period = servers.empty()
+                                ? std::nullopt
+                                : lookup_period_of(details.seen.find(servers.front().id)->config);
+        if (!period || (settings_->auth_query.empty() && !details.login->names_roles)) {
+            lookup_ = {};
+            continue;
+        }
+        lookup_due_ = clock::now() + *period;
+        lookup_ =
+            co_await test_lookup(home, std::move(servers), core::login_of_directory(*settings_),
+                                 settings_->auth_query, process_.tls().servers);
+    }
+}
+
+}  // namespace pgtorii::admin::problems

@@ -1,0 +1,41 @@
+#pragma once
+
+#include "admin/problems/login_problems.hpp"
+#include "admin/problems/problem_list.hpp"
+#include "core/operations.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::problems {
+
+/// Keeps the list of current problems of the running process, and logs its changes. Control thread
+/// only.
+class problem_monitor {
+public:
+    /// `process` must outlive this object.
+    problem_monitor(core::operations& process, std::string config_file);
+
+    /// Runs until the admin tasks of the process are stopped.
+    void start();
+
+    /// Applies the rules to the latest check results. The list is valid until the caller suspends.
+    const std::vector<problem>& refresh();
+
+    /// Whether no client can log in, because users cannot be looked up. Not for a witness.
+    bool are_logins_blocked() const;
+
+private:
+    runtime::awaitable<> refresh_periodically();
+    runtime::awaitable<> test_lookups();
+    void adopt_settings();
+
+    core::operations& process_;
+    core::operations::settings_ptr settings_;  // from which configuration_ was made
+    configuration configuration_;
+    lookup_test lookup_;
+    clock::time_point lookup_due_{};
+    problem_list list_;
+};
+
+}  // namespace pgtorii::admin::problems

@@ -1,0 +1,45 @@
+#pragma once
+
+#include "admin/problems/configuration.hpp"
+#include "admin/problems/problem.hpp"
+#include "ha/record/cluster_record.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <optional>
+#include <vector>
+
+/// Rules about servers and replication. `pgtorii check` applies them to its own probes, and the
+/// running process to its periodic checks.
+namespace pgtorii::admin::problems {
+
+/// Whether the server is a standby that may be promoted automatically.
+bool is_candidate(const ha::server_evidence& server);
+
+/// Reports the servers that run as primaries beside the real one.
+std::vector<problem> find_extra_primaries(const ha::cluster_evidence& seen,
+                                          const ha::cluster_record& record);
+
+/// Roles are the same on all servers of a cluster, so one server is enough.
+std::optional<problem> find_missing_privilege(const configuration& of,
+                                              const ha::server_evidence& server);
+
+/// `primary` is null if it is not known.
+std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
+                                          const ha::node_config* primary);
+
+/// Reports a standby that has diverged, or whose replay is paused.
+std::vector<problem> find_replay_problems(const ha::server_evidence& standby,
+                                          const ha::cluster_record& record);
+
+std::vector<problem> find_slot_problems(const configuration& of, const ha::server_evidence& server,
+                                        const ha::cluster_record& record);
+
+/// Reports that all running standbys have failover priority 0.
+std::optional<problem> find_zero_priorities(const ha::cluster_evidence& seen);
+
+std::optional<problem> find_paused_failover(const configuration& of,
+                                            const ha::cluster_record& record);
+
+problem detached_node(int node);
+
+}  // namespace pgtorii::admin::problems
