@@ -171,7 +171,9 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
         co_return succeed(out, 'd', co_await cluster->detach(asked.number, asked.letter == 'd'));
     case 'J':
     case 'j': {
-        const auto done = co_await promote_node(gate, asked.number, asked.letter == 'j');
+        const core::promotion_request request{.node = asked.number,
+                                              .is_graceful = asked.letter == 'j'};
+        const auto done = co_await promote_node(gate, request);
         if (done.warning.empty()) co_return succeed(out, 'd', done.refused);
         // Pgpool-II's programs read only the first text.
         protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});

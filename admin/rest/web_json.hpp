@@ -44,11 +44,13 @@ runtime::awaitable<web_answer> get_servers(web_call& call);
 runtime::awaitable<web_answer> get_events(web_call& call);
 runtime::awaitable<web_answer> attach_server(web_call& call);
 runtime::awaitable<web_answer> detach_server(web_call& call);
-runtime::awaitable<web_answer> promote_server(web_call& call);
 runtime::awaitable<web_answer> recover_server(web_call& call);
 runtime::awaitable<web_answer> serve_alone(web_call& call);
 runtime::awaitable<web_answer> pause_failover(web_call& call);
 runtime::awaitable<web_answer> resume_failover(web_call& call);
+// web_promotion.cpp
+runtime::awaitable<web_answer> promote_server(web_call& call);
+runtime::awaitable<web_answer> switch_over(web_call& call);
 // web_watchdog.cpp
 runtime::awaitable<web_answer> get_watchdog(web_call& call);
 // web_sessions.cpp

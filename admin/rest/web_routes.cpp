@@ -42,6 +42,7 @@ constexpr web_route routes[] = {
     {"POST", "/api/servers/{id}/detach", act, &detach_server, "detach node"},
     {"POST", "/api/servers/{id}/promote", act, &promote_server, "promote node"},
     {"POST", "/api/servers/{id}/recover", act, &recover_server, "recover node"},
+    {"POST", "/api/switchover", act, &switch_over, "check or perform a switchover"},
     {"POST", "/api/sessions/{id}/cancel", act, &cancel_session, "cancel the statement of session"},
     {"POST", "/api/sessions/{id}/terminate", act, &terminate_session, "terminate session"},
     {"POST", "/api/queries/reset", act, &reset_queries, "reset the query statistics"},

@@ -2,7 +2,6 @@
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
-#include "admin/server/promotion.hpp"
 #include "admin/show/node_names.hpp"
 #include "admin/show/node_words.hpp"
 #include "admin/show/pool_tables.hpp"
@@ -182,14 +181,6 @@ awaitable<web_answer> detach_server(web_call& call)
 {
     const bool gracefully = wants(call, "gracefully");
     co_return answer_of(co_await call.house.gate.cluster()->detach(call.id, gracefully));
-}
-
-awaitable<web_answer> promote_server(web_call& call)
-{
-    const bool gracefully = wants(call, "gracefully");
-    const auto done = co_await promote_node(call.house.gate, call.id, gracefully);
-    if (done.warning.empty()) co_return answer_of(done.refused);
-    co_return json_answer(json::object{{"done", true}, {"warning", json_text(done.warning)}});
 }
 
 awaitable<web_answer> recover_server(web_call& call)

@@ -10,8 +10,9 @@ using ha::outcome;
 using ha::refusal;
 
 /// What can't be done at all is told as Pgpool-II does.
-outcome refuse_promotion(const core::operations& gate, int node)
+outcome refuse_promotion(const core::operations& gate, std::optional<int> named)
 {
+    const int node = named.value_or(0);
     const auto view = gate.cluster() ? gate.cluster()->view() : nullptr;
     const auto& settings = *gate.settings();
     if (node < 0 || !view || static_cast<std::size_t>(node) >= view->nodes.size()) {
@@ -24,22 +25,20 @@ outcome refuse_promotion(const core::operations& gate, int node)
                            "not in streaming replication mode, can't promote node id {}", node),
                        .is_fatal = true};
     }
-    if (node == view->primary) return ha::already_primary(node);
+    if (named == view->primary) return ha::already_primary(node);
     return std::nullopt;
 }
 
 }  // namespace
 
-runtime::awaitable<promotion_result> promote_node(core::operations& gate, int node, bool is_patient)
+runtime::awaitable<core::promotion_result> promote_node(core::operations& gate,
+                                                        core::promotion_request request)
 {
-    constexpr std::chrono::milliseconds until_left{10'000};
-    if (auto refused = refuse_promotion(gate, node)) co_return promotion_result{refused};
-    const std::chrono::milliseconds limit =
-        is_patient ? gate.settings()->recovery_timeout : until_left;
-    promotion_result result;
-    result.refused = co_await gate.cluster()->promote(node, limit);
+    if (auto refused = refuse_promotion(gate, request.node))
+        co_return core::promotion_result{refused};
+    auto result = co_await gate.cluster()->promote(request);
     for (const auto& each : gate.cluster()->failovers()) {
-        if (!result.refused && each.new_primary == node)
+        if (!result.refused && each.new_primary == result.candidate)
             result.warning = each.was_forced ? each.detail : "";
     }
     co_return result;

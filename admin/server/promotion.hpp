@@ -4,14 +4,8 @@
 
 namespace pgtorii::admin {
 
-struct promotion_result {
-    ha::outcome refused;
-    std::string warning{};  ///< What was lost, if the promotion has overridden a safeguard.
-};
-
-/// Makes a node the primary. `is_patient`: open transactions may take as long as a graceful detach,
-/// else ten seconds.
-runtime::awaitable<promotion_result> promote_node(core::operations& gate, int node,
-                                                  bool is_patient);
+/// Makes a node the primary. Rejects an invalid request with the messages of Pgpool-II.
+runtime::awaitable<core::promotion_result> promote_node(core::operations& gate,
+                                                        core::promotion_request request);
 
 }  // namespace pgtorii::admin

@@ -82,6 +82,12 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
         watchdog ? ha::record_of(watchdog->newest()) : ha::load_record(*settings_),
         [this](const ha::cluster_view_ptr&) { publish_view(); });
     view_ = allowed_view();
+    switchover_ = std::make_unique<switchover_sessions>(
+        control.get_executor(), *this, settings_, watchdog, [this](int node) {
+            on_each_context([node](cluster_context& context) {
+                context.evict_idle_sessions(node, node_wait::transactions);
+            });
+        });
     const ha::failover::sessions clients{
         .leave = [this](int node,
                         std::chrono::milliseconds limit) { return wait_until_left(node, limit); },

@@ -2,6 +2,7 @@
 
 #include "core/cluster/cluster_operations.hpp"
 #include "core/cluster/full_pool_log.hpp"
+#include "core/cluster/switchover_sessions.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "ha/causal/causal_watch_io.hpp"
@@ -102,8 +103,7 @@ public:
     ha::failover_totals failover_totals() const override { return status_.failovers.totals(); }
     runtime::awaitable<ha::outcome> attach(int node) override;
     runtime::awaitable<ha::outcome> detach(int node, bool gracefully) override;
-    runtime::awaitable<ha::outcome> promote(int node,
-                                            std::chrono::milliseconds until_left) override;
+    runtime::awaitable<promotion_result> promote(promotion_request request) override;
     runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) override;
     ha::outcome serve_alone() override;
     runtime::awaitable<ha::outcome> adopt_slot(int node) override;
@@ -132,6 +132,8 @@ private:
     runtime::awaitable<> detach_for_all(int node);
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
     runtime::awaitable<> settle();
+    runtime::awaitable<promotion_result> check_promotion(promotion_request request,
+                                                         bound_query query);
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
     runtime::awaitable<> drain_listeners();
     runtime::awaitable<> wait_for_listeners();
@@ -169,6 +171,7 @@ private:
     notification_hub* notifications_ = nullptr;  // owned by the first context
     enum class listener_move : std::uint8_t { none, due, running };
     listener_move listener_move_ = listener_move::none;
+    std::unique_ptr<switchover_sessions> switchover_;
     std::unique_ptr<ha::monitor> monitor_;
     std::unique_ptr<ha::failover> failover_;
     std::unique_ptr<ha::recovery> recovery_;

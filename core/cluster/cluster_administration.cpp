@@ -2,6 +2,7 @@
 
 #include "core/cluster/cluster.hpp"
 
+#include "core/base/counted.hpp"
 #include "core/runtime/log.hpp"
 
 #include <algorithm>
@@ -26,6 +27,27 @@ constexpr std::chrono::seconds settling_limit{10};
 constexpr std::chrono::seconds decision_limit{15};
 
 constexpr std::chrono::minutes promotion_limit{10};
+
+/// Session state that lasts this long, such as an advisory lock, blocks a switchover.
+constexpr std::chrono::milliseconds blocker_patience{1'000};
+
+/// The time for open transactions in a switchover that may terminate them.
+constexpr std::chrono::milliseconds termination_patience{2'000};
+
+/// An error message names at most this many sessions.
+constexpr std::size_t named_blocker_count_max = 100;
+
+/// Refuses the promotion if one of its sessions is blocking.
+void refuse_for_blockers(promotion_result& result)
+{
+    auto blockers = result.bound.sessions;
+    std::erase_if(blockers, [](const bound_session& each) { return !each.is_blocking; });
+    if (blockers.empty()) return;
+    result.refused = ha::not_promotable(fmt::format(
+        "the switchover is blocked by {}, which \"pgtorii switchover --terminate\" would end\n{}",
+        counted(blockers.size(), "session"),
+        describe_bound(blockers, result.old_primary, named_blocker_count_max, "\n")));
+}
 
 }  // namespace
 
@@ -247,54 +269,84 @@ awaitable<ha::outcome> cluster::recover(int node)
     co_return co_await recovery_->recover(view_, settings_, node);
 }
 
-awaitable<ha::outcome> cluster::promote(int node, std::chrono::milliseconds until_left)
+/// Chooses the candidate, and finds the blocking sessions. Holds no client.
+awaitable<promotion_result> cluster::check_promotion(promotion_request request, bound_query query)
+{
+    const auto preview = failover_->preview(request.node.value_or(-1));
+    promotion_result result{.old_primary = query.node,
+                            .candidate = request.node.value_or(preview.node)};
+    // Otherwise the failover machine decides, on fresh probes.
+    const bool is_final = request.is_dry_run || !request.node ||
+                          (request.is_switchover_only && !preview.is_switchover);
+    if (request.node == view_->primary) {  // while this request waited
+        result.refused = ha::already_primary(view_->primary);
+    } else if (is_final && (preview.refused || !preview.is_switchover)) {
+        result.refused = preview.refused.value_or(ha::not_promotable(
+            "a switchover requires a running primary and a standby; pcp_promote_node forces a "
+            "promotion, which can lose commits"));
+    }
+    if (result.refused || !preview.is_switchover) co_return result;
+    if (request.terminates && !request.is_dry_run) co_return result;
+
+    const bool waits = request.is_graceful && !request.is_dry_run && !preview.refused;
+    const auto patience = waits ? query.limit : blocker_patience;
+    result.bound = co_await switchover_->observe(query, patience);
+    if (!request.terminates) refuse_for_blockers(result);
+    if (result.refused && preview.refused) result.refused = preview.refused;
+    if (result.refused) co_return result;
+    // The wait must not turn a switchover into a forced promotion.
+    const auto later = failover_->preview(result.candidate);
+    if (!later.is_switchover && (waits || request.is_switchover_only))
+        result.refused = later.refused.value_or(ha::not_promotable("the primary has failed"));
+    co_return result;
+}
+
+awaitable<promotion_result> cluster::promote(promotion_request request)
 {
     co_await settle();
     // Held back until a quorum returns, the request would change the primary unexpectedly.
     const auto until = clock::now() + decision_limit;
     runtime::timer pause{process_.control.get_executor()};
     while (process_.watchdog && !process_.watchdog->has_leader()) {
-        if (clock::now() >= until) co_return ha::not_promotable("the watchdog has no leader");
+        if (clock::now() >= until)
+            co_return promotion_result{ha::not_promotable("the watchdog has no leader")};
         pause.expires_after(poll_period);
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
-    if (view_->primary == node) co_return ha::already_primary(node);  // while this request waited
+    const bound_query query{.node = failover_->recorded_primary(),
+                            .limit = request.is_graceful ? settings_->recovery_timeout
+                                                         : forced_promotion_limit};
+    auto result = co_await check_promotion(request, query);
+    if (result.refused || request.is_dry_run) co_return result;
+
+    const auto terminated = std::make_shared<std::vector<bound_session>>();
+    if (request.terminates) {
+        const auto patience =
+            request.is_graceful ? query.limit - termination_patience : termination_patience;
+        process_.tasks.spawn([this, query, patience, list = std::weak_ptr{terminated}] {
+            return switchover_->terminate(query, patience, list);
+        });
+    }
     const ha::proposal wanted{.what = ha::proposal::kind::promote,
-                              .node = node,
-                              .is_forced = until_left == forced_promotion_limit};
-    auto refused = co_await decide(wanted);
+                              .node = result.candidate,
+                              .is_forced = !request.is_graceful};
+    result.refused = co_await decide(wanted);
+    // The watchdog transmits only the detail of the leader's refusal.
+    if (result.refused && process_.watchdog)
+        result.refused = ha::not_promotable(result.refused->detail);
+    result.bound.sessions = *terminated;
     co_await wait_for_listeners();  // until then the sessions have no primary
-    co_return refused;
+    co_return result;
 }
 
 /// Waits, in a switchover, until no session is bound to the node. Returns why not, or an empty
-/// string. The view already admits no new transaction there, and each worker receives that view
-/// before it is asked for its sessions.
+/// string. The view already admits no new transaction there.
 awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
     co_await wait_for_listeners();  // an earlier switchover may be holding the view back
-    const auto until = clock::now() + limit;
-    runtime::timer pause{process_.control.get_executor()};
-    for (;;) {
-        const auto everybody = co_await take_census();
-        if (!everybody) co_return "could not collect the session list";
-        const auto found = std::ranges::find(everybody->sessions, node, &session_facts::bound_node);
-        if (found == everybody->sessions.end()) {
-            co_await drain_listeners();
-            co_return "";
-        }
-        on_each_context([node](cluster_context& context) {
-            context.evict_idle_sessions(node, node_wait::transactions);
-        });
-        if (clock::now() >= until) {
-            co_return fmt::format("session {} of user \"{}\" from {} is still using node {}: {}",
-                                  found->pid, found->user, found->client_host, node,
-                                  found->bound_by.empty() ? "a statement" : found->bound_by);
-        }
-        pause.expires_after(short_poll_period);
-        const auto passed = co_await pause.async_wait(tuple_token);
-        static_cast<void>(passed);
-    }
+    auto failure = co_await switchover_->wait_until_left(node, limit);
+    if (failure.empty()) co_await drain_listeners();
+    co_return failure;
 }
 
 }  // namespace pgtorii::core

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "core/cache/query_cache.hpp"
+#include "core/cluster/bound_sessions.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/runtime/executor.hpp"
@@ -32,6 +33,22 @@ struct cluster_details {
     login_rules_ptr login{};
     std::vector<int> lookup_nodes{};  ///< Where users are looked up, in the order of the attempts.
     bool has_lookup_connection = false;
+};
+
+struct promotion_request {
+    std::optional<int> node{};  ///< Without one, the best standby.
+    bool is_graceful = false;   ///< Open transactions get recovery_timeout instead of ten seconds.
+    bool terminates = false;    ///< Ends the sessions that block a switchover.
+    bool is_dry_run = false;
+    bool is_switchover_only = false;  ///< Refuses a promotion that could lose commits.
+};
+
+struct promotion_result {
+    ha::outcome refused{};
+    std::string warning{};  ///< What was lost, if the promotion has overridden a safeguard.
+    int old_primary = -1;
+    int candidate = -1;
+    bound_list bound{};  ///< Blocking or terminated sessions; in a dry run, also open transactions.
 };
 
 /// What an administrator can ask of a cluster, through PCP, REST or the console. Control thread
@@ -73,9 +90,8 @@ public:
     /// recovery_timeout, the node stays attached.
     virtual runtime::awaitable<ha::outcome> detach(int node, bool gracefully) = 0;
     /// Makes a standby the primary. If the present primary is up, sessions leave it without an
-    /// error, or nothing changes. `until_left` is the time that open transactions may take.
-    virtual runtime::awaitable<ha::outcome> promote(int node,
-                                                    std::chrono::milliseconds until_left) = 0;
+    /// error, or nothing changes.
+    virtual runtime::awaitable<promotion_result> promote(promotion_request request) = 0;
     /// Pauses or resumes automatic failover; in a watchdog, on all nodes.
     virtual runtime::awaitable<ha::outcome> set_failover_paused(bool is_paused) = 0;
     /// Lets this watchdog node serve writes without a quorum.

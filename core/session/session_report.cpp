@@ -11,6 +11,17 @@ namespace pgtorii::core {
 
 namespace {
 
+/// In transaction pooling, the state check after a transaction may still end a pin.
+bool has_lasting_state(report_parts session, const session_facts& facts)
+{
+    const auto& pins = session.pinning();
+    const auto* const listener = session.lease().listener();
+    if (pins.words().empty() || (listener && listener->is_pin_brief)) return false;
+    if (facts.activity == session_activity::leaving) return false;
+    return facts.activity == session_activity::idle || pins.is_lasting() ||
+           !session.lease().shares_links();
+}
+
 /// What keeps the session on a server: for those who want it to leave.
 void report_pinning(report_parts session, session_facts& facts)
 {
@@ -18,7 +29,7 @@ void report_pinning(report_parts session, session_facts& facts)
 
     if (session.transaction().status() != 'I') {
         facts.bound_node = session.transaction().node();
-        facts.bound_by = "a transaction";
+        facts.bound_by = bound_by_transaction;
     } else if (session.transaction().is_in_unit()) {
         const bool may_go_on = session.work().now.is_segmented() ||
                                session.work().now.node() == session.transaction().unit_node();
@@ -26,13 +37,14 @@ void report_pinning(report_parts session, session_facts& facts)
             may_go_on ? session.transaction().unit_node() : session.work().now.node();
         // State stays on the primary while a standby serves a read.
         if (session.pinning().has_state()) facts.bound_node = session.pinning().state_node();
-        facts.bound_by = "a statement";
+        facts.bound_by = bound_by_statement;
     } else if (session.pinning().has_state() || session.pinning().is_pinned()) {
         facts.bound_node = session.pinning().has_state() ? session.pinning().state_node()
                                                          : session.lease().links.front()->node();
-        facts.bound_by =
-            session.pinning().is_pinned() ? session.pinning().pinned_by() : "session state";
+        facts.bound_by = bound_by_statement;
     }
+    if (facts.bound_node >= 0 && has_lasting_state(session, facts))
+        facts.bound_by = session.pinning().words();
 }
 
 session_wait wait_of(report_parts session, session_activity activity)

@@ -5,6 +5,10 @@
 
 namespace pgtorii::core {
 
+/// The values of session_facts::bound_by that pass by themselves. Any other names session state.
+inline constexpr std::string_view bound_by_transaction = "a transaction";
+inline constexpr std::string_view bound_by_statement = "a statement";
+
 /// Describes a session for SHOW and REST: its client, its activity, and what keeps it on a server.
 session_facts facts_of(report_parts session);
 }  // namespace pgtorii::core

@@ -347,6 +347,12 @@ void failover::answer(std::uint64_t request, outcome how)
     found.mapped()->wake.cancel();
 }
 
+switchover_preview failover::preview(int node)
+{
+    return machine_.preview(node, evidence(), servers_.state().config(),
+                            {clock::now(), std::chrono::system_clock::now()});
+}
+
 awaitable<outcome> failover::request(admin_request asked)
 {
     if (members_ && !is_storing_) update_role();

@@ -54,6 +54,7 @@ public:
 
     /// False while no leader of the watchdog has confirmed the record.
     bool has_current_record() const { return role_ == role::deciding || role_ == role::following; }
+    int recorded_primary() const { return machine_.record().primary; }
     /// Whether the record names the node as the primary, or as its successor.
     bool may_be_primary(int node) const
     {
@@ -62,6 +63,8 @@ public:
 
     /// Returns when the command has taken effect, or why it has not. In a watchdog, for the leader.
     runtime::awaitable<outcome> request(admin_request asked);
+    /// See failover_machine::preview(). Works on any watchdog node.
+    switchover_preview preview(int node);
 
     /// The nodes of the watchdog have agreed on another state.
     void adopt(const agreed_state& agreed);

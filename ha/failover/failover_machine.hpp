@@ -7,6 +7,12 @@
 
 namespace pgtorii::ha {
 
+struct switchover_preview {
+    int node = -1;               ///< The candidate.
+    bool is_switchover = false;  ///< The primary is running, and would hand over without loss.
+    outcome refused{};
+};
+
 /// Makes every decision about the servers: takes the record, evidence, results and requests, and
 /// returns the next record and actions. Knows no socket, timer or clock.
 ///
@@ -33,8 +39,14 @@ public:
     const cluster_record& record() const { return shared_.record; }
     /// Whether a plan is under way and not blocked.
     bool is_at_work() const { return is_plan_at_work(record()); }
+    /// Judges a promotion of `node`, or of the best standby if that is -1. Omits the checks that
+    /// need further queries.
+    switchover_preview preview(int node, const cluster_evidence& seen, const cluster_config& config,
+                               moment when) const;
 
 private:
+    switchover_preview preview_best(const cluster_evidence& seen, const cluster_config& config,
+                                    moment when) const;
     std::vector<running_order> take_ended_orders();
     void run_parts(const machine_part& step, bool compares_histories);
 

@@ -39,10 +39,10 @@ public:
     bool catch_up();
     bool gather();
     bool restart();
+    std::string objection_to_switchover() const;
 
 private:
     std::vector<const server_evidence*> standbys_to_move() const;
-    std::string objection_to_switchover() const;
     std::string synchronous_objection(bool counts_old_primary) const;
     bool has_replayed_target();
     bool call_off_if_late();

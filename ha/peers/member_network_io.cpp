@@ -374,8 +374,10 @@ runtime::awaitable<void> member_network::listen_to(const peer& from, line_ptr li
 /// `bytes` are what this member has sent, and nobody else.
 void member_network::take(const peer& from, std::span<const std::byte> bytes)
 {
-    if (protocol::as_text(bytes).starts_with(words_mark))
-        return hear_(from.id, protocol::as_text(bytes).substr(1));
+    if (protocol::as_text(bytes).starts_with(words_mark)) {
+        for (const auto& each : listeners_) each(from.id, protocol::as_text(bytes).substr(1));
+        return;
+    }
     auto message = decode_member_message(bytes);
     if (message.has_error()) {
         complain(fmt::format("ignoring message from watchdog node {}: {}", from.id,

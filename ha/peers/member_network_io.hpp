@@ -76,10 +76,10 @@ public:
     void send(const member_message& message);
     /// A few words besides, for who listens there; lost also while the connection is busy.
     void say(int member, std::string_view words);
-    /// `hear` gets the words of others from now on.
+    /// `hear` gets the words of others from now on, as do the earlier listeners.
     void listen(std::function<void(int member, std::string_view words)> hear)
     {
-        hear_ = std::move(hear);
+        listeners_.push_back(std::move(hear));
     }
     /// Why a member is not connected; empty: it is. For SHOW, REST and the log.
     std::string trouble_with(int member) const;
@@ -117,7 +117,7 @@ private:
     std::uint64_t cluster_ = 0;  // of the last message that was sent
     std::vector<std::unique_ptr<peer>> peers_;
     std::function<void(member_message)> receive_;
-    std::function<void(int, std::string_view)> hear_ = [](int, std::string_view) {};
+    std::vector<std::function<void(int, std::string_view)>> listeners_;
     std::list<line_ptr> strangers_;     // the oldest first
     complaint_list told_;               // of members
     complaint_list told_of_strangers_;  // apart, so that they can't keep the others out of the log

@@ -15,6 +15,7 @@
 #include "ha/watchdog/member_proposals_io.hpp"
 #include "ha/watchdog/order_broadcast_io.hpp"
 #include "ha/watchdog/outvoted_leader.hpp"
+#include "ha/watchdog/peer_queries_io.hpp"
 #include "ha/watchdog/server_votes.hpp"
 #include "ha/watchdog/trusted_servers_io.hpp"
 #include "ha/watchdog/vote_log.hpp"
@@ -105,6 +106,9 @@ public:
     runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
     void stop_alone() { orders_.stop_alone(); }
 
+    int node_id() const { return config_.consensus.self; }
+    peer_queries& queries() { return queries_; }
+
     /// After a reload.
     void reconfigure(const settings_ptr& settings);
     /// Before start(), and after a reload.
@@ -173,6 +177,7 @@ private:
     runtime::timer wake_;
     runtime::timer write_wake_;
     runtime::task_group tasks_;
+    peer_queries queries_{consensus_, network_, tasks_};
 };
 
 }  // namespace pgtorii::ha

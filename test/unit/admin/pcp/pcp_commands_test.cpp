@@ -151,10 +151,11 @@ max_pool = 1
         done += (gracefully ? "drain" : "detach") + std::to_string(node) + " ";
         co_return std::nullopt;
     }
-    runtime::awaitable<ha::outcome> promote(int node, std::chrono::milliseconds until_left) override
+    runtime::awaitable<core::promotion_result> promote(core::promotion_request request) override
     {
-        done += "promote" + std::to_string(node) + "," + std::to_string(until_left.count()) + " ";
-        co_return std::nullopt;
+        done +=
+            "promote" + std::to_string(*request.node) + (request.is_graceful ? ",graceful " : " ");
+        co_return core::promotion_result{.candidate = *request.node};
     }
     runtime::awaitable<ha::outcome> recover(int node) override
     {
@@ -378,7 +379,7 @@ TEST_CASE("PCP commands act on the gate, and are answered as by Pgpool-II")
         gate.done.clear();
         CHECK(packets_of(gate.ask({.letter = 'J', .number = 1})) == packets{"d:CommandComplete"});
         CHECK(packets_of(gate.ask({.letter = 'j', .number = 1})) == packets{"d:CommandComplete"});
-        CHECK(gate.done == "promote1,10000 promote1,90000 ");
+        CHECK(gate.done == "promote1 promote1,graceful ");
     }
     SECTION("what has happened")
     {

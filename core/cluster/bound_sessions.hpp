@@ -1,0 +1,70 @@
+#pragma once
+
+#include "core/statistics/census.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+/// The sessions that cannot leave the primary at present, and which of them block a switchover.
+/// No I/O.
+namespace pgtorii::core {
+
+struct bound_session {
+    int watchdog_node = -1;  ///< -1 without a watchdog.
+    std::uint32_t pid = 0;
+    std::string user{};
+    std::string database{};
+    std::string address{};
+    std::string application{};
+    std::string reason{};
+    bool is_blocking = false;  ///< It is not expected to leave within the time limit.
+    bool is_terminated = false;
+
+    bool is_same_session(const bound_session& other) const
+    {
+        return watchdog_node == other.watchdog_node && pid == other.pid;
+    }
+    friend bool operator==(const bound_session&, const bound_session&) = default;
+};
+
+struct bound_query {
+    int node = -1;                      ///< The primary.
+    std::chrono::milliseconds limit{};  ///< A transaction that is older is blocking.
+    bool terminates = false;            ///< Ends the blocking sessions.
+    std::uint32_t after_pid = 0;        ///< Continues a list.
+    friend bool operator==(const bound_query&, const bound_query&) = default;
+};
+
+struct bound_list {
+    std::vector<bound_session> sessions{};
+    std::vector<int> silent_nodes{};  ///< Watchdog nodes whose sessions are unknown.
+};
+
+/// One message between watchdog nodes has at most this many sessions.
+inline constexpr std::size_t bound_page_size = 25;
+
+/// Returns the bound sessions by pid, and marks those that the caller is to terminate. `idle_limit`
+/// is client_idle_limit_in_recovery.
+std::vector<bound_session> select_bound(std::span<const session_facts> sessions,
+                                        const bound_query& query, std::chrono::seconds idle_limit);
+
+/// Removes the suspects that are missing from a `later` list: they can leave the server. A session
+/// that has once been blocking stays so, because a running statement may hide its state.
+void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound_session> later);
+
+/// Names up to `count_max` sessions, for an error message.
+std::string describe_bound(std::span<const bound_session> sessions, int node, std::size_t count_max,
+                           std::string_view separator);
+
+/// The messages between watchdog nodes. Decoding returns nullopt for malformed text.
+std::string encode_bound_query(const bound_query& query);
+std::optional<bound_query> decode_bound_query(std::string_view text);
+std::string encode_bound_page(std::span<const bound_session> sessions);
+std::optional<std::vector<bound_session>> decode_bound_page(std::string_view text);
+
+}  // namespace pgtorii::core

@@ -1,0 +1,53 @@
+#pragma once
+
+#include "core/cluster/bound_sessions.hpp"
+#include "core/cluster/cluster_operations.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
+
+#include <functional>
+#include <memory>
+
+namespace pgtorii::core {
+
+/// Finds, waits for and terminates the sessions that are bound to the primary, in this process and
+/// on the other watchdog nodes. Control thread only.
+class switchover_sessions {
+public:
+    /// `settings` is the cluster's own pointer, which a reload replaces. `watchdog` may be null.
+    /// `evict_idle` applies client_idle_limit_in_recovery to the sessions on a node.
+    switchover_sessions(runtime::executor home, cluster_operations& cluster,
+                        const std::shared_ptr<const config::settings>& settings,
+                        ha::watchdog* watchdog, std::function<void(int node)> evict_idle);
+
+    /// Returns the sessions that stay bound for `patience`, or earlier if none of them is blocking.
+    /// Holds no client.
+    runtime::awaitable<bound_list> observe(bound_query query, clock::duration patience);
+
+    /// Waits, while new transactions are held, until no session is bound to the node. Returns why
+    /// not, or an empty string.
+    runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
+
+    /// Terminates the blocking sessions once new transactions are held, and all bound sessions
+    /// after `patience`. Any earlier, a refused switchover would cost sessions, and their clients
+    /// would be back in time to block it again. Runs for as long as `terminated` exists.
+    runtime::awaitable<> terminate(bound_query query, clock::duration patience,
+                                   std::weak_ptr<std::vector<bound_session>> terminated);
+
+private:
+    using session_list = std::optional<std::vector<bound_session>>;
+
+    runtime::awaitable<bound_list> list(bound_query query, std::vector<int> silent_nodes);
+    runtime::awaitable<session_list> list_local(bound_query query, std::size_t count_max);
+    runtime::awaitable<session_list> list_remote(int peer, bound_query query);
+    runtime::awaitable<std::string> answer_peer(std::string request);
+    runtime::awaitable<> pause(clock::duration length);
+
+    runtime::executor home_;
+    cluster_operations& cluster_;
+    const std::shared_ptr<const config::settings>& settings_;
+    ha::watchdog* watchdog_;
+    int self_;  // this watchdog node, or -1
+    std::function<void(int)> evict_idle_;
+};
+
+}  // namespace pgtorii::core
