@@ -1,6 +1,7 @@
 #include "admin/manual.hpp"
 
 #include "admin/cli/passwd_options.hpp"
+#include "admin/commands/control_options.hpp"
 #include "admin/init/init_subcommand.hpp"
 #include "admin/rejoin/rejoin_options.hpp"
 #include "admin/route/route_options.hpp"
@@ -83,6 +84,7 @@ std::string program_page()
         text += fmt::format(".TP\n\\fB{}\\fR\n{}\n", roff(each.verb), roff(each.meaning));
     }
     text += options_part();
+    text += help_section("STATUS AND OTHER COMMANDS", control::help_text(""));
     text += help_section("INIT", init_help);
     text += help_section("REJOIN", rejoin::help);
     text += help_section("ROUTE", route::options_help);
@@ -175,13 +177,19 @@ here. A name that ends in 0 is set once for each node, with the node's ID in pla
     return text + fmt::format("\n## Old names\n\nThese names are still accepted: {}.\n", old_names);
 }
 
-/// Completes verbs, options and files.
+/// Completes verbs, options, files and server names.
 std::string completion()
 {
     std::string words;
     std::string with_file;
+    std::string commands;
     for (const auto& each : core::call_forms()) {
         if (!each.verb.empty()) words += fmt::format("{} ", each.verb);
+        if (!each.is_control) continue;
+        const bool takes_server = each.rest.find("NAME") != std::string_view::npos;
+        commands += fmt::format("        *' {} '*) words=\"{}{}\" ;;\n", each.verb,
+                                control::option_names(each.verb),
+                                takes_server ? " $(_pgtorii_servers)" : "");
     }
     for (const auto& each : core::option_rows()) {
         words += fmt::format("--{} ", each.name);
@@ -189,19 +197,33 @@ std::string completion()
         with_file +=
             fmt::format("{}-{:c} | --{}", with_file.empty() ? "" : " | ", each.code, each.name);
     }
-    return fmt::format(R"(# Completion of bash for pgtorii.
+    return fmt::format(R"sh(# Completion of bash for pgtorii.
+_pgtorii_servers()
+{{
+    local at file=()
+    [[ ${{COMP_WORDS[COMP_CWORD]}} == -* ]] && return
+    for ((at = 1; at < COMP_CWORD; at++)); do
+        [[ ${{COMP_WORDS[at]}} == -f || ${{COMP_WORDS[at]}} == --config-file ]] || continue
+        [[ ${{COMP_WORDS[at + 1]}} == = ]] && ((at++))
+        file=(-f "${{COMP_WORDS[at + 1]}}")
+    done
+    timeout 2 "${{COMP_WORDS[0]}}" status --json "${{file[@]}}" 2>/dev/null |
+        grep -o '"name":"[[:alnum:]_./-]*"' | cut -d'"' -f4
+}}
 _pgtorii()
 {{
-    local word=${{COMP_WORDS[COMP_CWORD]}}
+    local word=${{COMP_WORDS[COMP_CWORD]}} words="{}"
+    case "${{COMP_WORDS[*]:0:COMP_CWORD}} " in
+{}    esac
     case ${{COMP_WORDS[COMP_CWORD - 1]}} in
         {}) mapfile -t COMPREPLY < <(compgen -f -- "$word") ;;
         -m | --mode) mapfile -t COMPREPLY < <(compgen -W "smart fast immediate" -- "$word") ;;
-        *) mapfile -t COMPREPLY < <(compgen -W "{}" -- "$word") ;;
+        *) mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word") ;;
     esac
 }}
 complete -o default -F _pgtorii pgtorii
-)",
-                       with_file, words.substr(0, words.size() - 1));
+)sh",
+                       words.substr(0, words.size() - 1), commands, with_file);
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <getopt.h>
 #include <optional>
@@ -47,6 +48,33 @@ stop_mode stop_mode_of(const std::string& text)
     }
 }
 
+bool is_control_command(std::string_view word)
+{
+    return std::ranges::any_of(call_forms(), [word](const call_form& each) {
+        return each.is_control && each.verb == word;
+    });
+}
+
+/// Returns a control command followed by its arguments, or nothing. As with "stop", -f may come
+/// first.
+std::vector<std::string> control_arguments(std::span<const char* const> arguments)
+{
+    for (std::size_t at = 1; at < arguments.size(); ++at) {
+        const std::string_view word = arguments[at];
+        if (is_control_command(word)) {
+            std::vector<std::string> found(arguments.begin() + 1, arguments.end());
+            const auto command = found.begin() + static_cast<std::ptrdiff_t>(at - 1);
+            std::rotate(found.begin(), command, command + 1);
+            return found;
+        }
+        if (word == "-f" || word == "--config-file")
+            ++at;
+        else if (!word.starts_with("-f") && !word.starts_with("--config-file=") && word != "--json")
+            break;
+    }
+    return {};
+}
+
 /// Verbs that have options of their own, and must be the first word.
 std::optional<verb> verb_with_arguments(std::string_view word)
 {
@@ -66,7 +94,7 @@ verb verb_of(std::span<char* const> words)
     if (words.size() > 1) {
         throw bad_usage{fmt::format("too many arguments: \"{}\" after \"{}\"", words[1], word)};
     }
-    if (verb_with_arguments(word))
+    if (verb_with_arguments(word) || is_control_command(word))
         throw bad_usage{fmt::format("\"{}\" must be the first argument", word)};
     if (word == "stop") return verb::stop;
     if (word == "check") return verb::check;
@@ -188,6 +216,11 @@ command_line parse_command_line(std::span<const char* const> arguments, const su
     if (const auto first = verb_with_arguments(arguments.size() > 1 ? arguments[1] : "")) {
         asked.what = *first;
         asked.verb_arguments.assign(arguments.begin() + 2, arguments.end());
+        return asked;
+    }
+    if (auto found = control_arguments(arguments); !found.empty()) {
+        asked.what = verb::control;
+        asked.verb_arguments = std::move(found);
         return asked;
     }
 

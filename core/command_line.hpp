@@ -14,6 +14,7 @@ enum class verb : std::uint8_t {
     start,
     stop,
     reload,
+    control,              // status, switchover and others: the first of verb_arguments
     help,                 // usage on standard error, exit 0
     version,              // version on standard error, exit 0
     check_config,         // reads all files and tells what is wrong with them

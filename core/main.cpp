@@ -6,6 +6,7 @@
 #include "admin/cli/passwd_verb.hpp"
 #include "admin/cli/upgrade_config.hpp"
 #include "admin/cli/verbs.hpp"
+#include "admin/commands/control_commands.hpp"
 #include "admin/init/init_subcommand.hpp"
 #include "admin/manual.hpp"
 #include "admin/pcp/pcp_server.hpp"
@@ -285,6 +286,7 @@ int run(const core::command_line& call, const std::string& program)
     case core::verb::version: std::cerr << core::version_text(); return 0;
     case core::verb::print_sample_config: std::cout << config::sample_config(); return 0;
     case core::verb::print_manual: return print_manual(call.verb_arguments.front());
+    case core::verb::control: return pgtorii::admin::control::run(call, std::cout, std::cerr);
     case core::verb::init:
         return pgtorii::admin::run_init(call.verb_arguments, pgtorii::admin::ask_on_terminal,
                                         std::cout, std::cerr);

@@ -13,6 +13,7 @@ struct call_form {
     std::string_view options;  ///< Those that stand before the verb.
     std::string_view rest;     ///< What stands behind it.
     std::string_view meaning;
+    bool is_control = false;  ///< See verb::control.
 };
 
 /// An option of the program itself. getopt_long works from these rows, too.

@@ -19,7 +19,8 @@ SESSION = [*stack("core/session", "request worker parts startup read analyze rou
                                   "checkout local send relay finish"), "core/session"]
 CORE = [*stack("core", "settings prepared commit statistics login links notify catalog cache"), *SESSION,
         "core/cluster", "core"]
-ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli pcp_client route check init rejoin"),
+ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli commands "
+                         "pcp_client route check init rejoin"),
          "admin"]
 ROUTING = stack("routing", "sql catalog effects rules")
 BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, *ROUTING]

@@ -142,6 +142,7 @@ conversation::state conversation::take_answer(std::string_view body)
 
 conversation::state conversation::fail(std::string why)
 {
+    is_login_refused_ = state_ == state::wants_login;
     failure_ = std::move(why);
     return state::failed;
 }

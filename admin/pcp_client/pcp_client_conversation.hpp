@@ -42,6 +42,7 @@ public:
     std::string take_trace() { return std::exchange(trace_, {}); }
     const answer_rows& rows() const { return rows_; }
     const std::string& failure() const { return failure_; }
+    bool is_login_refused() const { return is_login_refused_; }
 
 private:
     state take_packet(const protocol::pcp_packet& packet);
@@ -60,6 +61,7 @@ private:
     answer_rows rows_;
     std::size_t row_bytes_ = 0;
     std::string failure_;
+    bool is_login_refused_ = false;
 };
 
 /// What an E packet tells, as Pgpool-II's programs show it.

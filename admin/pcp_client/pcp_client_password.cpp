@@ -57,10 +57,15 @@ std::optional<config::secret> find_password(std::string_view file, std::string_v
     return std::nullopt;
 }
 
-std::string password_file_path()
+bool is_password_file_named()
 {
     const char* const named = std::getenv("PCPPASSFILE");
-    if (named != nullptr && *named != '\0') return named;
+    return named != nullptr && *named != '\0';
+}
+
+std::string password_file_path()
+{
+    if (is_password_file_named()) return std::getenv("PCPPASSFILE");
     const auto home = own_account().home;
     return home.empty() ? "" : home + "/.pcppass";
 }

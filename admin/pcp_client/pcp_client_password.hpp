@@ -16,6 +16,8 @@ namespace pgtorii::admin::pcp_client {
 std::optional<config::secret> find_password(std::string_view file, std::string_view host, int port,
                                             std::string_view user, std::string_view database = {});
 
+/// Returns true if $PCPPASSFILE is set and not empty.
+bool is_password_file_named();
 /// Returns $PCPPASSFILE, or .pcppass in the home directory; empty if there is none.
 std::string password_file_path();
 

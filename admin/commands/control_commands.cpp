@@ -1,0 +1,189 @@
+#include "admin/commands/control_commands.hpp"
+
+#include "admin/commands/control_options.hpp"
+#include "admin/commands/control_output.hpp"
+#include "admin/control/control_client.hpp"
+#include "config/text/text.hpp"
+
+#include <boost/json/serialize.hpp>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <ostream>
+#include <thread>
+
+namespace pgtorii::admin::control {
+
+namespace {
+
+struct report {
+    json::value body;    ///< For --json. It has the key "error" if the command has failed.
+    std::string text{};  ///< For standard output otherwise.
+    exit_code code = exit_success;
+};
+
+/// The process has refused a request.
+struct refused {
+    json::value body;
+};
+
+json::value accepted(control_response response)
+{
+    if (response.status != 200) throw refused{std::move(response.body)};
+    return std::move(response.body);
+}
+
+/// Returns /api/servers once the server is in use, or after a few seconds.
+json::value wait_until_serving(control_client& process, const json::value& id)
+{
+    using namespace std::chrono_literals;
+    const auto until = std::chrono::steady_clock::now() + 3s;
+    for (;; std::this_thread::sleep_for(50ms)) {
+        auto servers = accepted(process.get("/api/servers"));
+        if (is_serving(server_with_id(servers, id)) || std::chrono::steady_clock::now() >= until)
+            return servers;
+    }
+}
+
+report show_status(control_client& process, const options&)
+{
+    const auto watchdog = accepted(process.get("/api/watchdog"));
+    const bool is_witness = std::ranges::any_of(items(watchdog, "members"), [](const auto& each) {
+        return field(each, "is_local") == true && field(each, "is_witness") == true;
+    });
+    json::value status = json::object{{"servers", json::array()}};
+    if (!is_witness) status = accepted(process.get("/api/servers"));
+    status.as_object()["watchdog"] = watchdog;
+    status.as_object()["problems"] = items(accepted(process.get("/api/problems")), "problems");
+    return {status, status_text(status),
+            items(status, "problems").empty() ? exit_success : exit_failure};
+}
+
+report show_history(control_client& process, const options&)
+{
+    const auto events = accepted(process.get("/api/events"));
+    return {events, history_text(events, accepted(process.get("/api/servers")))};
+}
+
+report switch_primary(control_client& process, const options& asked)
+{
+    auto servers = accepted(process.get("/api/servers"));
+    json::object request{{"gracefully", asked.is_graceful},
+                         {"terminate", asked.terminates},
+                         {"dry_run", asked.is_dry_run}};
+    if (asked.server) request["node"] = field(find_server(servers, *asked.server), "id");
+    const auto response = process.post("/api/switchover", request);
+    const json::value result = response.body;
+    if (field(result, "done") == true) {
+        servers = wait_until_serving(
+            process,
+            field(result, field(result, "rejoined_by").is_null() ? "candidate" : "old_primary"));
+    }
+    return {result, switchover_text(result, servers),
+            response.status == 200 ? exit_success : exit_failure};
+}
+
+report attach(control_client& process, const options& asked)
+{
+    const auto before = accepted(process.get("/api/servers"));
+    const auto& server = find_server(before, *asked.server);
+    const auto done =
+        accepted(process.post(fmt::format("/api/servers/{}/attach", text(server, "id"))));
+    const auto after = wait_until_serving(process, field(server, "id"));
+    if (!is_serving(server_with_id(after, field(server, "id")))) {
+        throw refused{json::object{
+            {"error", fmt::format("{} is still down", label_of(server))},
+            {"detail", "It will be attached as soon as it responds and follows the primary."},
+            {"hint", "\"pgtorii status\" shows the cause."}}};
+    }
+    return {done, fmt::format("Attached {}.\n", label_of(server))};
+}
+
+report detach(control_client& process, const options& asked)
+{
+    const auto servers = accepted(process.get("/api/servers"));
+    const auto& server = find_server(servers, *asked.server);
+    if (field(server, "id") == field(servers, "primary") && !asked.is_forced) {
+        throw refused{json::object{
+            {"error", fmt::format("{} is the primary", label_of(server))},
+            {"hint", "Run \"pgtorii switchover\" first, or use --force to start a failover."}}};
+    }
+    const auto path = fmt::format("/api/servers/{}/detach", text(server, "id"));
+    return {accepted(process.post(path, {{"gracefully", asked.is_graceful}})),
+            fmt::format("Detached {}.\n", label_of(server))};
+}
+
+report pause(control_client& process, const options&)
+{
+    return {accepted(process.post("/api/failover/pause")),
+            "Automatic failover is paused until you run \"pgtorii resume\".\n"};
+}
+
+report resume(control_client& process, const options&)
+{
+    return {accepted(process.post("/api/failover/resume")), "Automatic failover is resumed.\n"};
+}
+
+report hand_over(control_client& process, const options&)
+{
+    auto done = accepted(process.post("/api/watchdog/handover"));
+    done.as_object()["leader"] = field(accepted(process.get("/api/watchdog")), "leader");
+    const auto leader = text(done, "leader");
+    return {done, leader.empty() ? "The watchdog is electing a leader.\n"
+                                 : fmt::format("The watchdog leader is node {}.\n", leader)};
+}
+
+struct command_row {
+    std::string_view name;  ///< As in core::call_forms().
+    report (*run)(control_client&, const options&);
+};
+
+constexpr command_row commands[] = {
+    {"status", &show_status}, {"history", &show_history}, {"switchover", &switch_primary},
+    {"attach", &attach},      {"detach", &detach},        {"pause", &pause},
+    {"resume", &resume},      {"handover", &hand_over},
+};
+
+report execute(const options& asked, const std::filesystem::path& default_file)
+{
+    try {
+        control_client process{asked.config_file.empty() ? default_file
+                                                         : absolute(asked.config_file)};
+        return std::ranges::find(commands, asked.command, &command_row::name)->run(process, asked);
+    } catch (const refused& refusal) {
+        return {.body = refusal.body, .code = exit_failure};
+    } catch (const core::bad_usage& wrong) {
+        return {.body = json::object{{"error", wrong.what()}}, .code = exit_usage};
+    } catch (const control_failure& failure) {
+        return {.body = json::object{{"error", config::printable(failure.what())},
+                                     {"hint", failure.hint}},
+                .code = failure.is_absent ? exit_not_running : exit_unreachable};
+    }
+}
+
+}  // namespace
+
+int run(const core::command_line& call, std::ostream& out, std::ostream& terminal)
+{
+    options asked;
+    try {
+        asked = parse_options(call.verb_arguments);
+    } catch (const core::bad_usage& wrong) {
+        terminal << fmt::format(
+            "ERROR:  {}\nHINT:  Try \"pgtorii {} --help\" for more information.\n", wrong.what(),
+            call.verb_arguments.front());
+        return exit_usage;
+    }
+    if (asked.wants_help) {
+        out << help_text(asked.command);
+        return exit_success;
+    }
+    const auto result = execute(asked, call.config_file);
+    out << (asked.wants_json ? json::serialize(result.body) + "\n" : result.text) << std::flush;
+    if (!asked.wants_json && !field(result.body, "error").is_null())
+        terminal << error_text(result.body);
+    return result.code;
+}
+
+}  // namespace pgtorii::admin::control
